@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -52,11 +54,13 @@ func TestAgent(t *testing.T) {
 	}
 
 	first := containers()
-	if len(first) != 1 || first[0].GetStatus() != "CONTAINER_RUNNING" || !regexp.MustCompile(`^kube-system/vipctl-agent-\w{5}:vipctl-agent:[0-9a-f]{12}$`).MatchString(first[0].GetId()) {
+	wantID := regexp.MustCompile(`^kube-system/vipctl-agent-\w{5}:vipctl-agent:[0-9a-f]{12}$`)
+	if len(first) != 1 || first[0].GetStatus() != "CONTAINER_RUNNING" || !wantID.MatchString(first[0].GetId()) {
 		t.Fatalf("the agent's containers are %v; want one running container", first)
 	}
 	eventually(t, "the agent has logged its permissions", func() bool { return strings.Contains(log(first[0].GetId()), "can read") })
-	if text := log(first[0].GetId()); !regexp.MustCompile(`^\S+Z stderr F agent --certificates, user 60 with0{16}\n\S+Z stderr F can read\n$`).MatchString(text) {
+	wantLog := regexp.MustCompile(`^\S+Z stderr F agent --certificates, user 60 with0{16}\n\S+Z stderr F can read\n$`)
+	if text := log(first[0].GetId()); !wantLog.MatchString(text) {
 		t.Errorf("the agent's log is %q; want user 60, no capabilities and read-only access", text)
 	}
 
@@ -77,6 +81,9 @@ func TestAgent(t *testing.T) {
 	}
 	eventually(t, "the agent runs after a reboot", func() bool {
 		now := containers()
-		return lastEventTime(events(t, l), "cp-2", truth.Booted) > began && len(now) == 1 && now[0].GetPodId() == name && now[0].GetStatus() == "CONTAINER_RUNNING"
+		if lastEventTime(events(t, l), "cp-2", truth.Booted) <= began {
+			return false
+		}
+		return len(now) == 1 && now[0].GetPodId() == name && now[0].GetStatus() == "CONTAINER_RUNNING"
 	})
 }

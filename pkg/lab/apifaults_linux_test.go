@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -111,14 +113,14 @@ func testAPIFaults(t *testing.T, l *Lab) {
 		code    codes.Code
 		wantErr string // substring of the call's error
 	}{
-		{"api-hang", nil, codes.DeadlineExceeded, ""},
-		{"api-drip", handshake, codes.DeadlineExceeded, ""},
-		{"api-expired-cert", nil, codes.Unavailable, "certificate has expired"},
-		{"api-foreign-cert", nil, codes.Unavailable, "unknown authority"},
-		{"api-wrong-name", nil, codes.Unavailable, "doesn't contain any IP SANs"},
-		{"api-oversize", nil, codes.ResourceExhausted, "larger than max"},
-		{"api-garbage", handshake, codes.Unavailable, "server preface"},
-		{"api-refuse", nil, codes.Unavailable, "refused"},
+		{fault: "api-hang", code: codes.DeadlineExceeded},
+		{fault: "api-drip", args: handshake, code: codes.DeadlineExceeded},
+		{fault: "api-expired-cert", code: codes.Unavailable, wantErr: "certificate has expired"},
+		{fault: "api-foreign-cert", code: codes.Unavailable, wantErr: "unknown authority"},
+		{fault: "api-wrong-name", code: codes.Unavailable, wantErr: "doesn't contain any IP SANs"},
+		{fault: "api-oversize", code: codes.ResourceExhausted, wantErr: "larger than max"},
+		{fault: "api-garbage", args: handshake, code: codes.Unavailable, wantErr: "server preface"},
+		{fault: "api-refuse", code: codes.Unavailable, wantErr: "refused"},
 	} {
 		t.Run(tt.fault, func(t *testing.T) {
 			r := labClient{t, l}

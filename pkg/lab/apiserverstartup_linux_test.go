@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -6,24 +8,6 @@ import (
 
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
-
-func TestAPIServerStartTime(t *testing.T) {
-	for _, test := range []struct {
-		name string
-		spec Spec
-		want time.Duration
-	}{
-		{name: "follows the boot time", spec: Spec{BootTime: 10 * time.Second}, want: 10 * time.Second},
-		{name: "short boot time", spec: Spec{BootTime: time.Millisecond}, want: 2500 * time.Millisecond},
-		{name: "long boot time", spec: Spec{BootTime: time.Minute}, want: 25 * time.Second},
-		{name: "explicit", spec: Spec{BootTime: time.Minute, APIServerStartTime: time.Second}, want: time.Second},
-		{name: "disabled", spec: Spec{APIServerStartTime: -1}, want: 0},
-	} {
-		if got := test.spec.apiServerStartTime(); got != test.want {
-			t.Errorf("%s: apiServerStartTime() = %s; want %s", test.name, got, test.want)
-		}
-	}
-}
 
 // With a start time of an hour, the lab comes up only if its first start has no delay.
 func TestFirstAPIServerStartHasNoDelay(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -170,13 +172,30 @@ func firstMissingLine(lines, want []string) string {
 // stockClientOutput lists, for each scenario, the lines that the stock client must print in order.
 var stockClientOutput = map[string][]string{
 	"routing": {
-		"version of 10.5.0.2 " + DefaultTalosVersion, "name of 10.5.0.2 cp-1", "name of 10.5.0.3 cp-2", "name of 10.5.0.4 cp-3",
-		"address eth0/10.5.0.3/24", "watched cp-2", "list of many true",
+		"version of 10.5.0.2 " + DefaultTalosVersion,
+		"name of 10.5.0.2 cp-1",
+		"name of 10.5.0.3 cp-2",
+		"name of 10.5.0.4 cp-3",
+		"address eth0/10.5.0.3/24",
+		"watched cp-2",
+		"list of many true",
 	},
 	"reboot": {
-		"sequence reboot START true", "stage REBOOTING ready true false", "phase cleanup START true", "task stopAllPods START true",
-		"task stopAllPods STOP true", "phase stopServices START true", "phase kexec START true", "phase stopEverything START true",
-		"restart false", "stream broken", "sequence initialize START", "sequence boot START", "stage BOOTING ready false", "sequence boot STOP", "stage RUNNING ready true",
+		"sequence reboot START true",
+		"stage REBOOTING ready true false",
+		"phase cleanup START true",
+		"task stopAllPods START true",
+		"task stopAllPods STOP true",
+		"phase stopServices START true",
+		"phase kexec START true",
+		"phase stopEverything START true",
+		"restart false",
+		"stream broken",
+		"sequence initialize START",
+		"sequence boot START",
+		"stage BOOTING ready false",
+		"sequence boot STOP",
+		"stage RUNNING ready true",
 	},
 }
 

@@ -3,6 +3,7 @@ package lab
 import (
 	"errors"
 	"go/ast"
+	"go/build/constraint"
 	"go/parser"
 	"go/token"
 	"path/filepath"
@@ -28,27 +29,72 @@ func TestCheckFault(t *testing.T) {
 		req  FaultRequest
 		want string
 	}{
-		"known fault":                            {FaultRequest{Fault: "freeze", Node: "cp-1"}, ""},
-		"fault with its own flags":               {FaultRequest{Fault: "partition", Node: "cp-1", Args: args("from", "cp-2,cp-3", "direction", "in")}, ""},
-		"optional node omitted":                  {FaultRequest{Fault: "lose-garp"}, ""},
-		"optional node specified":                {FaultRequest{Fault: "lose-garp", Node: Owner}, ""},
-		"network-wide fault":                     {FaultRequest{Fault: "foreign-host", Args: args("vip", "10.5.0.50", "announce", "true")}, ""},
-		"flag of another fault":                  {FaultRequest{Fault: "freeze", Node: "cp-1", Args: args("from", "cp-2")}, "--from"},
-		"unknown fault":                          {FaultRequest{Fault: "frost", Node: "cp-1"}, `"frost"`},
-		"capitalized fault name":                 {FaultRequest{Fault: "Freeze", Node: "cp-1"}, `"Freeze"`},
-		"missing required flag":                  {FaultRequest{Fault: "clock-skew", Node: "cp-1"}, "--offset"},
-		"missing node":                           {FaultRequest{Fault: "freeze"}, "freeze"},
-		"network-wide fault with a node":         {FaultRequest{Fault: "foreign-host", Node: "cp-1"}, "foreign-host"},
-		"an invalid direction":                   {FaultRequest{Fault: "loss", Node: "cp-1", Args: args("direction", "up")}, `--direction "up"`},
-		"a delay without a unit":                 {FaultRequest{Fault: "delay", Node: "cp-1", Args: args("delay", "20")}, `--delay "20": time: missing unit in duration "20"`},
-		"a negative jitter":                      {FaultRequest{Fault: "delay", Node: "cp-1", Args: args("jitter", "-1ms")}, `--jitter "-1ms"`},
-		"a loss of 0 %":                          {FaultRequest{Fault: "loss", Node: "cp-1", Args: args("percent", "0")}, `--percent "0"`},
-		"a loss of more than 100 %":              {FaultRequest{Fault: "loss", Node: "cp-1", Args: args("percent", "101")}, `--percent "101"`},
-		"a loss that is not a number":            {FaultRequest{Fault: "loss", Node: "cp-1", Args: args("percent", "NaN")}, `--percent "NaN"`},
-		"a list with an empty item":              {FaultRequest{Fault: "partition", Node: "cp-1", Args: args("from", "cp-2,")}, `--from "cp-2,"`},
-		"an invalid VIP":                         {FaultRequest{Fault: "lose-garp", Args: args("vip", "x")}, `--vip "x": ParseAddr("x"): unable to parse IP`},
-		"an invalid boolean":                     {FaultRequest{Fault: "foreign-host", Args: args("announce", "loud")}, `--announce "loud": strconv.ParseBool: parsing "loud": invalid syntax`},
-		"an empty value is not treated as unset": {FaultRequest{Fault: "delay", Node: "cp-1", Args: args("delay", "")}, `--delay "": time: invalid duration ""`},
+		"known fault": {req: FaultRequest{Fault: "freeze", Node: "cp-1"}, want: ""},
+		"fault with its own flags": {
+			req:  FaultRequest{Fault: "partition", Node: "cp-1", Args: args("from", "cp-2,cp-3", "direction", "in")},
+			want: "",
+		},
+		"optional node omitted":   {req: FaultRequest{Fault: "lose-garp"}, want: ""},
+		"optional node specified": {req: FaultRequest{Fault: "lose-garp", Node: Owner}, want: ""},
+		"network-wide fault": {
+			req:  FaultRequest{Fault: "foreign-host", Args: args("vip", "10.5.0.50", "announce", "true")},
+			want: "",
+		},
+		"flag of another fault": {
+			req:  FaultRequest{Fault: "freeze", Node: "cp-1", Args: args("from", "cp-2")},
+			want: "--from",
+		},
+		"unknown fault":          {req: FaultRequest{Fault: "frost", Node: "cp-1"}, want: `"frost"`},
+		"capitalized fault name": {req: FaultRequest{Fault: "Freeze", Node: "cp-1"}, want: `"Freeze"`},
+		"missing required flag": {
+			req:  FaultRequest{Fault: "clock-skew", Node: "cp-1"},
+			want: "--offset",
+		},
+		"missing node": {req: FaultRequest{Fault: "freeze"}, want: "freeze"},
+		"network-wide fault with a node": {
+			req:  FaultRequest{Fault: "foreign-host", Node: "cp-1"},
+			want: "foreign-host",
+		},
+		"an invalid direction": {
+			req:  FaultRequest{Fault: "loss", Node: "cp-1", Args: args("direction", "up")},
+			want: `--direction "up"`,
+		},
+		"a delay without a unit": {
+			req:  FaultRequest{Fault: "delay", Node: "cp-1", Args: args("delay", "20")},
+			want: `--delay "20": time: missing unit in duration "20"`,
+		},
+		"a negative jitter": {
+			req:  FaultRequest{Fault: "delay", Node: "cp-1", Args: args("jitter", "-1ms")},
+			want: `--jitter "-1ms"`,
+		},
+		"a loss of 0 %": {
+			req:  FaultRequest{Fault: "loss", Node: "cp-1", Args: args("percent", "0")},
+			want: `--percent "0"`,
+		},
+		"a loss of more than 100 %": {
+			req:  FaultRequest{Fault: "loss", Node: "cp-1", Args: args("percent", "101")},
+			want: `--percent "101"`,
+		},
+		"a loss that is not a number": {
+			req:  FaultRequest{Fault: "loss", Node: "cp-1", Args: args("percent", "NaN")},
+			want: `--percent "NaN"`,
+		},
+		"a list with an empty item": {
+			req:  FaultRequest{Fault: "partition", Node: "cp-1", Args: args("from", "cp-2,")},
+			want: `--from "cp-2,"`,
+		},
+		"an invalid VIP": {
+			req:  FaultRequest{Fault: "lose-garp", Args: args("vip", "x")},
+			want: `--vip "x": ParseAddr("x"): unable to parse IP`,
+		},
+		"an invalid boolean": {
+			req:  FaultRequest{Fault: "foreign-host", Args: args("announce", "loud")},
+			want: `--announce "loud": strconv.ParseBool: parsing "loud": invalid syntax`,
+		},
+		"an empty value is not treated as unset": {
+			req:  FaultRequest{Fault: "delay", Node: "cp-1", Args: args("delay", "")},
+			want: `--delay "": time: invalid duration ""`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := CheckFault(row.req)
@@ -104,11 +150,23 @@ func TestPartitionedPairs(t *testing.T) {
 		fault ActiveFault
 		want  []hostPair
 	}{
-		"from one host":   {partition("cp-2", "both"), []hostPair{{"cp-2", "cp-1"}, {"cp-1", "cp-2"}}},
-		"incoming frames": {partition("cp-2", "in"), []hostPair{{"cp-2", "cp-1"}}},
-		"outgoing frames": {partition("cp-2", "out"), []hostPair{{"cp-1", "cp-2"}}},
-		"from all hosts, including the foreign host": {partition("", "in"), []hostPair{{"cp-2", "cp-1"}, {workstationName, "cp-1"}, {foreignName, "cp-1"}}},
-		"from itself": {partition("cp-1", "in"), nil},
+		"from one host": {
+			fault: partition("cp-2", "both"),
+			want:  []hostPair{{"cp-2", "cp-1"}, {"cp-1", "cp-2"}},
+		},
+		"incoming frames": {
+			fault: partition("cp-2", "in"),
+			want:  []hostPair{{"cp-2", "cp-1"}},
+		},
+		"outgoing frames": {
+			fault: partition("cp-2", "out"),
+			want:  []hostPair{{"cp-1", "cp-2"}},
+		},
+		"from all hosts, including the foreign host": {
+			fault: partition("", "in"),
+			want:  []hostPair{{"cp-2", "cp-1"}, {workstationName, "cp-1"}, {foreignName, "cp-1"}},
+		},
+		"from itself": {fault: partition("cp-1", "in"), want: nil},
 	} {
 		if got, err := partitionedPairs(row.fault, hosts); !slices.Equal(got, row.want) || (err != nil) != (row.want == nil) {
 			t.Errorf("partitionedPairs(%s) = %v, %v; want %v", name, got, err, row.want)
@@ -127,10 +185,14 @@ func TestCombinedImpairment(t *testing.T) {
 		way  l2.Way
 		want l2.Impairment
 	}{
-		{"cp-1", l2.In, l2.Impairment{Delay: 20 * time.Millisecond, Jitter: 5 * time.Millisecond, Loss: 0.1}},
-		{"cp-1", l2.Out, l2.Impairment{Loss: 0.1}},
-		{"cp-2", l2.Out, l2.Impairment{Delay: 100 * time.Millisecond}},
-		{"cp-3", l2.In, l2.Impairment{}},
+		{
+			node: "cp-1",
+			way:  l2.In,
+			want: l2.Impairment{Delay: 20 * time.Millisecond, Jitter: 5 * time.Millisecond, Loss: 0.1},
+		},
+		{node: "cp-1", way: l2.Out, want: l2.Impairment{Loss: 0.1}},
+		{node: "cp-2", way: l2.Out, want: l2.Impairment{Delay: 100 * time.Millisecond}},
+		{node: "cp-3", way: l2.In, want: l2.Impairment{}},
 	} {
 		if got, err := combinedImpairment(active, row.node, row.way); err != nil || got != row.want {
 			t.Errorf("combinedImpairment(%s, %v) = %+v, %v; want %+v", row.node, row.way, got, err, row.want)
@@ -148,13 +210,33 @@ func TestUndoOnTheOwner(t *testing.T) {
 		owner  string
 		want   string // node name or error substring
 	}{
-		"fault on the current owner":           {[]ActiveFault{on("cp-1", false), on("cp-2", false)}, "cp-1", "cp-1"},
-		"fault on a former owner":              {[]ActiveFault{on("cp-1", true), on("cp-3", false)}, "cp-2", "cp-1"},
-		"fault on a former owner, VIP unowned": {[]ActiveFault{on("cp-1", true)}, "", "cp-1"},
-		"current owner takes precedence":       {[]ActiveFault{on("cp-1", true), on("cp-2", true)}, "cp-2", "cp-2"},
-		"fault on two former owners":           {[]ActiveFault{on("cp-1", true), on("cp-2", true)}, "cp-3", "freeze is active on 2 nodes"},
-		"fault on a non-owner only":            {[]ActiveFault{on("cp-1", false)}, "cp-2", "freeze is not active on cp-2"},
-		"neither a fault nor an owner":         {nil, "", "10.5.0.50 has 0 owners"},
+		"fault on the current owner": {
+			active: []ActiveFault{on("cp-1", false), on("cp-2", false)},
+			owner:  "cp-1",
+			want:   "cp-1",
+		},
+		"fault on a former owner": {
+			active: []ActiveFault{on("cp-1", true), on("cp-3", false)},
+			owner:  "cp-2",
+			want:   "cp-1",
+		},
+		"fault on a former owner, VIP unowned": {active: []ActiveFault{on("cp-1", true)}, want: "cp-1"},
+		"current owner takes precedence": {
+			active: []ActiveFault{on("cp-1", true), on("cp-2", true)},
+			owner:  "cp-2",
+			want:   "cp-2",
+		},
+		"fault on two former owners": {
+			active: []ActiveFault{on("cp-1", true), on("cp-2", true)},
+			owner:  "cp-3",
+			want:   "freeze is active on 2 nodes",
+		},
+		"fault on a non-owner only": {
+			active: []ActiveFault{on("cp-1", false)},
+			owner:  "cp-2",
+			want:   "freeze is not active on cp-2",
+		},
+		"neither a fault nor an owner": {want: "10.5.0.50 has 0 owners"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &faultInjector{spec: Spec{}.Default(), log: &truth.Log{}, machines: map[string]*machine{}, active: row.active}
@@ -172,34 +254,6 @@ func TestUndoOnTheOwner(t *testing.T) {
 	}
 }
 
-// Undo must find its node while the node reboots.
-func TestUndoDuringAReboot(t *testing.T) {
-	l := start(t, singleControlPlane)
-	req := FaultRequest{Fault: "maintenance", Node: "cp-1"}
-	before := lastEventTime(events(t, l), "cp-1", truth.Booted)
-	if err := l.Inject(t.Context(), req); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Undo(t.Context(), req); err != nil {
-		t.Fatalf("Undo(%v) during a reboot = %v", req, err)
-	}
-	eventually(t, "the node has its configuration again", func() bool { return lastEventTime(events(t, l), "cp-1", truth.Booted) > before })
-	wantActiveFaults(t, l)
-}
-
-// etcd rejects a membership change until all other members have been connected for 5s. A fault that removes a
-// member must therefore wait for another member that is restarting.
-func TestMemberRemovalWaitsForARestartingMember(t *testing.T) {
-	w := watchNodes(t, start(t))
-	w.awaitInitialState()
-	w.inject("etcd-kill", "cp-2", nil) // the node restarts etcd after 5s
-	w.inject("member-removed", "cp-3", nil)
-	eventually(t, "etcd has two voters", func() bool {
-		voters, _ := w.members("cp-1")
-		return len(voters) == 2
-	})
-}
-
 // Every fault needs a test that injects it in a lab. This test searches the test sources for the fault names.
 func TestEveryFaultHasATest(t *testing.T) {
 	tests, err := filepath.Glob("*_linux_test.go")
@@ -208,12 +262,13 @@ func TestEveryFaultHasATest(t *testing.T) {
 	}
 	named := make(map[string]bool)
 	for _, path := range tests {
-		if path == "fault_linux_test.go" || path == "unit_linux_test.go" { // these files inject no faults into a lab
-			continue
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
+		}
+		hasBuildConstraint := len(file.Comments) > 0 && constraint.IsGoBuild(file.Comments[0].List[0].Text)
+		if !hasBuildConstraint { // only files with a build constraint start a lab
+			continue
 		}
 		ast.Inspect(file, func(n ast.Node) bool {
 			if lit, ok := n.(*ast.BasicLit); ok {
@@ -229,4 +284,15 @@ func TestEveryFaultHasATest(t *testing.T) {
 			t.Errorf("no lab test injects %s", f.Name)
 		}
 	}
+}
+
+func hintOf(err error) string {
+	var h interface {
+		error
+		Hint() string
+	}
+	if errors.As(err, &h) {
+		return h.Hint()
+	}
+	return ""
 }

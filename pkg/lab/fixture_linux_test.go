@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -159,17 +161,6 @@ func startSerial(t *testing.T, changes ...func(*Spec)) *Lab {
 		}
 	})
 	return l
-}
-
-func hintOf(err error) string {
-	var h interface {
-		error
-		Hint() string
-	}
-	if errors.As(err, &h) {
-		return h.Hint()
-	}
-	return ""
 }
 
 func testName(t *testing.T) string {

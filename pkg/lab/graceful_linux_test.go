@@ -88,7 +88,8 @@ func checkGracefulFailover(t *testing.T, m failoverRecord, all []truth.Event) {
 	}
 	first, ended := firstOwnerEvent(all, m, truth.PhaseStart), firstOwnerEvent(all, m, truth.PhaseEnd)
 	if first.Detail != "cleanup" || ended.Detail != "cleanup" || m.removed < first.At || m.removed > ended.At {
-		t.Errorf("%v: the first phase was %q from %v to %v (%q); want the address removed in the phase cleanup", m, first.Detail, first.At, ended.At, ended.Detail)
+		t.Errorf("%v: the first phase was %q from %v to %v (%q); want the address removed in the phase cleanup",
+			m, first.Detail, first.At, ended.At, ended.Detail)
 	}
 	if killed := firstEventTime(all, m.began, m.from, truth.ProcessKilled); killed <= m.removed {
 		t.Errorf("%v: the first process ended at %v; want the address removed before, at %v", m, killed, m.removed)

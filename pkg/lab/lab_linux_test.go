@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -26,21 +28,40 @@ import (
 func TestExec(t *testing.T) {
 	l := useSharedLab(t)
 	for name, row := range map[string]struct {
-		args []string
-		out  string
-		code int
+		args       []string
+		wantOutput string
+		wantCode   int
 	}{
-		"an exit code":              {[]string{"sh", "-c", "exit 7"}, "", 7},
-		"exit code after a signal":  {[]string{"sh", "-c", "kill -9 $$"}, "", 128 + 9},
-		"lab environment variables": {[]string{"sh", "-c", "echo $VIPCTL_LAB_VIP $VIPCTL_LAB_NODES"}, "10.5.0.50 10.5.0.2,10.5.0.3,10.5.0.4\n", 0},
-		"readable files":            {[]string{"sh", "-c", "cat $TALOSCONFIG $TALOSCONFIG-reader $TALOSCONFIG-operator $KUBECONFIG $VIPCTL_CONFIG >/dev/null"}, "", 0},
-		"this binary as vipctl":     {[]string{"vipctl", process.Command, "nonsense", "x"}, "error: invalid lab process \"nonsense\" with 1 arguments\n", 2},
-		"a missing program":         {[]string{"no-such-program"}, "error: no-such-program: executable file not found in $PATH\n", 127},
+		"an exit code":             {args: []string{"sh", "-c", "exit 7"}, wantCode: 7},
+		"exit code after a signal": {args: []string{"sh", "-c", "kill -9 $$"}, wantCode: 128 + 9},
+		"lab environment variables": {
+			args:       []string{"sh", "-c", "echo $VIPCTL_LAB_VIP $VIPCTL_LAB_NODES"},
+			wantOutput: "10.5.0.50 10.5.0.2,10.5.0.3,10.5.0.4\n",
+			wantCode:   0,
+		},
+		"readable files": {
+			args: []string{
+				"sh",
+				"-c",
+				"cat $TALOSCONFIG $TALOSCONFIG-reader $TALOSCONFIG-operator $KUBECONFIG $VIPCTL_CONFIG >/dev/null",
+			},
+			wantCode: 0,
+		},
+		"this binary as vipctl": {
+			args:       []string{"vipctl", process.Command, "nonsense", "x"},
+			wantOutput: "error: invalid lab process \"nonsense\" with 1 arguments\n",
+			wantCode:   2,
+		},
+		"a missing program": {
+			args:       []string{"no-such-program"},
+			wantOutput: "error: no-such-program: executable file not found in $PATH\n",
+			wantCode:   127,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out, code, err := runOnWorkstation(t.Context(), t, l, nil, row.args...)
-			if err != nil || out != row.out || code != row.code {
-				t.Errorf("Exec(%q) = %q, %d, %v; want %q, %d", row.args, out, code, err, row.out, row.code)
+			if err != nil || out != row.wantOutput || code != row.wantCode {
+				t.Errorf("Exec(%q) = %q, %d, %v; want %q, %d", row.args, out, code, err, row.wantOutput, row.wantCode)
 			}
 		})
 	}

@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -267,7 +269,8 @@ func (w *watcher) testEtcdAdvertisesVIP() {
 	if got := advertised(); got != both {
 		w.t.Errorf("advertised = %s; want %s", got, both)
 	}
-	if err := w.lab.Inject(w.t.Context(), FaultRequest{Fault: "etcd-peer-vip", Node: "cp-3"}); err == nil || !strings.Contains(err.Error(), "Peer URLs already exists") {
+	err := w.lab.Inject(w.t.Context(), FaultRequest{Fault: "etcd-peer-vip", Node: "cp-3"})
+	if err == nil || !strings.Contains(err.Error(), "Peer URLs already exists") {
 		w.t.Errorf("Inject(etcd-peer-vip) on a second node = %v; want an error because etcd already has the URL", err)
 	}
 	w.undo("etcd-peer-vip", node)
@@ -342,7 +345,8 @@ func TestEndpointIsNotTheVIP(t *testing.T) {
 			t.Errorf("%s = %s; want 10.5.0.2 as endpoint", what, text)
 		}
 	}
-	param, ok := getResource[*runtime.KernelParamStatus](w, "cp-1", runtime.NewKernelParamStatus(runtime.NamespaceName, "proc.sys.net.ipv4.ip_forward").Metadata())
+	ipForward := runtime.NewKernelParamStatus(runtime.NamespaceName, "proc.sys.net.ipv4.ip_forward")
+	param, ok := getResource[*runtime.KernelParamStatus](w, "cp-1", ipForward.Metadata())
 	if !ok || param.TypedSpec().Current != "1" {
 		t.Errorf("ip_forward = %v; want 1, as Talos sets it", param)
 	}

@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -35,21 +37,36 @@ func TestNodeFaults(t *testing.T) {
 		args  map[string]string
 		check func(w *watcher, node string)
 	}{
-		{"etcd-kill", "owner", nil, (*watcher).checkEtcdRestarts},
-		{"apiserver-kill", "owner", map[string]string{"once": "true"}, (*watcher).checkAPIServerRestarts},
-		{"apiserver-hang", "other", nil, (*watcher).checkAPIServerHangs},
-		{"apiserver-absent", "owner", nil, (*watcher).checkAPIServerPodRemoved},
-		{"kubelet-stop", "owner", nil, (*watcher).checkKubeletDown},
-		{"etcd-nospace", "other", nil, (*watcher).checkNoSpaceAlarm},
-		{"slow-disk", "other", map[string]string{"pause": "900ms", "every": "1s"}, (*watcher).checkEtcdSlow},
-		{"learner", "other", nil, (*watcher).checkLearnerAdded},
-		{"member-removed", "other", nil, (*watcher).checkMemberRemoved},
-		{"leftover-vip", "other", nil, (*watcher).checkLeftoverVIP},
-		{"split-brain", "other", map[string]string{"vip": "10.5.0.50"}, (*watcher).checkSplitBrain},
-		{"static-vip", "other", nil, (*watcher).checkStaticVIP},
-		{"duplicate-hostname", "other", nil, (*watcher).checkOwnerEvicted},
-		{"rename", "other", nil, (*watcher).checkCampaignsWithNewName},
-		{"new-address", "other", nil, (*watcher).checkAddressChanged},
+		{fault: "etcd-kill", on: "owner", check: (*watcher).checkEtcdRestarts},
+		{
+			fault: "apiserver-kill",
+			on:    "owner",
+			args:  map[string]string{"once": "true"},
+			check: (*watcher).checkAPIServerRestarts,
+		},
+		{fault: "apiserver-hang", on: "other", check: (*watcher).checkAPIServerHangs},
+		{fault: "apiserver-absent", on: "owner", check: (*watcher).checkAPIServerPodRemoved},
+		{fault: "kubelet-stop", on: "owner", check: (*watcher).checkKubeletDown},
+		{fault: "etcd-nospace", on: "other", check: (*watcher).checkNoSpaceAlarm},
+		{
+			fault: "slow-disk",
+			on:    "other",
+			args:  map[string]string{"pause": "900ms", "every": "1s"},
+			check: (*watcher).checkEtcdSlow,
+		},
+		{fault: "learner", on: "other", check: (*watcher).checkLearnerAdded},
+		{fault: "member-removed", on: "other", check: (*watcher).checkMemberRemoved},
+		{fault: "leftover-vip", on: "other", check: (*watcher).checkLeftoverVIP},
+		{
+			fault: "split-brain",
+			on:    "other",
+			args:  map[string]string{"vip": "10.5.0.50"},
+			check: (*watcher).checkSplitBrain,
+		},
+		{fault: "static-vip", on: "other", check: (*watcher).checkStaticVIP},
+		{fault: "duplicate-hostname", on: "other", check: (*watcher).checkOwnerEvicted},
+		{fault: "rename", on: "other", check: (*watcher).checkCampaignsWithNewName},
+		{fault: "new-address", on: "other", check: (*watcher).checkAddressChanged},
 	} {
 		t.Run(row.fault, func(t *testing.T) {
 			w := w.forSubtest(t)

@@ -1,9 +1,10 @@
+//go:build integration || slow
+
 package lab
 
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -14,12 +15,6 @@ import (
 
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
-
-// sample is one connection attempt by the prober.
-type sample struct {
-	sent, done time.Duration // on the clock of the event log
-	ok         bool
-}
 
 // probeTimeout limits a connection attempt. It is much longer than an attempt takes on a busy host, but shorter
 // than the kernel's 1s SYN retransmission timeout.
@@ -113,54 +108,5 @@ func startProber(t *testing.T, l *Lab, addr string, every time.Duration) (stop f
 		}
 		slices.SortFunc(samples, func(a, b sample) int { return int(a.sent - b.sent) })
 		return samples
-	}
-}
-
-// longestGap returns the longest time between successful probes that ends at or after from. It overestimates the
-// outage by at most the probe interval plus one response time. Gaps between send times would be less accurate,
-// because an attempt can wait for its response.
-func longestGap(samples []sample, from time.Duration) (time.Duration, error) {
-	var successes []time.Duration
-	for _, s := range samples {
-		if s.ok {
-			successes = append(successes, s.done)
-		}
-	}
-	slices.Sort(successes)
-	var longest time.Duration
-	for i, at := range successes {
-		if i > 0 && at >= from {
-			longest = max(longest, at-successes[i-1])
-		}
-	}
-	if longest == 0 {
-		return 0, errors.New("the prober recorded no recovery")
-	}
-	return longest, nil
-}
-
-func TestLongestGap(t *testing.T) {
-	row := func(times ...int) (list []sample) { // a negative time is a failure
-		for _, ms := range times {
-			at := time.Duration(max(ms, -ms)) * time.Millisecond
-			list = append(list, sample{sent: at - 1, done: at, ok: ms > 0})
-		}
-		return list
-	}
-	for _, tt := range []struct {
-		name    string
-		samples []sample
-		want    int // ms; 0 means that an error is expected
-	}{
-		{"no failure", row(5, 10, 15, 20), 5},
-		{"two failures in a row", row(5, 10, -15, -20, 25), 15},
-		{"a prober stall counts as a gap", row(5, 10, 40, 45), 30},
-		{"earlier failures do not count", row(1, -2, -3, 9, 10, 15, -20, 25), 10},
-		{"the service never recovers", row(5, 10, -15, -20), 0},
-	} {
-		got, err := longestGap(tt.samples, 11*time.Millisecond)
-		if got.Milliseconds() != int64(tt.want) || (err != nil) != (tt.want == 0) {
-			t.Errorf("longestGap(%s) = %v, %v; want %d ms", tt.name, got, err, tt.want)
-		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -94,8 +96,11 @@ func (w *watcher) testBootstrap() {
 		}
 	}
 	spec, ok := getResource[*etcd.Spec](w, "cp-1", etcd.NewSpec(etcd.NamespaceName, etcd.SpecID).Metadata())
-	if !ok || fmt.Sprint(spec.TypedSpec().ExtraArgs) != "map[election-timeout:{[1500]}]" || !strings.Contains(w.machineConfig("cp-1"), `election-timeout: "1500"`) {
-		w.t.Errorf("EtcdSpec = %v; want election-timeout in the EtcdSpec and in the machine configuration", spec)
+	if !ok || fmt.Sprint(spec.TypedSpec().ExtraArgs) != "map[election-timeout:{[1500]}]" {
+		w.t.Errorf("EtcdSpec = %v; want an election-timeout of 1500", spec)
+	}
+	if !strings.Contains(w.machineConfig("cp-1"), `election-timeout: "1500"`) {
+		w.t.Error("the machine configuration has no election-timeout of 1500")
 	}
 }
 
@@ -103,7 +108,8 @@ func (w *watcher) testBootstrap() {
 func (w *watcher) reset(node string, graceful bool) {
 	w.t.Helper()
 	partition := []*machineapi.ResetPartitionSpec{{Label: "EPHEMERAL", Wipe: true}}
-	if err := w.api[node].ResetGeneric(w.t.Context(), &machineapi.ResetRequest{Graceful: graceful, Reboot: true, SystemPartitionsToWipe: partition}); err != nil {
+	request := &machineapi.ResetRequest{Graceful: graceful, Reboot: true, SystemPartitionsToWipe: partition}
+	if err := w.api[node].ResetGeneric(w.t.Context(), request); err != nil {
 		w.t.Fatalf("Reset() of %s = %v", node, err)
 	}
 }

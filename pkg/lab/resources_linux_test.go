@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -23,54 +25,276 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
+// resourceCase describes the expected resources of one type.
+type resourceCase struct {
+	kind           string   // alias or type, as a user enters it
+	namespace      string   // "" means the type's default namespace
+	ids            []string // expected IDs
+	allowsOtherIDs bool
+	owner          string   // controller that owns the resource with the first ID
+	fields         []string // lines in the spec of the resource with the first ID
+	adminOnly      bool     // os:reader is denied access
+}
+
 // ownerResources lists the resources of the node that owns the VIP. In IDs and fields, $IP stands for the node's
 // address, $NODE for its name and $ID for its identity.
-var ownerResources = []struct {
-	kind      string // alias or type, as a user enters it
-	namespace string // "" means the type's default namespace
-	ids       string // expected IDs; a trailing "*" allows additional IDs; "" means no resources
-	owner     string // controller that owns the resource with the first ID
-	fields    string // "|"-separated lines in the spec of the resource with the first ID
-	adminOnly bool   // os:reader is denied access
-}{
-	{"addressstatus", "", "eth0/10.5.0.50/32 eth0/$IP/24 *", "network.AddressStatusController", "address: 10.5.0.50/32|linkName: eth0|family: inet4|scope: global|flags: permanent", false},
-	{"addressspec", "", "eth0/10.5.0.50/32 eth0/$IP/24", "AddressMergeControllers.net.talos.dev", "announceWithARP: true|layer: operator", false},
-	{"addressspec", "network-config", "vip/eth0/eth0/10.5.0.50/32 configuration/eth0/$IP/24", "network.OperatorSpecController", "announceWithARP: true|layer: operator", false},
-	{"operatorspec", "", "vip/eth0/10.5.0.50", "OperatorMergeControllers.net.talos.dev", "operator: vip|linkName: eth0|requireUp: true|ip: 10.5.0.50|gratuitousARP: true", true},
-	{"operatorspec", "network-config", "configuration/vip/eth0/10.5.0.50", "network.OperatorVIPConfigController", "layer: configuration", true},
-	{"links", "", "eth0 lo", "network.LinkStatusController", "operationalState: up|linkState: true|type: ether|kind: \"\"|mtu: 1500", false},
-	{"routes", "", "inet4//10.5.0.0/24/0 local/inet4//10.5.0.50/32/0 local/inet4//$IP/32/0 eth0/inet6//fe80::/64/256 *", "network.RouteStatusController",
-		"family: inet4|dst: 10.5.0.0/24|src: $IP|outLinkIndex: 2|outLinkName: eth0|table: main|priority: 0|scope: link|type: unicast|protocol: kernel", false},
-	{"nodeaddress", "", "current default routed accumulative current-no-k8s current-only-k8s routed-no-k8s routed-only-k8s accumulative-no-k8s accumulative-only-k8s", "network.NodeAddressController", "- 10.5.0.50/32|- $IP/24|sortAlgorithm: v1", false},
-	{"hostname", "", "hostname", "network.HostnameSpecController", "hostname: $NODE", false},
-	{"etcdmember", "", "local", "etcd.MemberController", "memberID:", false},
-	{"etcdspec", "", "etcd", "etcd.SpecController", "name: $NODE|- $IP|image: registry.k8s.io/etcd:v3.6.12|extraArgs: {}", false},
-	{"etcdconfig", "", "etcd", "etcd.ConfigController", "advertiseExcludeSubnets:|- 10.5.0.50", false},
-	{"etcdsecrets", "", "etcd", "secrets.EtcdController", "etcdAdmin:|etcdPeer:|etcdAPIServer:", true},
-	{"etcdrootsecrets", "", "etcd", "secrets.RootEtcdController", "etcdCA:", true},
-	{"svc", "", "etcd apid kubelet machined trustd containerd cri udevd", "v1alpha1.ServiceController", "running: true|healthy: true|unknown: false", false},
-	{"staticpod", "", "kube-apiserver kube-controller-manager kube-scheduler", "k8s.ControlPlaneStaticPodController", "namespace: kube-system|image: registry.k8s.io/kube-apiserver:v1.36.3|--service-account-issuer=https://10.5.0.50:6443", false},
-	{"podstatus", "", "kube-system/kube-apiserver-$NODE kube-system/kube-controller-manager-$NODE kube-system/kube-scheduler-$NODE", "k8s.KubeletStaticPodController", "phase: Running|type: Ready|ready: true", false},
-	{"machinestatus", "", "machine", "runtime.MachineStatusController", "stage: running|ready: true|unmetConditions: []", false},
-	{"machinetype", "", "machine-type", "config.MachineTypeController", "controlplane", false},
-	{"mc", "", "v1alpha1 persistent", "", "type: controlplane|kind: Layer2VIPConfig|name: 10.5.0.50|link: eth0", true},
-	{"member", "", "$NODE *", "cluster.MemberController", "nodeId: $ID|- 10.5.0.50|- $IP|machineType: controlplane|operatingSystem: Talos (" + DefaultTalosVersion + ")|port: 6443", false},
-	{"affiliate", "", "$ID *", "cluster.LocalAffiliateController", "nodename: $NODE|- 10.5.0.50|- $IP|hostname: $NODE", false},
-	{"identities", "", "local", "cluster.NodeIdentityController", "nodeId: $ID", false},
-	{"infos", "", "current", "cluster.InfoController", "clusterId:|clusterName:", false},
-	{"kubeprismconfig", "", "k8s-loadbalancer-config", "k8s.KubePrismConfigController", "host: 127.0.0.1|port: 7445|- host: 10.5.0.50|- host: $IP", false},
-	{"kubeprismendpoints", "", "k8s-cluster", "k8s.KubePrismEndpointsController", "- host: 10.5.0.50|- host: $IP", false},
-	{"kubeletlifecycle", "", "kubelet", "", "{}", false},
-	{"nodeip", "", "kubelet", "k8s.NodeIPController", "- $IP", false},
-	{"nodename", "", "nodename", "k8s.NodenameController", "nodename: $NODE", false},
-	{"nodestatus", "", "$NODE", "k8s.NodeStatusController", "nodename: $NODE|nodeReady: true|unschedulable: false", false},
-	{"timestatus", "", "node", "time.SyncController", "synced: true|syncDisabled: false", false},
-	{"timeservers", "", "timeservers", "network.TimeServerSpecController", "timeServers:|- time.cloudflare.com", false},
-	{"version", "", "version", "runtime.VersionController", "name: Talos|version: " + DefaultTalosVersion, false},
-	{"sysctls", "", "proc.sys.net.ipv4.ip_forward", "runtime.KernelParamSpecController", "current: \"1\"", false},
-	{"disks", "", "vda", "block.DisksController", "dev_path: /dev/vda", false},
-	{"volumestatus", "", "EPHEMERAL", "block.VolumeManagerController", "phase: ready|parentLocation: /dev/vda", false},
-	{"diagnostic", "", "", "", "", false},
+var ownerResources = []resourceCase{
+	{
+		kind:           "addressstatus",
+		ids:            []string{"eth0/10.5.0.50/32", "eth0/$IP/24"},
+		allowsOtherIDs: true,
+		owner:          "network.AddressStatusController",
+		fields: []string{
+			"address: 10.5.0.50/32",
+			"linkName: eth0",
+			"family: inet4",
+			"scope: global",
+			"flags: permanent",
+		},
+	},
+	{
+		kind:   "addressspec",
+		ids:    []string{"eth0/10.5.0.50/32", "eth0/$IP/24"},
+		owner:  "AddressMergeControllers.net.talos.dev",
+		fields: []string{"announceWithARP: true", "layer: operator"},
+	},
+	{
+		kind:      "addressspec",
+		namespace: "network-config",
+		ids:       []string{"vip/eth0/eth0/10.5.0.50/32", "configuration/eth0/$IP/24"},
+		owner:     "network.OperatorSpecController",
+		fields:    []string{"announceWithARP: true", "layer: operator"},
+	},
+	{
+		kind:  "operatorspec",
+		ids:   []string{"vip/eth0/10.5.0.50"},
+		owner: "OperatorMergeControllers.net.talos.dev",
+		fields: []string{
+			"operator: vip",
+			"linkName: eth0",
+			"requireUp: true",
+			"ip: 10.5.0.50",
+			"gratuitousARP: true",
+		},
+		adminOnly: true,
+	},
+	{
+		kind:      "operatorspec",
+		namespace: "network-config",
+		ids:       []string{"configuration/vip/eth0/10.5.0.50"},
+		owner:     "network.OperatorVIPConfigController",
+		fields:    []string{"layer: configuration"},
+		adminOnly: true,
+	},
+	{
+		kind:   "links",
+		ids:    []string{"eth0", "lo"},
+		owner:  "network.LinkStatusController",
+		fields: []string{"operationalState: up", "linkState: true", "type: ether", "kind: \"\"", "mtu: 1500"},
+	},
+	{
+		kind: "routes",
+		ids: []string{
+			"inet4//10.5.0.0/24/0",
+			"local/inet4//10.5.0.50/32/0",
+			"local/inet4//$IP/32/0",
+			"eth0/inet6//fe80::/64/256",
+		},
+		allowsOtherIDs: true,
+		owner:          "network.RouteStatusController",
+		fields: []string{
+			"family: inet4",
+			"dst: 10.5.0.0/24",
+			"src: $IP",
+			"outLinkIndex: 2",
+			"outLinkName: eth0",
+			"table: main",
+			"priority: 0",
+			"scope: link",
+			"type: unicast",
+			"protocol: kernel",
+		},
+	},
+	{
+		kind: "nodeaddress",
+		ids: []string{
+			"current",
+			"default",
+			"routed",
+			"accumulative",
+			"current-no-k8s",
+			"current-only-k8s",
+			"routed-no-k8s",
+			"routed-only-k8s",
+			"accumulative-no-k8s",
+			"accumulative-only-k8s",
+		},
+		owner:  "network.NodeAddressController",
+		fields: []string{"- 10.5.0.50/32", "- $IP/24", "sortAlgorithm: v1"},
+	},
+	{
+		kind:   "hostname",
+		ids:    []string{"hostname"},
+		owner:  "network.HostnameSpecController",
+		fields: []string{"hostname: $NODE"},
+	},
+	{kind: "etcdmember", ids: []string{"local"}, owner: "etcd.MemberController", fields: []string{"memberID:"}},
+	{
+		kind:   "etcdspec",
+		ids:    []string{"etcd"},
+		owner:  "etcd.SpecController",
+		fields: []string{"name: $NODE", "- $IP", "image: registry.k8s.io/etcd:v3.6.12", "extraArgs: {}"},
+	},
+	{
+		kind:   "etcdconfig",
+		ids:    []string{"etcd"},
+		owner:  "etcd.ConfigController",
+		fields: []string{"advertiseExcludeSubnets:", "- 10.5.0.50"},
+	},
+	{
+		kind:      "etcdsecrets",
+		ids:       []string{"etcd"},
+		owner:     "secrets.EtcdController",
+		fields:    []string{"etcdAdmin:", "etcdPeer:", "etcdAPIServer:"},
+		adminOnly: true,
+	},
+	{
+		kind:      "etcdrootsecrets",
+		ids:       []string{"etcd"},
+		owner:     "secrets.RootEtcdController",
+		fields:    []string{"etcdCA:"},
+		adminOnly: true,
+	},
+	{
+		kind:   "svc",
+		ids:    []string{"etcd", "apid", "kubelet", "machined", "trustd", "containerd", "cri", "udevd"},
+		owner:  "v1alpha1.ServiceController",
+		fields: []string{"running: true", "healthy: true", "unknown: false"},
+	},
+	{
+		kind:  "staticpod",
+		ids:   []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"},
+		owner: "k8s.ControlPlaneStaticPodController",
+		fields: []string{
+			"namespace: kube-system",
+			"image: registry.k8s.io/kube-apiserver:v1.36.3",
+			"--service-account-issuer=https://10.5.0.50:6443",
+		},
+	},
+	{
+		kind: "podstatus",
+		ids: []string{
+			"kube-system/kube-apiserver-$NODE",
+			"kube-system/kube-controller-manager-$NODE",
+			"kube-system/kube-scheduler-$NODE",
+		},
+		owner:  "k8s.KubeletStaticPodController",
+		fields: []string{"phase: Running", "type: Ready", "ready: true"},
+	},
+	{
+		kind:   "machinestatus",
+		ids:    []string{"machine"},
+		owner:  "runtime.MachineStatusController",
+		fields: []string{"stage: running", "ready: true", "unmetConditions: []"},
+	},
+	{
+		kind:   "machinetype",
+		ids:    []string{"machine-type"},
+		owner:  "config.MachineTypeController",
+		fields: []string{"controlplane"},
+	},
+	{
+		kind:      "mc",
+		ids:       []string{"v1alpha1", "persistent"},
+		fields:    []string{"type: controlplane", "kind: Layer2VIPConfig", "name: 10.5.0.50", "link: eth0"},
+		adminOnly: true,
+	},
+	{
+		kind:           "member",
+		ids:            []string{"$NODE"},
+		allowsOtherIDs: true,
+		owner:          "cluster.MemberController",
+		fields: []string{
+			"nodeId: $ID",
+			"- 10.5.0.50",
+			"- $IP",
+			"machineType: controlplane",
+			"operatingSystem: Talos (" + DefaultTalosVersion + ")",
+			"port: 6443",
+		},
+	},
+	{
+		kind:           "affiliate",
+		ids:            []string{"$ID"},
+		allowsOtherIDs: true,
+		owner:          "cluster.LocalAffiliateController",
+		fields:         []string{"nodename: $NODE", "- 10.5.0.50", "- $IP", "hostname: $NODE"},
+	},
+	{
+		kind:   "identities",
+		ids:    []string{"local"},
+		owner:  "cluster.NodeIdentityController",
+		fields: []string{"nodeId: $ID"},
+	},
+	{
+		kind:   "infos",
+		ids:    []string{"current"},
+		owner:  "cluster.InfoController",
+		fields: []string{"clusterId:", "clusterName:"},
+	},
+	{
+		kind:   "kubeprismconfig",
+		ids:    []string{"k8s-loadbalancer-config"},
+		owner:  "k8s.KubePrismConfigController",
+		fields: []string{"host: 127.0.0.1", "port: 7445", "- host: 10.5.0.50", "- host: $IP"},
+	},
+	{
+		kind:   "kubeprismendpoints",
+		ids:    []string{"k8s-cluster"},
+		owner:  "k8s.KubePrismEndpointsController",
+		fields: []string{"- host: 10.5.0.50", "- host: $IP"},
+	},
+	{kind: "kubeletlifecycle", ids: []string{"kubelet"}, fields: []string{"{}"}},
+	{kind: "nodeip", ids: []string{"kubelet"}, owner: "k8s.NodeIPController", fields: []string{"- $IP"}},
+	{kind: "nodename", ids: []string{"nodename"}, owner: "k8s.NodenameController", fields: []string{"nodename: $NODE"}},
+	{
+		kind:   "nodestatus",
+		ids:    []string{"$NODE"},
+		owner:  "k8s.NodeStatusController",
+		fields: []string{"nodename: $NODE", "nodeReady: true", "unschedulable: false"},
+	},
+	{
+		kind:   "timestatus",
+		ids:    []string{"node"},
+		owner:  "time.SyncController",
+		fields: []string{"synced: true", "syncDisabled: false"},
+	},
+	{
+		kind:   "timeservers",
+		ids:    []string{"timeservers"},
+		owner:  "network.TimeServerSpecController",
+		fields: []string{"timeServers:", "- time.cloudflare.com"},
+	},
+	{
+		kind:   "version",
+		ids:    []string{"version"},
+		owner:  "runtime.VersionController",
+		fields: []string{"name: Talos", "version: " + DefaultTalosVersion},
+	},
+	{
+		kind:   "sysctls",
+		ids:    []string{"proc.sys.net.ipv4.ip_forward"},
+		owner:  "runtime.KernelParamSpecController",
+		fields: []string{"current: \"1\""},
+	},
+	{kind: "disks", ids: []string{"vda"}, owner: "block.DisksController", fields: []string{"dev_path: /dev/vda"}},
+	{
+		kind:   "volumestatus",
+		ids:    []string{"EPHEMERAL"},
+		owner:  "block.VolumeManagerController",
+		fields: []string{"phase: ready", "parentLocation: /dev/vda"},
+	},
+	{kind: "diagnostic"},
 }
 
 func testResources(t *testing.T, l *Lab) {
@@ -100,7 +324,7 @@ func testResources(t *testing.T, l *Lab) {
 			t.Errorf("listing %s as admin = %v", name, err)
 			continue
 		}
-		checkListed(t, name, list, placeholders.Replace(tt.ids), tt.owner, tt.fields, placeholders)
+		checkListed(t, name, list, tt, placeholders)
 		seen, err := listResources(t.Context(), reader, tt.kind, tt.namespace)
 		if denied := client.StatusCode(err) == codes.PermissionDenied; denied != tt.adminOnly || !denied && err != nil {
 			t.Errorf("listing %s as reader = %v; want it denied: %v", name, err, tt.adminOnly)
@@ -119,15 +343,13 @@ func testResources(t *testing.T, l *Lab) {
 }
 
 // checkListed checks the IDs of the listed resources, and the owner and fields of the resource with the first ID.
-func checkListed(t *testing.T, name string, list []resource.Resource, ids, owner, fields string, placeholders *strings.Replacer) {
+func checkListed(t *testing.T, name string, list []resource.Resource, want resourceCase, placeholders *strings.Replacer) {
 	t.Helper()
-	want := strings.Fields(ids)
-	if others := len(want) > 0 && want[len(want)-1] == "*"; others {
-		want = want[:len(want)-1]
-	} else if len(list) != len(want) {
-		t.Errorf("%s: %d are listed (%v); want %v", name, len(list), list, want)
+	if !want.allowsOtherIDs && len(list) != len(want.ids) {
+		t.Errorf("%s: %d are listed (%v); want %v", name, len(list), list, want.ids)
 	}
-	for n, id := range want {
+	for n, id := range want.ids {
+		id = placeholders.Replace(id)
 		i := slices.IndexFunc(list, func(r resource.Resource) bool { return r.Metadata().ID() == id })
 		if i < 0 {
 			t.Errorf("%s: no %s in %v", name, id, list)
@@ -136,11 +358,12 @@ func checkListed(t *testing.T, name string, list []resource.Resource, ids, owner
 		if n > 0 {
 			continue
 		}
-		if got := list[i].Metadata().Owner(); got != owner {
-			t.Errorf("%s %s: owner = %q; want %q", name, id, got, owner)
+		if got := list[i].Metadata().Owner(); got != want.owner {
+			t.Errorf("%s %s: owner = %q; want %q", name, id, got, want.owner)
 		}
 		text := marshalSpec(t, list[i])
-		for _, field := range strings.Split(placeholders.Replace(fields), "|") {
+		for _, field := range want.fields {
+			field = placeholders.Replace(field)
 			if !strings.Contains(text, field) {
 				t.Errorf("%s %s = %s; want %q in it", name, id, text, field)
 			}

@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -161,14 +163,37 @@ func testSwitchFaultsAreVisible(t *testing.T, l *Lab) {
 		args              map[string]string
 		isVisible         func() bool
 	}{
-		{"frozen", "freeze", name, nil, unreachable},
-		{"partitioned from all hosts", "partition", name, nil, unreachable},
-		{"partitioned from one host in one direction", "partition", name, map[string]string{"direction": "out", "from": workstationName}, unreachable},
-		{"delayed", "delay", name, map[string]string{"delay": "15ms", "jitter": "2ms"}, func() bool { return r.arping(addr).minRTT() >= 30*time.Millisecond }},
-		{"total packet loss", "loss", name, map[string]string{"percent": "100"}, func() bool { return r.arping(addr).total() == 0 }},
-		{"a foreign host announces the VIP", "foreign-host", "", map[string]string{"announce": "true", "vip": vip}, func() bool {
-			return r.cachedMAC(vip) == foreignMAC().String() && !r.connects(vip)
-		}},
+		{name: "frozen", fault: "freeze", node: name, isVisible: unreachable},
+		{name: "partitioned from all hosts", fault: "partition", node: name, isVisible: unreachable},
+		{
+			name:      "partitioned from one host in one direction",
+			fault:     "partition",
+			node:      name,
+			args:      map[string]string{"direction": "out", "from": workstationName},
+			isVisible: unreachable,
+		},
+		{
+			name:      "delayed",
+			fault:     "delay",
+			node:      name,
+			args:      map[string]string{"delay": "15ms", "jitter": "2ms"},
+			isVisible: func() bool { return r.arping(addr).minRTT() >= 30*time.Millisecond },
+		},
+		{
+			name:      "total packet loss",
+			fault:     "loss",
+			node:      name,
+			args:      map[string]string{"percent": "100"},
+			isVisible: func() bool { return r.arping(addr).total() == 0 },
+		},
+		{
+			name:  "a foreign host announces the VIP",
+			fault: "foreign-host",
+			args:  map[string]string{"announce": "true", "vip": vip},
+			isVisible: func() bool {
+				return r.cachedMAC(vip) == foreignMAC().String() && !r.connects(vip)
+			},
+		},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			r.t = t
@@ -246,7 +271,8 @@ func testLinkDownIsDetected(t *testing.T, l *Lab) {
 		eventually(t, "the node is reachable again", func() bool { return r.connects(addr) })
 		after := link()
 		if got := after.Metadata().Version().Value() >= before.Metadata().Version().Value()+2; got != row.changes {
-			t.Errorf("%s: the LinkStatus went from version %v to %v; want two changes: %v", row.fault, before.Metadata().Version(), after.Metadata().Version(), row.changes)
+			t.Errorf("%s: the LinkStatus went from version %v to %v; want two changes: %v",
+				row.fault, before.Metadata().Version(), after.Metadata().Version(), row.changes)
 		}
 		if got := after.TypedSpec().OperationalState.String(); got != "up" {
 			t.Errorf("%s undone: the link is %s; want up", row.fault, got)

@@ -72,33 +72,83 @@ func splitArgs(line string) []string { return strings.Fields(line) }
 
 func talosctlCalls(dir string) []talosctlCall {
 	const cp1 = "10.5.0.2"
+	const arpFilter = "{ 0x28, 0, 0, 0x0000000c },\n{ 0x15, 0, 1, 0x00000806 },\n" +
+		"{ 0x6, 0, 0, 0x00040000 },\n{ 0x6, 0, 0, 0x00000000 },"
 	snapshot, pcap := filepath.Join(dir, "snapshot.db"), filepath.Join(dir, "eth0.pcap")
 	return []talosctlCall{
-		{args: splitArgs("version"), prints: []string{`NODE: +10\.5\.0\.2$`, `NODE: +10\.5\.0\.4$`, `Tag: +` + regexp.QuoteMeta(DefaultTalosVersion) + `$`, `RBAC`}},
+		{
+			args: splitArgs("version"),
+			prints: []string{
+				`NODE: +10\.5\.0\.2$`,
+				`NODE: +10\.5\.0\.4$`,
+				`Tag: +` + regexp.QuoteMeta(DefaultTalosVersion) + `$`,
+				`RBAC`,
+			},
+		},
 		{args: splitArgs("get addresses"), node: cp1, prints: []string{`AddressStatus +eth0/10\.5\.0\.2/24 `}},
 		{args: splitArgs("get members -o json"), node: cp1, check: checkMembersJSON},
 		{args: splitArgs("get services"), node: cp1, prints: []string{`Service +etcd +\d+ +true +true +false`}},
 		{args: splitArgs("get machinestatus"), prints: []string{`^10\.5\.0\.4 .* running +true`}},
 		{args: splitArgs("services"), prints: []string{`^10\.5\.0\.3 +kubelet +Running +OK `}},
 		{args: splitArgs("service kubelet restart"), node: cp1, prints: []string{`Service "kubelet" restarted`}},
-		{args: splitArgs("service etcd stop"), node: cp1, code: 1, prints: []string{`service "etcd" doesn't support stop operation via API`}},
+		{
+			args:   splitArgs("service etcd stop"),
+			node:   cp1,
+			code:   1,
+			prints: []string{`service "etcd" doesn't support stop operation via API`},
+		},
 		{args: splitArgs("service nope restart"), node: cp1, code: 1, prints: []string{`service "nope" not defined`}},
-		{args: splitArgs("etcd members"), node: cp1, prints: []string{`cp-3 +https://10\.5\.0\.4:2380 +https://10\.5\.0\.4:2379 +false`}},
-		{args: splitArgs("etcd status"), prints: []string{`^10\.5\.0\.2 +[0-9a-f]{16} .* false +3\.\d+\.\d+ `}, check: checkSingleLeader},
+		{
+			args:   splitArgs("etcd members"),
+			node:   cp1,
+			prints: []string{`cp-3 +https://10\.5\.0\.4:2380 +https://10\.5\.0\.4:2379 +false`},
+		},
+		{
+			args:   splitArgs("etcd status"),
+			prints: []string{`^10\.5\.0\.2 +[0-9a-f]{16} .* false +3\.\d+\.\d+ `},
+			check:  checkSingleLeader,
+		},
 		{args: splitArgs("etcd alarm list"), check: checkNoOutput},
 		{args: splitArgs("etcd forfeit-leadership"), node: cp1, check: checkNoOutput},
-		{name: "etcd snapshot", args: splitArgs("etcd snapshot " + snapshot), node: cp1, prints: []string{`snapshot info: hash [0-9a-f]{8}, revision \d+`}},
-		{args: splitArgs("dmesg"), node: cp1, prints: []string{`^10\.5\.0\.2: user: warning: \[20\d\d-.*Z\]: \[talos\] service\[etcd\]\(Running\): Health check successful$`}},
+		{
+			name:   "etcd snapshot",
+			args:   splitArgs("etcd snapshot " + snapshot),
+			node:   cp1,
+			prints: []string{`snapshot info: hash [0-9a-f]{8}, revision \d+`},
+		},
+		{
+			args: splitArgs("dmesg"),
+			node: cp1,
+			prints: []string{
+				`^10\.5\.0\.2: user: warning: \[20\d\d-.*Z\]: \[talos\] service\[etcd\]\(Running\): Health check successful$`,
+			},
+		},
 		{args: splitArgs("logs machined --tail 5"), node: cp1, prints: []string{`\[talos\] `}},
 		{args: splitArgs("logs nope"), node: cp1, code: 1, prints: []string{`log "nope" was not registered`}},
 		{args: splitArgs("netstat"), node: cp1, prints: []string{`10\.5\.0\.3:2380 `}},
 		{args: splitArgs("events --tail 4"), node: cp1, endless: true, prints: []string{`machine\.ServiceStateEvent`}},
-		{name: "pcap of ARP", node: cp1, args: append(splitArgs("pcap -i eth0 --duration 500ms -o "+pcap+" --bpf-filter"),
-			"{ 0x28, 0, 0, 0x0000000c },\n{ 0x15, 0, 1, 0x00000806 },\n{ 0x6, 0, 0, 0x00040000 },\n{ 0x6, 0, 0, 0x00000000 },"), check: func(string) error { return checkPcapFile(pcap) }},
+		{
+			name:  "pcap of ARP",
+			node:  cp1,
+			args:  append(splitArgs("pcap -i eth0 --duration 500ms -o "+pcap+" --bpf-filter"), arpFilter),
+			check: func(string) error { return checkPcapFile(pcap) },
+		},
 		{args: splitArgs("time"), node: cp1, prints: []string{`^10\.5\.0\.2 +.* UTC`}},
-		{args: splitArgs("health --wait-timeout 50s"), node: cp1, prints: []string{`waiting for all control plane static pods to be running: OK`}},
-		{args: splitArgs("reboot --wait --timeout 20s --debug"), node: "10.5.0.3", prints: []string{`actor ID: [0-9a-f-]{36}`, `post check passed`}},
-		{args: splitArgs("shutdown --force --timeout 20s"), node: "10.5.0.4", prints: []string{`actor ID: [0-9a-f-]{36}`}},
+		{
+			args:   splitArgs("health --wait-timeout 50s"),
+			node:   cp1,
+			prints: []string{`waiting for all control plane static pods to be running: OK`},
+		},
+		{
+			args:   splitArgs("reboot --wait --timeout 20s --debug"),
+			node:   "10.5.0.3",
+			prints: []string{`actor ID: [0-9a-f-]{36}`, `post check passed`},
+		},
+		{
+			args:   splitArgs("shutdown --force --timeout 20s"),
+			node:   "10.5.0.4",
+			prints: []string{`actor ID: [0-9a-f-]{36}`},
+		},
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -171,31 +173,54 @@ func testWorker(t *testing.T, r labClient) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var services []string
+	type service struct{ ID, State string }
+	var services []service
 	for _, s := range list.GetMessages()[0].GetServices() {
-		services = append(services, s.GetId()+" "+s.GetState())
+		services = append(services, service{ID: s.GetId(), State: s.GetState()})
 	}
-	if want := []string{"apid Running", "containerd Running", "cri Running", "kubelet Running", "machined Running", "udevd Running"}; !slices.Equal(services, want) {
-		t.Errorf("services = %v; want %v", services, want)
+	var wantServices []service
+	for _, id := range []string{"apid", "containerd", "cri", "kubelet", "machined", "udevd"} {
+		wantServices = append(wantServices, service{ID: id, State: "Running"})
+	}
+	if !slices.Equal(services, wantServices) {
+		t.Errorf("services = %v; want %v", services, wantServices)
 	}
 	for what, row := range map[string]struct {
 		call func() error
 		code codes.Code
 		text string
 	}{
-		"etcd member list": {func() error { _, err := c.EtcdMemberList(ctx, &machineapi.EtcdMemberListRequest{}); return err },
-			codes.Unimplemented, "member list is only available on control plane nodes"},
-		"etcd status": {func() error { _, err := c.EtcdStatus(ctx); return err },
-			codes.Unimplemented, "etcd status is only available on control plane nodes"},
-		"version of another node": {func() error { _, err := c.Version(talosclient.WithNode(ctx, "10.5.0.2")); return err },
-			codes.PermissionDenied, "no request forwarding"},
-		"versions of the worker and another node": {func() error { _, err := c.Version(talosclient.WithNodes(ctx, worker, "10.5.0.2")); return err },
-			codes.PermissionDenied, "no request forwarding"},
-		"version of the worker by hostname": {func() error { _, err := c.Version(talosclient.WithNode(ctx, "worker-1")); return err }, codes.OK, ""},
-		"version of the worker through a control plane node": {func() error {
-			_, err := r.talos("10.5.0.2", "reader").Version(talosclient.WithNode(ctx, worker))
-			return err
-		}, codes.OK, ""},
+		"etcd member list": {
+			call: func() error { _, err := c.EtcdMemberList(ctx, &machineapi.EtcdMemberListRequest{}); return err },
+			code: codes.Unimplemented,
+			text: "member list is only available on control plane nodes",
+		},
+		"etcd status": {
+			call: func() error { _, err := c.EtcdStatus(ctx); return err },
+			code: codes.Unimplemented,
+			text: "etcd status is only available on control plane nodes",
+		},
+		"version of another node": {
+			call: func() error { _, err := c.Version(talosclient.WithNode(ctx, "10.5.0.2")); return err },
+			code: codes.PermissionDenied,
+			text: "no request forwarding",
+		},
+		"versions of the worker and another node": {
+			call: func() error { _, err := c.Version(talosclient.WithNodes(ctx, worker, "10.5.0.2")); return err },
+			code: codes.PermissionDenied,
+			text: "no request forwarding",
+		},
+		"version of the worker by hostname": {
+			call: func() error { _, err := c.Version(talosclient.WithNode(ctx, "worker-1")); return err },
+			code: codes.OK,
+		},
+		"version of the worker through a control plane node": {
+			call: func() error {
+				_, err := r.talos("10.5.0.2", "reader").Version(talosclient.WithNode(ctx, worker))
+				return err
+			},
+			code: codes.OK,
+		},
 	} {
 		err := row.call()
 		if got := talosclient.StatusCode(err); got != row.code || err != nil && !strings.Contains(err.Error(), row.text) {
@@ -226,6 +251,15 @@ func wantIdleOperator(t *testing.T, c *talosclient.Client, id string) {
 }
 
 func testMembers(t *testing.T, r labClient) {
+	type member struct {
+		hostname, machineType string
+		hasControlPlane       bool
+	}
+	want := []member{
+		{hostname: "cp-1", machineType: "controlplane", hasControlPlane: true},
+		{hostname: "cp-2", machineType: "controlplane", hasControlPlane: true},
+		{hostname: "worker-1", machineType: "worker"},
+	}
 	for _, addr := range []string{"10.5.0.2", "10.5.0.4"} {
 		c := r.talos(addr, "reader")
 		eventually(t, addr+" lists two control planes and a worker", func() bool {
@@ -233,13 +267,17 @@ func testMembers(t *testing.T, r labClient) {
 			if err != nil {
 				return false
 			}
-			var got []string
+			var got []member
 			for m := range list.All() {
 				spec := m.TypedSpec()
-				got = append(got, fmt.Sprint(spec.Hostname, " ", spec.MachineType, " ", spec.ControlPlane != nil))
+				got = append(got, member{
+					hostname:        spec.Hostname,
+					machineType:     spec.MachineType.String(),
+					hasControlPlane: spec.ControlPlane != nil,
+				})
 			}
-			slices.Sort(got)
-			return slices.Equal(got, []string{"cp-1 controlplane true", "cp-2 controlplane true", "worker-1 worker false"})
+			slices.SortFunc(got, func(a, b member) int { return strings.Compare(a.hostname, b.hostname) })
+			return slices.Equal(got, want)
 		})
 	}
 }
@@ -305,7 +343,8 @@ func TestTwoSubnets(t *testing.T) {
 	for _, addr := range []string{"10.5.1.4", "10.5.0.2"} {
 		eventually(t, addr+" is reachable", func() bool { return r.acceptsTCP(addr) })
 	}
-	if _, err := r.talos("10.5.1.4", "reader").COSI.Get(t.Context(), network.NewRouteStatus(network.NamespaceName, "inet4/10.5.1.1//1024").Metadata()); err != nil {
+	defaultRoute := network.NewRouteStatus(network.NamespaceName, "inet4/10.5.1.1//1024")
+	if _, err := r.talos("10.5.1.4", "reader").COSI.Get(t.Context(), defaultRoute.Metadata()); err != nil {
 		t.Errorf("the default route of the far node = %v; want it through the workstation", err)
 	}
 	// The subnets reach each other: the far node is a member of the etcd cluster.

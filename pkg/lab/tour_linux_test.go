@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lab
 
 import (
@@ -185,9 +187,13 @@ func readStream(stream grpc.ServerStreamingClient[common.Data], err error) (stri
 func (v *tour) checkDmesg(ctx context.Context) error {
 	text, err := readStream(v.reader.Dmesg(talosclient.WithNode(ctx, v.addrs[v.awaitOwner()]), false, false))
 	for _, want := range []string{
-		`]: [talos] assigned address {"component": "controller-runtime", "controller": "network.AddressSpecController", "address": "10.5.0.50/32", "link": "eth0"}` + "\n",
-		`]: [talos] sent gratuitous ARP {"component": "controller-runtime", "controller": "network.AddressSpecController", "address": "10.5.0.50", "link": "eth0"}` + "\n",
-		`]: [talos] enabled shared IP {"component": "controller-runtime", "controller": "network.OperatorSpecController", "operator": "vip", "link": "eth0", "ip": "10.5.0.50"}` + "\n",
+		`]: [talos] assigned address {"component": "controller-runtime", ` +
+			`"controller": "network.AddressSpecController", "address": "10.5.0.50/32", "link": "eth0"}` + "\n",
+		`]: [talos] sent gratuitous ARP {"component": "controller-runtime", ` +
+			`"controller": "network.AddressSpecController", "address": "10.5.0.50", "link": "eth0"}` + "\n",
+		`]: [talos] enabled shared IP {"component": "controller-runtime", ` +
+			`"controller": "network.OperatorSpecController", ` +
+			`"operator": "vip", "link": "eth0", "ip": "10.5.0.50"}` + "\n",
 	} {
 		if !strings.Contains(text, want) {
 			return fmt.Errorf("dmesg = %.2000s, %w; want %q in it", text, err, want)

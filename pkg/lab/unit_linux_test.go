@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -17,29 +18,40 @@ import (
 
 func TestVIPOwners(t *testing.T) {
 	vip := netip.MustParseAddr("10.5.0.50")
-	event := func(words string) truth.Event {
-		f := strings.Fields(words + " 10.5.0.50/32")
-		return truth.Event{Node: f[0], Kind: truth.Kind(f[1]), Detail: f[2]}
+	added := func(node, prefix string) truth.Event {
+		return truth.Event{Node: node, Kind: truth.AddressAdded, Detail: prefix}
 	}
+	removed := func(node, prefix string) truth.Event {
+		return truth.Event{Node: node, Kind: truth.AddressRemoved, Detail: prefix}
+	}
+	const vipPrefix = "10.5.0.50/32"
 	for name, row := range map[string]struct {
-		events []string
+		events []truth.Event
 		want   []string
 	}{
-		"no events":                          {nil, []string{}},
-		"one node added the VIP":             {[]string{"cp-1 address-added"}, []string{"cp-1"}},
-		"a node address is not a VIP":        {[]string{"cp-1 address-added 10.5.0.2/24"}, []string{}},
-		"handed over":                        {[]string{"cp-1 address-added", "cp-1 address-removed", "cp-2 address-added"}, []string{"cp-2"}},
-		"two nodes added the VIP":            {[]string{"cp-1 address-added", "cp-2 address-added"}, []string{"cp-1", "cp-2"}},
-		"a powered-off node is not an owner": {[]string{"cp-1 address-added", "cp-1 power-off -"}, []string{}},
-		"another node's removal":             {[]string{"cp-1 address-added", "cp-2 address-removed"}, []string{"cp-1"}},
-		"another VIP":                        {[]string{"cp-1 address-added 10.5.0.51/32"}, []string{}},
+		"no events":                   {want: []string{}},
+		"one node added the VIP":      {events: []truth.Event{added("cp-1", vipPrefix)}, want: []string{"cp-1"}},
+		"a node address is not a VIP": {events: []truth.Event{added("cp-1", "10.5.0.2/24")}, want: []string{}},
+		"handed over": {
+			events: []truth.Event{added("cp-1", vipPrefix), removed("cp-1", vipPrefix), added("cp-2", vipPrefix)},
+			want:   []string{"cp-2"},
+		},
+		"two nodes added the VIP": {
+			events: []truth.Event{added("cp-1", vipPrefix), added("cp-2", vipPrefix)},
+			want:   []string{"cp-1", "cp-2"},
+		},
+		"a powered-off node is not an owner": {
+			events: []truth.Event{added("cp-1", vipPrefix), {Node: "cp-1", Kind: truth.PowerOff, Detail: "-"}},
+			want:   []string{},
+		},
+		"another node's removal": {
+			events: []truth.Event{added("cp-1", vipPrefix), removed("cp-2", vipPrefix)},
+			want:   []string{"cp-1"},
+		},
+		"another VIP": {events: []truth.Event{added("cp-1", "10.5.0.51/32")}, want: []string{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var events []truth.Event
-			for _, e := range row.events {
-				events = append(events, event(e))
-			}
-			if got := vipOwners(events, vip); !slices.Equal(got, row.want) {
+			if got := vipOwners(row.events, vip); !slices.Equal(got, row.want) {
 				t.Errorf("vipOwners(%v) = %v; want %v", row.events, got, row.want)
 			}
 		})
@@ -53,11 +65,15 @@ func TestReadiness(t *testing.T) {
 		line  string
 		done  bool
 	}{
-		{truth.Event{At: 1e9, Node: "cp-1", Kind: truth.PowerOn}, "", false},
-		{truth.Event{At: 2e9, Node: "cp-1", Kind: truth.Booted}, "cp-1 booted (2.0s)", false},
-		{truth.Event{At: 2e9, Node: "cp-1", Kind: truth.Booted}, "", false}, // a second boot is not reported
-		{truth.Event{At: 2e9, Node: "cp-1", Kind: truth.AddressAdded, Detail: "10.5.0.2/24"}, "", false},
-		{truth.Event{At: 3e9, Node: "cp-1", Kind: truth.AddressAdded, Detail: "10.5.0.50/32"}, "10.5.0.50 is owned by cp-1 (3.0s)", true},
+		{event: truth.Event{At: 1e9, Node: "cp-1", Kind: truth.PowerOn}, line: ""},
+		{event: truth.Event{At: 2e9, Node: "cp-1", Kind: truth.Booted}, line: "cp-1 booted (2.0s)"},
+		{event: truth.Event{At: 2e9, Node: "cp-1", Kind: truth.Booted}, line: ""}, // a second boot is not reported
+		{event: truth.Event{At: 2e9, Node: "cp-1", Kind: truth.AddressAdded, Detail: "10.5.0.2/24"}, line: ""},
+		{
+			event: truth.Event{At: 3e9, Node: "cp-1", Kind: truth.AddressAdded, Detail: "10.5.0.50/32"},
+			line:  "10.5.0.50 is owned by cp-1 (3.0s)",
+			done:  true,
+		},
 	}
 	for _, s := range steps {
 		line, err := r.handleEvent(s.event, 0)
@@ -82,13 +98,31 @@ func TestExplainNamespaceError(t *testing.T) {
 		err    error
 		want   string // in the hint
 	}{
-		"a container":                                    {nil, refused, "--privileged"},
-		"too many namespaces":                            {nil, fmt.Errorf("x: %w", unix.ENOSPC), "max_*_namespaces"},
-		"a kernel without namespaces":                    {nil, fmt.Errorf("x: %w", unix.EINVAL), "CONFIG_USER_NS"},
-		"an unrelated error":                             {nil, errors.New("x"), ""},
-		"user namespaces disabled":                       {map[string]string{"user/max_user_namespaces": "0"}, refused, "user.max_user_namespaces=15000"},
-		"unprivileged user namespaces disabled (Debian)": {map[string]string{"kernel/unprivileged_userns_clone": "0"}, refused, "kernel.unprivileged_userns_clone=1"},
-		"restricted by AppArmor (Ubuntu)":                {map[string]string{"kernel/apparmor_restrict_unprivileged_userns": "1"}, refused, "apparmor_restrict_unprivileged_userns=0"},
+		"a container": {err: refused, want: "--privileged"},
+		"too many namespaces": {
+			err:  fmt.Errorf("x: %w", unix.ENOSPC),
+			want: "max_*_namespaces",
+		},
+		"a kernel without namespaces": {
+			err:  fmt.Errorf("x: %w", unix.EINVAL),
+			want: "CONFIG_USER_NS",
+		},
+		"an unrelated error": {err: errors.New("x"), want: ""},
+		"user namespaces disabled": {
+			sysctl: map[string]string{"user/max_user_namespaces": "0"},
+			err:    refused,
+			want:   "user.max_user_namespaces=15000",
+		},
+		"unprivileged user namespaces disabled (Debian)": {
+			sysctl: map[string]string{"kernel/unprivileged_userns_clone": "0"},
+			err:    refused,
+			want:   "kernel.unprivileged_userns_clone=1",
+		},
+		"restricted by AppArmor (Ubuntu)": {
+			sysctl: map[string]string{"kernel/apparmor_restrict_unprivileged_userns": "1"},
+			err:    refused,
+			want:   "apparmor_restrict_unprivileged_userns=0",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if row.sysctl != nil && !needsUserNamespace() {
@@ -144,11 +178,11 @@ func TestLookPath(t *testing.T) {
 		}
 	}
 	for _, row := range []struct{ name, cwd, path, want string }{
-		{"tool", "/", "/nowhere:" + dir, filepath.Join(dir, "tool")},
-		{"./tool", dir, "/nowhere", filepath.Join(dir, "tool")},
-		{"/bin/tool", "/", "", "/bin/tool"},
-		{"text", "/", dir, ""},
-		{"missing", "/", dir, ""},
+		{name: "tool", cwd: "/", path: "/nowhere:" + dir, want: filepath.Join(dir, "tool")},
+		{name: "./tool", cwd: dir, path: "/nowhere", want: filepath.Join(dir, "tool")},
+		{name: "/bin/tool", cwd: "/", want: "/bin/tool"},
+		{name: "text", cwd: "/", path: dir, want: ""},
+		{name: "missing", cwd: "/", path: dir, want: ""},
 	} {
 		got, err := lookPath(row.name, row.cwd, row.path)
 		if got != row.want || (err == nil) != (row.want != "") {
@@ -161,5 +195,23 @@ func TestUndoForeignHostIsIdempotent(t *testing.T) {
 	f := &faultInjector{} // an earlier undo removed the host, and then failed
 	if err := f.setForeignHost(t.Context(), ActiveFault{Fault: faultForeignHost}, false); err != nil {
 		t.Errorf("setForeignHost(off) = %v; want nil", err)
+	}
+}
+
+func TestAPIServerStartTime(t *testing.T) {
+	for _, test := range []struct {
+		name string
+		spec Spec
+		want time.Duration
+	}{
+		{name: "follows the boot time", spec: Spec{BootTime: 10 * time.Second}, want: 10 * time.Second},
+		{name: "short boot time", spec: Spec{BootTime: time.Millisecond}, want: 2500 * time.Millisecond},
+		{name: "long boot time", spec: Spec{BootTime: time.Minute}, want: 25 * time.Second},
+		{name: "explicit", spec: Spec{BootTime: time.Minute, APIServerStartTime: time.Second}, want: time.Second},
+		{name: "disabled", spec: Spec{APIServerStartTime: -1}, want: 0},
+	} {
+		if got := test.spec.apiServerStartTime(); got != test.want {
+			t.Errorf("%s: apiServerStartTime() = %s; want %s", test.name, got, test.want)
+		}
 	}
 }

@@ -3,7 +3,7 @@
 package apiserver_test
 
 import (
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -81,7 +81,7 @@ func configMap(name string, labels map[string]string) *corev1.ConfigMap {
 }
 
 func testNamespaces(t *testing.T, _ *cluster, kube stock) {
-	const want = "default kube-node-lease kube-public kube-system"
+	want := []string{"default", "kube-node-lease", "kube-public", "kube-system"}
 	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		var list corev1.NamespaceList
 		err := kube.Get().Resource("namespaces").Param("fieldSelector", "status.phase=Active").Do(t.Context()).Into(&list)
@@ -89,7 +89,7 @@ func testNamespaces(t *testing.T, _ *cluster, kube stock) {
 		for _, n := range list.Items {
 			got = append(got, n.Name)
 		}
-		if err == nil && strings.Join(got, " ") == want {
+		if err == nil && slices.Equal(got, want) {
 			return
 		}
 		if time.Now().After(deadline) {
@@ -137,11 +137,14 @@ func testLists(t *testing.T, _ *cluster, kube stock) {
 			t.Fatal(err)
 		}
 	}
-	for _, row := range []struct{ labels, fields, want string }{
-		{"of=lists", "", "list-a list-b list-c"},
-		{"of=lists,name notin (list-a)", "", "list-b list-c"},
-		{"", "metadata.name=list-b", "list-b"},
-		{"of=lists", "data.n=1", ""},
+	for _, row := range []struct {
+		labels, fields string
+		want           []string
+	}{
+		{labels: "of=lists", want: []string{"list-a", "list-b", "list-c"}},
+		{labels: "of=lists,name notin (list-a)", want: []string{"list-b", "list-c"}},
+		{fields: "metadata.name=list-b", want: []string{"list-b"}},
+		{labels: "of=lists", fields: "data.n=1", want: nil},
 	} {
 		for _, namespace := range []string{"default", ""} {
 			var list corev1.ConfigMapList
@@ -151,7 +154,7 @@ func testLists(t *testing.T, _ *cluster, kube stock) {
 			for _, item := range list.Items {
 				got = append(got, item.Name)
 			}
-			if err != nil || strings.Join(got, " ") != row.want {
+			if err != nil || !slices.Equal(got, row.want) {
 				t.Errorf("list %+v in namespace %q = %q, %v; want %q", row, namespace, got, err, row.want)
 			}
 		}
@@ -234,7 +237,8 @@ func testCompacted(t *testing.T, c *cluster, kube stock) {
 			t.Fatal(err)
 		}
 	}
-	if e := next(t, kube.watch(t, map[string]string{"resourceVersion": "1"})); e.Type != watch.Error || !apierrors.IsResourceExpired(apierrors.FromObject(e.Object)) {
+	e := next(t, kube.watch(t, map[string]string{"resourceVersion": "1"}))
+	if e.Type != watch.Error || !apierrors.IsResourceExpired(apierrors.FromObject(e.Object)) {
 		t.Errorf("event = %s %v; want an expired version", e.Type, e.Object)
 	}
 }

@@ -160,6 +160,9 @@ func serve(t *testing.T, c *cluster) events {
 // TestServer tests one server, with raw requests and with client-go. Each part has its own objects; the last
 // one stops etcd.
 func TestServer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	c := newCluster(t)
 	serve(t, c)
 	admin := c.stock(t)
@@ -200,17 +203,23 @@ func testAnswers(t *testing.T, c *cluster, _ stock) {
 			path, want string
 			code       int
 		}{
-			{"/readyz", "ok", 200},
-			{"/livez", "ok", 200},
-			{"/readyz?verbose", "[+]informer-sync ok\nreadyz check passed\n", 200},
-			{"/livez?verbose", "[+]etcd ok\nlivez check passed\n", 200},
-			{"/version", `"gitVersion":"v1.36.3"`, 200},
-			{"/version", `"minor":"36"`, 200},
-			{"/api/v1/nodes", `"kind":"NodeList"`, 200},
-			{"/api/v1/events", `"kind":"EventList"`, 200},
-			{"/api/v1", `"name":"pods","singularName":"pod","namespaced":true,"kind":"Pod","verbs":["create","delete","get","list","patch","update","watch"],"shortNames":["po"],"categories":["all"]`, 200},
-			{"/api/v1/nodes/cp-9", `"reason":"NotFound"`, 404},
-			{"/api/v1/secrets", `"reason":"NotFound"`, 404},
+			{path: "/readyz", want: "ok", code: 200},
+			{path: "/livez", want: "ok", code: 200},
+			{path: "/readyz?verbose", want: "[+]informer-sync ok\nreadyz check passed\n", code: 200},
+			{path: "/livez?verbose", want: "[+]etcd ok\nlivez check passed\n", code: 200},
+			{path: "/version", want: `"gitVersion":"v1.36.3"`, code: 200},
+			{path: "/version", want: `"minor":"36"`, code: 200},
+			{path: "/api/v1/nodes", want: `"kind":"NodeList"`, code: 200},
+			{path: "/api/v1/events", want: `"kind":"EventList"`, code: 200},
+			{
+				path: "/api/v1",
+				want: `"name":"pods","singularName":"pod","namespaced":true,"kind":"Pod",` +
+					`"verbs":["create","delete","get","list","patch","update","watch"],` +
+					`"shortNames":["po"],"categories":["all"]`,
+				code: 200,
+			},
+			{path: "/api/v1/nodes/cp-9", want: `"reason":"NotFound"`, code: 404},
+			{path: "/api/v1/secrets", want: `"reason":"NotFound"`, code: 404},
 		} {
 			response, body := c.get(t, known, test.path)
 			if response.StatusCode != test.code || !strings.Contains(body, test.want) {

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (integration || slow)
 
 package apiserver_test
 
@@ -44,9 +44,6 @@ func (c *cluster) probeStage(t *testing.T, client *http.Client) string {
 }
 
 func TestStartupStages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for the server to start")
-	}
 	for _, test := range []struct {
 		name                      string
 		openHealth, authenticated bool

@@ -146,6 +146,9 @@ func (m *member) client(t *testing.T) *clientv3.Client {
 }
 
 func TestMemberRestartsFromDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	members := newMembers(t, 3)
 	for _, m := range members {
 		m.start(t)

@@ -18,7 +18,10 @@ import (
 
 func TestPlan(t *testing.T) {
 	for nodes, want := range map[int]struct{ clusters, first, last int }{
-		3: {1, 3, 3}, 100: {33, 4, 3}, 1000: {333, 4, 3}, 5: {1, 4, 4},
+		3:    {clusters: 1, first: 3, last: 3},
+		100:  {clusters: 33, first: 4, last: 3},
+		1000: {clusters: 333, first: 4, last: 3},
+		5:    {clusters: 1, first: 4, last: 4},
 	} {
 		plan, err := fleet.Plan(nodes)
 		if err != nil || len(plan) != want.clusters || len(plan[0].Nodes) != want.first || len(plan[want.clusters-1].Nodes) != want.last {
@@ -48,7 +51,11 @@ func TestPlan(t *testing.T) {
 // loopback returns a cluster with loopback addresses, which every Linux machine has.
 func loopback(name string, net byte) fleet.Cluster {
 	addr := func(host byte) netip.Addr { return netip.AddrFrom4([4]byte{127, 77, net, host}) }
-	return fleet.Cluster{Name: name, VIP: addr(50), Owner: 1, Nodes: []fleet.Node{{name + "-cp-1", addr(2)}, {name + "-cp-2", addr(3)}, {name + "-cp-3", addr(4)}}}
+	return fleet.Cluster{Name: name, VIP: addr(50), Owner: 1, Nodes: []fleet.Node{
+		{Name: name + "-cp-1", Addr: addr(2)},
+		{Name: name + "-cp-2", Addr: addr(3)},
+		{Name: name + "-cp-3", Addr: addr(4)},
+	}}
 }
 
 func TestFleetRespondsLikeTalos(t *testing.T) {

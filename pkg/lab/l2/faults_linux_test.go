@@ -164,15 +164,60 @@ func TestDisconnectDropsDelayedFrames(t *testing.T) {
 		silence func(s *segment) // a silence while the frames are on their way
 		want    []byte
 	}{
-		"the receiver is cut, frames on its cable":          {"b", In, func(s *segment) { s.ports["b"].Disconnect(); s.ports["b"].Reconnect() }, nil},
-		"the sender is cut, frames on its cable":            {"a", Out, func(s *segment) { s.ports["a"].Disconnect(); s.ports["a"].Reconnect() }, nil},
-		"the sender is cut, frames on the receiver's cable": {"b", In, func(s *segment) { s.ports["a"].Disconnect(); s.ports["a"].Reconnect() }, nil},
-		"the receiver is unplugged":                         {"b", In, func(s *segment) { s.must(s.sw.Unplug("b")); s.must(s.sw.Plug("b")) }, nil},
-		"a partition":                                       {"b", In, func(s *segment) { s.sw.Partition("a", "b") }, nil},
-		"the sender is closed":                              {"a", Out, func(s *segment) { s.must(s.ports["a"].Close()) }, nil},
-		"another port is cut":                               {"b", In, func(s *segment) { s.ports["c"].Disconnect() }, []byte{1, 2}},
-		"a partition in the other direction":                {"b", In, func(s *segment) { s.sw.Partition("b", "a") }, []byte{1, 2}},
-		"the delay is undone, frames still arrive":          {"b", In, func(s *segment) { s.sw.Impair("b", In, Impairment{}) }, []byte{1, 2}},
+		"the receiver is cut, frames on its cable": {
+			port:    "b",
+			way:     In,
+			silence: func(s *segment) { s.ports["b"].Disconnect(); s.ports["b"].Reconnect() },
+			want:    nil,
+		},
+		"the sender is cut, frames on its cable": {
+			port:    "a",
+			way:     Out,
+			silence: func(s *segment) { s.ports["a"].Disconnect(); s.ports["a"].Reconnect() },
+			want:    nil,
+		},
+		"the sender is cut, frames on the receiver's cable": {
+			port:    "b",
+			way:     In,
+			silence: func(s *segment) { s.ports["a"].Disconnect(); s.ports["a"].Reconnect() },
+			want:    nil,
+		},
+		"the receiver is unplugged": {
+			port:    "b",
+			way:     In,
+			silence: func(s *segment) { s.must(s.sw.Unplug("b")); s.must(s.sw.Plug("b")) },
+			want:    nil,
+		},
+		"a partition": {
+			port:    "b",
+			way:     In,
+			silence: func(s *segment) { s.sw.Partition("a", "b") },
+			want:    nil,
+		},
+		"the sender is closed": {
+			port:    "a",
+			way:     Out,
+			silence: func(s *segment) { s.must(s.ports["a"].Close()) },
+			want:    nil,
+		},
+		"another port is cut": {
+			port:    "b",
+			way:     In,
+			silence: func(s *segment) { s.ports["c"].Disconnect() },
+			want:    []byte{1, 2},
+		},
+		"a partition in the other direction": {
+			port:    "b",
+			way:     In,
+			silence: func(s *segment) { s.sw.Partition("b", "a") },
+			want:    []byte{1, 2},
+		},
+		"the delay is undone, frames still arrive": {
+			port:    "b",
+			way:     In,
+			silence: func(s *segment) { s.sw.Impair("b", In, Impairment{}) },
+			want:    []byte{1, 2},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			// The silence must happen before the frames are due, but the kernel can take long to close or
@@ -225,13 +270,18 @@ func TestLoseARP(t *testing.T) {
 		frame []byte
 		comes bool
 	}{
-		{"no fault", func() {}, garp, true},
-		{"of another port", func() { s.sw.DropGratuitousARP("c", watched) }, garp, true},
-		{"of this port", func() { s.sw.DropGratuitousARP("a", watched) }, garp, false},
-		{"another address", func() {}, other, true},
-		{"undone", func() { s.sw.DropGratuitousARP("a"); s.sw.DropGratuitousARP("c") }, garp, true},
-		{"of every port", func() { s.sw.DropGratuitousARP("", watched) }, garp, false},
-		{"undone again", func() { s.sw.DropGratuitousARP("") }, garp, true},
+		{what: "no fault", do: func() {}, frame: garp, comes: true},
+		{what: "of another port", do: func() { s.sw.DropGratuitousARP("c", watched) }, frame: garp, comes: true},
+		{what: "of this port", do: func() { s.sw.DropGratuitousARP("a", watched) }, frame: garp},
+		{what: "another address", do: func() {}, frame: other, comes: true},
+		{
+			what:  "undone",
+			do:    func() { s.sw.DropGratuitousARP("a"); s.sw.DropGratuitousARP("c") },
+			frame: garp,
+			comes: true,
+		},
+		{what: "of every port", do: func() { s.sw.DropGratuitousARP("", watched) }, frame: garp},
+		{what: "undone again", do: func() { s.sw.DropGratuitousARP("") }, frame: garp, comes: true},
 	} {
 		step.do()
 		from.write(step.frame)

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 func TestParseSourceAddrs(t *testing.T) {
@@ -16,19 +18,40 @@ func TestParseSourceAddrs(t *testing.T) {
 	}
 	for name, row := range map[string]struct {
 		frame []byte
-		want  string // addresses; "" means none
+		want  []string
 	}{
-		"an IPv4 packet is from its sender":          {frame(t, ethernet4, ipv4Head, tcpHead, "12", tcpTail), "10.5.0.50"},
-		"an ARP message is from its sender":          {frame(t, arpHead, "0a050032", arpTail), "10.5.0.50"},
-		"an ARP message that is cut short":           {frame(t, arpHead), ""},
-		"an IPv6 packet is from its sender":          {frame(t, ethernet6, head6("06", vip6), tcpHead), "fd10:5::50"},
-		"an advertisement is for its target, too":    {frame(t, ethernet6, head6("3a", node6), "88000000"+"20000000", vip6), "fd10:5::2 fd10:5::50"},
-		"a solicitation is not for its target":       {frame(t, ethernet6, head6("3a", node6), "87000000"+"00000000", vip6), "fd10:5::2"},
-		"an advertisement that is cut short":         {frame(t, ethernet6, head6("3a", node6), "88000000"), "fd10:5::2"},
-		"an IPv6 packet that is cut short":           {frame(t, ethernet6, "60000000"), ""},
-		"an IPv4 packet that is cut short":           {frame(t, ethernet4, "45000028"), ""},
-		"a frame of another type is from no address": {frame(t, strings.TrimSuffix(ethernet4, "0800"), "88b5", node6), ""},
-		"an empty frame is from no address":          {nil, ""},
+		"an IPv4 packet is from its sender": {
+			frame: frame(t, ethernet4, ipv4Head, tcpHead, "12", tcpTail),
+			want:  []string{"10.5.0.50"},
+		},
+		"an ARP message is from its sender": {
+			frame: frame(t, arpHead, "0a050032", arpTail),
+			want:  []string{"10.5.0.50"},
+		},
+		"an ARP message that is cut short": {frame: frame(t, arpHead), want: nil},
+		"an IPv6 packet is from its sender": {
+			frame: frame(t, ethernet6, head6("06", vip6), tcpHead),
+			want:  []string{"fd10:5::50"},
+		},
+		"an advertisement is for its target, too": {
+			frame: frame(t, ethernet6, head6("3a", node6), "88000000"+"20000000", vip6),
+			want:  []string{"fd10:5::2", "fd10:5::50"},
+		},
+		"a solicitation is not for its target": {
+			frame: frame(t, ethernet6, head6("3a", node6), "87000000"+"00000000", vip6),
+			want:  []string{"fd10:5::2"},
+		},
+		"an advertisement that is cut short": {
+			frame: frame(t, ethernet6, head6("3a", node6), "88000000"),
+			want:  []string{"fd10:5::2"},
+		},
+		"an IPv6 packet that is cut short": {frame: frame(t, ethernet6, "60000000"), want: nil},
+		"an IPv4 packet that is cut short": {frame: frame(t, ethernet4, "45000028"), want: nil},
+		"a frame of another type is from no address": {
+			frame: frame(t, strings.TrimSuffix(ethernet4, "0800"), "88b5", node6),
+			want:  nil,
+		},
+		"an empty frame is from no address": {want: nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []string
@@ -38,8 +61,8 @@ func TestParseSourceAddrs(t *testing.T) {
 					got = append(got, a.String())
 				}
 			}
-			if text := strings.Join(got, " "); text != row.want {
-				t.Errorf("parseSourceAddrs(%x) = %q; want %q", row.frame, text, row.want)
+			if diff := cmp.Diff(row.want, got); diff != "" {
+				t.Errorf("parseSourceAddrs(%x) (-want +got):\n%s", row.frame, diff)
 			}
 		})
 	}

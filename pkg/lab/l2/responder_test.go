@@ -27,26 +27,60 @@ func frame(t *testing.T, parts ...string) []byte {
 func TestParseSYNACK(t *testing.T) {
 	vip := netip.MustParseAddrPort("10.5.0.50:6443")
 	ethernet6 := strings.TrimSuffix(ethernet4, "0800") + "86dd"
+	fragmentHead := strings.Replace(ipv4Head, "00000000"+"4006", "00000005"+"4006", 1)
 	ipv6Head := "60000000" + "0014" + "06" + "40" + "fd000000000000000000000000000050" + "fd000000000000000000000000000001"
 	for name, row := range map[string]struct {
 		frame []byte
 		want  netip.AddrPort // the zero value means none
 	}{
-		"SYN and ACK":                   {frame(t, ethernet4, ipv4Head, tcpHead, "12", tcpTail), vip},
-		"SYN alone":                     {frame(t, ethernet4, ipv4Head, tcpHead, "02", tcpTail), netip.AddrPort{}},
-		"ACK alone":                     {frame(t, ethernet4, ipv4Head, tcpHead, "10", tcpTail), netip.AddrPort{}},
-		"RST and ACK (refused)":         {frame(t, ethernet4, ipv4Head, tcpHead, "14", tcpTail), netip.AddrPort{}},
-		"SYN, ACK and RST":              {frame(t, ethernet4, ipv4Head, tcpHead, "16", tcpTail), netip.AddrPort{}},
-		"an IPv4 header with options":   {frame(t, ethernet4, "46", ipv4Head[2:], "01010101", tcpHead, "12", tcpTail), vip},
-		"a later fragment":              {frame(t, ethernet4, strings.Replace(ipv4Head, "00000000"+"4006", "00000005"+"4006", 1), tcpHead, "12", tcpTail), netip.AddrPort{}},
-		"UDP":                           {frame(t, ethernet4, strings.Replace(ipv4Head, "4006", "4011", 1), tcpHead, "12", tcpTail), netip.AddrPort{}},
-		"truncated in the TCP header":   {frame(t, ethernet4, ipv4Head, tcpHead), netip.AddrPort{}},
-		"IPv6":                          {frame(t, ethernet6, ipv6Head, tcpHead, "12", tcpTail), netip.MustParseAddrPort("[fd00::50]:6443")},
-		"ARP":                           {frame(t, "ffffffffffff", "020000000032", "0806", "0001"), netip.AddrPort{}},
-		"an IPv4 header length of 0":    {frame(t, ethernet4, "40", ipv4Head[2:], tcpHead, "12", tcpTail), netip.AddrPort{}},
-		"an IPv4 header beyond the end": {frame(t, ethernet4, "4f", ipv4Head[2:], tcpHead, "12", tcpTail), netip.AddrPort{}},
-		"an empty frame":                {nil, netip.AddrPort{}},
-		"an IPv6 type without a header": {frame(t, ethernet6, "60"), netip.AddrPort{}},
+		"SYN and ACK": {frame: frame(t, ethernet4, ipv4Head, tcpHead, "12", tcpTail), want: vip},
+		"SYN alone": {
+			frame: frame(t, ethernet4, ipv4Head, tcpHead, "02", tcpTail),
+			want:  netip.AddrPort{},
+		},
+		"ACK alone": {
+			frame: frame(t, ethernet4, ipv4Head, tcpHead, "10", tcpTail),
+			want:  netip.AddrPort{},
+		},
+		"RST and ACK (refused)": {
+			frame: frame(t, ethernet4, ipv4Head, tcpHead, "14", tcpTail),
+			want:  netip.AddrPort{},
+		},
+		"SYN, ACK and RST": {
+			frame: frame(t, ethernet4, ipv4Head, tcpHead, "16", tcpTail),
+			want:  netip.AddrPort{},
+		},
+		"an IPv4 header with options": {
+			frame: frame(t, ethernet4, "46", ipv4Head[2:], "01010101", tcpHead, "12", tcpTail),
+			want:  vip,
+		},
+		"a later fragment": {
+			frame: frame(t, ethernet4, fragmentHead, tcpHead, "12", tcpTail),
+			want:  netip.AddrPort{},
+		},
+		"UDP": {
+			frame: frame(t, ethernet4, strings.Replace(ipv4Head, "4006", "4011", 1), tcpHead, "12", tcpTail),
+			want:  netip.AddrPort{},
+		},
+		"truncated in the TCP header": {frame: frame(t, ethernet4, ipv4Head, tcpHead), want: netip.AddrPort{}},
+		"IPv6": {
+			frame: frame(t, ethernet6, ipv6Head, tcpHead, "12", tcpTail),
+			want:  netip.MustParseAddrPort("[fd00::50]:6443"),
+		},
+		"ARP": {
+			frame: frame(t, "ffffffffffff", "020000000032", "0806", "0001"),
+			want:  netip.AddrPort{},
+		},
+		"an IPv4 header length of 0": {
+			frame: frame(t, ethernet4, "40", ipv4Head[2:], tcpHead, "12", tcpTail),
+			want:  netip.AddrPort{},
+		},
+		"an IPv4 header beyond the end": {
+			frame: frame(t, ethernet4, "4f", ipv4Head[2:], tcpHead, "12", tcpTail),
+			want:  netip.AddrPort{},
+		},
+		"an empty frame":                {want: netip.AddrPort{}},
+		"an IPv6 type without a header": {frame: frame(t, ethernet6, "60"), want: netip.AddrPort{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, ok := parseSYNACK(row.frame)

@@ -30,18 +30,44 @@ func TestTalosAcceptsMachineConfig(t *testing.T) {
 		vips                 []VIP
 		legacy               bool
 	}{
-		{"documents since v1.12", "v1.13.9", "", []VIP{{firstVIP, "eth0"}}, false},
-		{"legacy before", "v1.11.2", "", []VIP{{firstVIP, "eth0"}}, true},
-		{"the oldest version", "v1.8.0", "", []VIP{{firstVIP, "eth0"}}, true},
-		{"legacy when asked for", "v1.13.9", "legacy", []VIP{{firstVIP, "eth0"}}, true},
-		{"no VIP", "v1.13.9", "", nil, false},
-		{"a VIP on a link and one on its VLAN, documents", "v1.13.9", "", []VIP{{firstVIP, "eth0"}, {vip2, "eth0.100"}}, false},
-		{"two VIPs on a link, documents", "v1.13.9", "", []VIP{{firstVIP, "eth0"}, {vip2, "eth0"}, {vip3, "eth0"}}, false},
-		{"two VIPs on a link, legacy", "v1.13.9", "legacy", []VIP{{firstVIP, "eth0"}, {vip2, "eth0"}}, true},
-		{"a VLAN, documents", "v1.13.9", "", []VIP{{firstVIP, "eth0.100"}, {vip2, "eth0.100"}}, false},
-		{"a VLAN, legacy", "v1.11.2", "", []VIP{{firstVIP, "eth0"}, {vip2, "eth0.100"}}, true},
-		{"a link that does not exist, documents", "v1.13.9", "", []VIP{{firstVIP, "eth9"}}, false},
-		{"a link that does not exist, legacy", "v1.13.9", "legacy", []VIP{{firstVIP, "eth9"}}, true},
+		{name: "documents since v1.12", version: "v1.13.9", vips: []VIP{{firstVIP, "eth0"}}},
+		{name: "legacy before", version: "v1.11.2", vips: []VIP{{firstVIP, "eth0"}}, legacy: true},
+		{name: "the oldest version", version: "v1.8.0", vips: []VIP{{firstVIP, "eth0"}}, legacy: true},
+		{
+			name:    "legacy when asked for",
+			version: "v1.13.9",
+			style:   "legacy",
+			vips:    []VIP{{firstVIP, "eth0"}},
+			legacy:  true,
+		},
+		{name: "no VIP", version: "v1.13.9"},
+		{
+			name:    "a VIP on a link and one on its VLAN, documents",
+			version: "v1.13.9",
+			vips:    []VIP{{firstVIP, "eth0"}, {vip2, "eth0.100"}},
+		},
+		{
+			name:    "two VIPs on a link, documents",
+			version: "v1.13.9",
+			vips:    []VIP{{firstVIP, "eth0"}, {vip2, "eth0"}, {vip3, "eth0"}},
+		},
+		{
+			name:    "two VIPs on a link, legacy",
+			version: "v1.13.9",
+			style:   "legacy",
+			vips:    []VIP{{firstVIP, "eth0"}, {vip2, "eth0"}},
+			legacy:  true,
+		},
+		{name: "a VLAN, documents", version: "v1.13.9", vips: []VIP{{firstVIP, "eth0.100"}, {vip2, "eth0.100"}}},
+		{name: "a VLAN, legacy", version: "v1.11.2", vips: []VIP{{firstVIP, "eth0"}, {vip2, "eth0.100"}}, legacy: true},
+		{name: "a link that does not exist, documents", version: "v1.13.9", vips: []VIP{{firstVIP, "eth9"}}},
+		{
+			name:    "a link that does not exist, legacy",
+			version: "v1.13.9",
+			style:   "legacy",
+			vips:    []VIP{{firstVIP, "eth9"}},
+			legacy:  true,
+		},
 	}
 	secrets, err := pki.New("v1.13.9", time.Now())
 	if err != nil {

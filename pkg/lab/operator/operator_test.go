@@ -83,7 +83,10 @@ func (s server) client(t *testing.T) *clientv3.Client {
 }
 
 // run starts the operator of a node and stops it when the test ends.
-func (s server) run(t *testing.T, name string, w *wire, gate operator.Gate, dial func(context.Context) (*clientv3.Client, error), changes ...func(*operator.Config)) *node {
+func (s server) run(
+	t *testing.T, name string, w *wire, gate operator.Gate,
+	dial func(context.Context) (*clientv3.Client, error), changes ...func(*operator.Config),
+) *node {
 	t.Helper()
 	if dial == nil {
 		dial = func(context.Context) (*clientv3.Client, error) { return etcd.NewClient(s.files, s.endpoint) }

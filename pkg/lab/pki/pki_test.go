@@ -123,14 +123,17 @@ func TestTalosAPIChecksClientCertificates(t *testing.T) {
 		config *tls.Config
 		ok     bool
 	}{
-		{"a reader", reader, true},
-		{"another node's proxy, by host name", proxy, true},
-		{"an expired administrator", talosClient(t, config(cluster, "os:admin", -time.Minute), "10.5.0.2"), false},
-		{"an administrator of another cluster", stranger, false},
-		{"a client without certificate", nobody, false},
-		{"a client with a server's certificate", alsoServer, false},
-		{"a client with TLS 1.2 only", old, false},
-		{"a client that expects another address", misnamed, false},
+		{client: "a reader", config: reader, ok: true},
+		{client: "another node's proxy, by host name", config: proxy, ok: true},
+		{
+			client: "an expired administrator",
+			config: talosClient(t, config(cluster, "os:admin", -time.Minute), "10.5.0.2"),
+		},
+		{client: "an administrator of another cluster", config: stranger},
+		{client: "a client without certificate", config: nobody},
+		{client: "a client with a server's certificate", config: alsoServer},
+		{client: "a client with TLS 1.2 only", config: old},
+		{client: "a client that expects another address", config: misnamed},
 	} {
 		serverErr, clientErr := handshake(t, server, test.config)
 		if ok := serverErr == nil && clientErr == nil; ok != test.ok {
@@ -294,10 +297,10 @@ func TestInvalidServerCertificates(t *testing.T) {
 		ttl     time.Duration
 		want    string // in the client's error, "" for none
 	}{
-		{"its own", cluster, "cp-1", time.Hour, ""},
-		{"an expired one", cluster, "cp-1", -time.Hour, "certificate has expired"},
-		{"another cluster's", other, "cp-1", time.Hour, "signed by unknown authority"},
-		{"one without names", cluster, "", time.Hour, "doesn't contain any IP SANs"},
+		{name: "its own", cluster: cluster, host: "cp-1", ttl: time.Hour, want: ""},
+		{name: "an expired one", cluster: cluster, host: "cp-1", ttl: -time.Hour, want: "certificate has expired"},
+		{name: "another cluster's", cluster: other, host: "cp-1", ttl: time.Hour, want: "signed by unknown authority"},
+		{name: "one without names", cluster: cluster, ttl: time.Hour, want: "doesn't contain any IP SANs"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			ips := nodeIPs

@@ -21,16 +21,57 @@ var everyRole = []role.Role{role.Admin, role.Operator, role.Reader, role.EtcdBac
 func TestRolesOfMethods(t *testing.T) {
 	for _, row := range []struct {
 		roles   []role.Role
-		methods string
+		methods []string
 	}{
-		{[]role.Role{role.Admin, role.Operator, role.Reader}, `cosi.resource.State/Get cosi.resource.State/List cosi.resource.State/Watch
-			time.TimeService/Time cluster.ClusterService/HealthCheck Version Hostname SystemStat ServiceList Events Dmesg Logs LogsContainers Containers Netstat`},
-		{[]role.Role{role.Admin, role.Operator}, `Reboot Shutdown ServiceStart ServiceStop ServiceRestart PacketCapture EtcdAlarmDisarm EtcdDefragment`},
-		{everyRole, `EtcdMemberList EtcdStatus EtcdAlarmList`},
-		{[]role.Role{role.Admin, role.Operator, role.EtcdBackup}, `EtcdSnapshot`},
-		{[]role.Role{role.Admin}, `cosi.resource.State/Create Read Reset EtcdForfeitLeadership EtcdRemoveMemberByID machine.DebugService/ContainerRun NotYetKnown`},
+		{
+			roles: []role.Role{role.Admin, role.Operator, role.Reader},
+			methods: []string{
+				"cosi.resource.State/Get",
+				"cosi.resource.State/List",
+				"cosi.resource.State/Watch",
+				"time.TimeService/Time",
+				"cluster.ClusterService/HealthCheck",
+				"Version",
+				"Hostname",
+				"SystemStat",
+				"ServiceList",
+				"Events",
+				"Dmesg",
+				"Logs",
+				"LogsContainers",
+				"Containers",
+				"Netstat",
+			},
+		},
+		{
+			roles: []role.Role{role.Admin, role.Operator},
+			methods: []string{
+				"Reboot",
+				"Shutdown",
+				"ServiceStart",
+				"ServiceStop",
+				"ServiceRestart",
+				"PacketCapture",
+				"EtcdAlarmDisarm",
+				"EtcdDefragment",
+			},
+		},
+		{roles: everyRole, methods: []string{"EtcdMemberList", "EtcdStatus", "EtcdAlarmList"}},
+		{roles: []role.Role{role.Admin, role.Operator, role.EtcdBackup}, methods: []string{"EtcdSnapshot"}},
+		{
+			roles: []role.Role{role.Admin},
+			methods: []string{
+				"cosi.resource.State/Create",
+				"Read",
+				"Reset",
+				"EtcdForfeitLeadership",
+				"EtcdRemoveMemberByID",
+				"machine.DebugService/ContainerRun",
+				"NotYetKnown",
+			},
+		},
 	} {
-		for _, method := range strings.Fields(row.methods) {
+		for _, method := range row.methods {
 			if !strings.Contains(method, "/") {
 				method = "machine.MachineService/" + method
 			}
@@ -45,7 +86,15 @@ func TestRolesOfMethods(t *testing.T) {
 
 // siderolabs/talos#10824.
 func TestOldReleasesHideEtcdFromReaders(t *testing.T) {
-	for version, hides := range map[string]bool{"v1.8.0": true, "v1.9.5": true, "v1.9.6": false, "v1.10.0": true, "v1.10.1": false, "v1.13.9": false, "": false} {
+	for version, hides := range map[string]bool{
+		"v1.8.0":  true,
+		"v1.9.5":  true,
+		"v1.9.6":  false,
+		"v1.10.0": true,
+		"v1.10.1": false,
+		"v1.13.9": false,
+		"":        false,
+	} {
 		for method, hidden := range map[string]bool{"EtcdStatus": hides, "EtcdAlarmList": hides, "EtcdMemberList": false} {
 			if may := (Config{TalosVersion: version}).allowedRoles("/machine.MachineService/" + method).Includes(role.Reader); may == hidden {
 				t.Errorf("%s: os:reader can call %s: %t; want %t", version, method, may, !hidden)
@@ -66,20 +115,35 @@ func TestRolesOverTheWire(t *testing.T) {
 			roles []role.Role
 			call  func(context.Context) error
 		}{
-			"Version": {[]role.Role{role.Admin, role.Operator, role.Reader}, func(ctx context.Context) error { _, err := cl.Version(ctx); return err }},
-			"Reboot":  {[]role.Role{role.Admin, role.Operator}, func(ctx context.Context) error { return cl.Reboot(ctx) }},
-			"Hostname of a node by name": {[]role.Role{role.Admin, role.Operator, role.Reader}, func(ctx context.Context) error {
-				_, err := cl.MachineClient.Hostname(ctx, &emptypb.Empty{})
-				return err
-			}},
-			"List of a type": {[]role.Role{role.Admin, role.Operator, role.Reader}, func(ctx context.Context) error {
-				_, err := cl.COSI.List(ctx, network.NewLinkStatus(network.NamespaceName, "").Metadata())
-				return err
-			}},
-			"List of a sensitive type": {[]role.Role{role.Admin}, func(ctx context.Context) error {
-				_, err := cl.COSI.List(ctx, network.NewOperatorSpec(network.NamespaceName, "").Metadata())
-				return err
-			}},
+			"Version": {
+				roles: []role.Role{role.Admin, role.Operator, role.Reader},
+				call:  func(ctx context.Context) error { _, err := cl.Version(ctx); return err },
+			},
+			"Reboot": {
+				roles: []role.Role{role.Admin, role.Operator},
+				call:  func(ctx context.Context) error { return cl.Reboot(ctx) },
+			},
+			"Hostname of a node by name": {
+				roles: []role.Role{role.Admin, role.Operator, role.Reader},
+				call: func(ctx context.Context) error {
+					_, err := cl.MachineClient.Hostname(ctx, &emptypb.Empty{})
+					return err
+				},
+			},
+			"List of a type": {
+				roles: []role.Role{role.Admin, role.Operator, role.Reader},
+				call: func(ctx context.Context) error {
+					_, err := cl.COSI.List(ctx, network.NewLinkStatus(network.NamespaceName, "").Metadata())
+					return err
+				},
+			},
+			"List of a sensitive type": {
+				roles: []role.Role{role.Admin},
+				call: func(ctx context.Context) error {
+					_, err := cl.COSI.List(ctx, network.NewOperatorSpec(network.NamespaceName, "").Metadata())
+					return err
+				},
+			},
 		} {
 			if err, want := row.call(t.Context()), slices.Contains(row.roles, r); isNotAuthorized(err) == want || want && err != nil {
 				t.Errorf("%s as %s = %v; want it allowed: %v", name, r, err, want)
@@ -103,15 +167,29 @@ func TestClientsCannotWrite(t *testing.T) {
 
 func TestUnknownTypesAndNamespacesAreDenied(t *testing.T) {
 	cl := newFleet(t, "127.0.0.1").client("127.0.0.1", string(role.Admin))
-	for want, md := range map[string]resource.Metadata{
-		`resource type "BGPStatuses.net.talos.dev" is not supported`: resource.NewMetadata("network", "BGPStatuses.net.talos.dev", "x", resource.VersionUndefined),
-		`namespace "nowhere" is not supported`:                       resource.NewMetadata("nowhere", network.AddressStatusType, "x", resource.VersionUndefined),
-		// The type is checked first.
-		`resource type "Nothings.talos.dev" is not supported`: resource.NewMetadata("nowhere", "Nothings.talos.dev", "x", resource.VersionUndefined),
+	for _, tt := range []struct{ name, namespace, resourceType, want string }{
+		{
+			name:         "unknown type",
+			namespace:    "network",
+			resourceType: "BGPStatuses.net.talos.dev",
+			want:         `resource type "BGPStatuses.net.talos.dev" is not supported`,
+		},
+		{
+			name:         "unknown namespace",
+			namespace:    "nowhere",
+			resourceType: network.AddressStatusType,
+			want:         `namespace "nowhere" is not supported`,
+		},
+		{
+			name:         "the type is checked first",
+			namespace:    "nowhere",
+			resourceType: "Nothings.talos.dev",
+			want:         `resource type "Nothings.talos.dev" is not supported`,
+		},
 	} {
-		_, err := cl.COSI.Get(t.Context(), md)
-		if status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), want) {
-			t.Errorf("Get(%s) = %v; want PermissionDenied with %q", md, err, want)
+		_, err := cl.COSI.Get(t.Context(), resource.NewMetadata(tt.namespace, tt.resourceType, "x", resource.VersionUndefined))
+		if status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: Get() = %v; want PermissionDenied with %q", tt.name, err, tt.want)
 		}
 	}
 	if _, err := cl.COSI.Get(t.Context(), network.NewLinkStatus(network.NamespaceName, "eth9").Metadata()); !state.IsNotFoundError(err) {

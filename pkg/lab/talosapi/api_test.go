@@ -154,7 +154,8 @@ func TestMachineServiceResponses(t *testing.T) {
 		t.Errorf("CPU seconds per CPU = %v; want the uptime of this test's node", uptime)
 	}
 	_, err = cl.ServiceRestart(t.Context(), "etcd")
-	if got, want := client.Status(err).Message(), `service "etcd" doesn't support restart operation via API`; got != want || client.StatusCode(err) != codes.Unknown {
+	const want = `service "etcd" doesn't support restart operation via API`
+	if client.Status(err).Message() != want || client.StatusCode(err) != codes.Unknown {
 		t.Errorf("ServiceRestart(etcd) = %v; want Unknown %q", err, want)
 	}
 	reboot, err := cl.RebootWithResponse(t.Context(), client.WithRebootMode(machine.RebootRequest_FORCE))
@@ -188,11 +189,20 @@ func TestRouting(t *testing.T) {
 		want []string
 		errs int
 	}{
-		{"none", t.Context(), []string{"=node-127.0.0.1"}, 0},
-		{"node, itself", client.WithNode(t.Context(), "127.0.0.1"), []string{"=node-127.0.0.1"}, 0},
-		{"node, another", client.WithNode(t.Context(), "127.0.0.2"), []string{"=node-127.0.0.2"}, 0},
-		{"nodes", client.WithNodes(t.Context(), "127.0.0.1", "127.0.0.2"), []string{"127.0.0.1=node-127.0.0.1", "127.0.0.2=node-127.0.0.2"}, 0},
-		{"nodes, one of them dead", client.WithNodes(t.Context(), "127.0.0.2", "127.0.0.3"), []string{"127.0.0.2=node-127.0.0.2"}, 1},
+		{name: "none", ctx: t.Context(), want: []string{"=node-127.0.0.1"}},
+		{name: "node, itself", ctx: client.WithNode(t.Context(), "127.0.0.1"), want: []string{"=node-127.0.0.1"}},
+		{name: "node, another", ctx: client.WithNode(t.Context(), "127.0.0.2"), want: []string{"=node-127.0.0.2"}},
+		{
+			name: "nodes",
+			ctx:  client.WithNodes(t.Context(), "127.0.0.1", "127.0.0.2"),
+			want: []string{"127.0.0.1=node-127.0.0.1", "127.0.0.2=node-127.0.0.2"},
+		},
+		{
+			name: "nodes, one of them dead",
+			ctx:  client.WithNodes(t.Context(), "127.0.0.2", "127.0.0.3"),
+			want: []string{"127.0.0.2=node-127.0.0.2"},
+			errs: 1,
+		},
 	} {
 		if got, errs := hosts(tt.ctx); !slices.Equal(got, tt.want) || errs != tt.errs {
 			t.Errorf("Hostname for %s = %q and %d errors; want %q and %d", tt.name, got, errs, tt.want, tt.errs)
@@ -268,11 +278,15 @@ func TestEvents(t *testing.T) {
 		opt  client.EventsOptionFunc
 		want []string
 	}{
-		{"all past events", client.WithTailEvents(-1), phases},
-		{"the last event", client.WithTailEvents(1), phases[2:]},
-		{"events after an ID", client.WithTailID(ids[0]), phases[1:]},
-		{"the events of one actor", func(r *machine.EventsRequest) { r.TailEvents, r.WithActorId = -1, "me" }, []string{"mine"}},
-		{"the last hour", client.WithTailDuration(time.Hour), phases},
+		{name: "all past events", opt: client.WithTailEvents(-1), want: phases},
+		{name: "the last event", opt: client.WithTailEvents(1), want: phases[2:]},
+		{name: "events after an ID", opt: client.WithTailID(ids[0]), want: phases[1:]},
+		{
+			name: "the events of one actor",
+			opt:  func(r *machine.EventsRequest) { r.TailEvents, r.WithActorId = -1, "me" },
+			want: []string{"mine"},
+		},
+		{name: "the last hour", opt: client.WithTailDuration(time.Hour), want: phases},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		ch := make(chan client.EventResult)

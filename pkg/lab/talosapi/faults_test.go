@@ -121,22 +121,78 @@ func TestFaultOnTheWire(t *testing.T) {
 		}
 	}
 	for _, tt := range []struct {
-		name string
-		set  func(on bool)
-		code codes.Code
-		says string // in the error of a new connection
-		open codes.Code
+		name         string
+		set          func(on bool)
+		wantNewCode  codes.Code
+		wantError    string // in the error of a new connection
+		wantOpenCode codes.Code
 	}{
-		{"it hangs before TLS", func(on bool) { faults.SetHanging(FromAccept, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
-		{"it hangs after the handshake", func(on bool) { faults.SetHanging(FromHandshake, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
-		{"it is slow before TLS", func(on bool) { faults.SetThrottled(FromAccept, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
-		{"it is slow after the handshake", func(on bool) { faults.SetThrottled(FromHandshake, on) }, codes.DeadlineExceeded, "", codes.DeadlineExceeded},
-		{"it does not speak TLS", func(on bool) { faults.SetGarbageResponses(FromAccept, on) }, codes.Unavailable, "first record does not look like a TLS handshake", codes.Unavailable},
-		{"it does not speak HTTP/2", func(on bool) { faults.SetGarbageResponses(FromHandshake, on) }, codes.Unavailable, "server preface", codes.Unavailable},
-		{"its certificate expired", show(expired), codes.Unavailable, "certificate has expired", codes.OK},
-		{"its certificate is from another cluster", show(alien), codes.Unavailable, "certificate signed by unknown authority", codes.OK},
-		{"its certificate has no names", show(nameless), codes.Unavailable, "doesn't contain any IP SANs", codes.OK},
-		{"its answers are too long", faults.SetOversizeResponses, codes.ResourceExhausted, "received message larger than max (4194", codes.ResourceExhausted},
+		{
+			name:         "it hangs before TLS",
+			set:          func(on bool) { faults.SetHanging(FromAccept, on) },
+			wantNewCode:  codes.DeadlineExceeded,
+			wantOpenCode: codes.DeadlineExceeded,
+		},
+		{
+			name:         "it hangs after the handshake",
+			set:          func(on bool) { faults.SetHanging(FromHandshake, on) },
+			wantNewCode:  codes.DeadlineExceeded,
+			wantOpenCode: codes.DeadlineExceeded,
+		},
+		{
+			name:         "it is slow before TLS",
+			set:          func(on bool) { faults.SetThrottled(FromAccept, on) },
+			wantNewCode:  codes.DeadlineExceeded,
+			wantOpenCode: codes.DeadlineExceeded,
+		},
+		{
+			name:         "it is slow after the handshake",
+			set:          func(on bool) { faults.SetThrottled(FromHandshake, on) },
+			wantNewCode:  codes.DeadlineExceeded,
+			wantOpenCode: codes.DeadlineExceeded,
+		},
+		{
+			name:         "it does not speak TLS",
+			set:          func(on bool) { faults.SetGarbageResponses(FromAccept, on) },
+			wantNewCode:  codes.Unavailable,
+			wantError:    "first record does not look like a TLS handshake",
+			wantOpenCode: codes.Unavailable,
+		},
+		{
+			name:         "it does not speak HTTP/2",
+			set:          func(on bool) { faults.SetGarbageResponses(FromHandshake, on) },
+			wantNewCode:  codes.Unavailable,
+			wantError:    "server preface",
+			wantOpenCode: codes.Unavailable,
+		},
+		{
+			name:         "its certificate expired",
+			set:          show(expired),
+			wantNewCode:  codes.Unavailable,
+			wantError:    "certificate has expired",
+			wantOpenCode: codes.OK,
+		},
+		{
+			name:         "its certificate is from another cluster",
+			set:          show(alien),
+			wantNewCode:  codes.Unavailable,
+			wantError:    "certificate signed by unknown authority",
+			wantOpenCode: codes.OK,
+		},
+		{
+			name:         "its certificate has no names",
+			set:          show(nameless),
+			wantNewCode:  codes.Unavailable,
+			wantError:    "doesn't contain any IP SANs",
+			wantOpenCode: codes.OK,
+		},
+		{
+			name:         "its answers are too long",
+			set:          faults.SetOversizeResponses,
+			wantNewCode:  codes.ResourceExhausted,
+			wantError:    "received message larger than max (4194",
+			wantOpenCode: codes.ResourceExhausted,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			open := c.client("127.0.0.1", "os:reader")
@@ -144,11 +200,12 @@ func TestFaultOnTheWire(t *testing.T) {
 				t.Fatalf("Version before = %v; want nil", err)
 			}
 			tt.set(true)
-			if err := c.version(t, open, tt.open); status.Code(err) != tt.open {
-				t.Errorf("Version on an open connection = %v; want %v", err, tt.open)
+			if err := c.version(t, open, tt.wantOpenCode); status.Code(err) != tt.wantOpenCode {
+				t.Errorf("Version on an open connection = %v; want %v", err, tt.wantOpenCode)
 			}
-			if err := c.version(t, nil, tt.code); status.Code(err) != tt.code || !strings.Contains(err.Error(), tt.says) {
-				t.Errorf("Version on a new connection = %v; want %v: ...%s", err, tt.code, tt.says)
+			err := c.version(t, nil, tt.wantNewCode)
+			if status.Code(err) != tt.wantNewCode || !strings.Contains(err.Error(), tt.wantError) {
+				t.Errorf("Version on a new connection = %v; want %v: ...%s", err, tt.wantNewCode, tt.wantError)
 			}
 			tt.set(false)
 			if err := c.version(t, nil, codes.OK); err != nil {

@@ -23,19 +23,25 @@ func TestParseSockets(t *testing.T) {
 		name, line string
 		want       *machine.ConnectRecord
 	}{
-		{"a connection to an etcd peer",
-			"   1: 0200050A:C350 0300050A:094C 01 00000010:00000020 01:00000014 00000003  1000        7 4242 2 00000000deadbeef 20 4 30 10 -1\n",
-			&machine.ConnectRecord{
+		{
+			name: "a connection to an etcd peer",
+			line: "   1: 0200050A:C350 0300050A:094C 01 00000010:00000020 " +
+				"01:00000014 00000003  1000        7 4242 2 00000000deadbeef 20 4 30 10 -1\n",
+			want: &machine.ConnectRecord{
 				L4Proto: "tcp", Localip: "10.5.0.2", Localport: 50000, Remoteip: "10.5.0.3", Remoteport: 2380,
 				State: machine.ConnectRecord_ESTABLISHED, Txqueue: 16, Rxqueue: 32, Process: &machine.ConnectRecord_Process{},
 				Tr: machine.ConnectRecord_ON, Timerwhen: 20, Retrnsmt: 3, Uid: 1000, Timeout: 7, Inode: 4242, Ref: 2, Pointer: 0xdeadbeef,
-			}},
-		{"a listener on all IPv6 addresses",
-			"   0: 00000000000000000000000000000000:192B 00000000000000000000000000000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 7 1 0000000000000000\n",
-			&machine.ConnectRecord{
+			},
+		},
+		{
+			name: "a listener on all IPv6 addresses",
+			line: "   0: 00000000000000000000000000000000:192B 00000000000000000000000000000000:0000 0A " +
+				"00000000:00000000 00:00000000 00000000     0        0 7 1 0000000000000000\n",
+			want: &machine.ConnectRecord{
 				L4Proto: "tcp", Localip: "::", Localport: 6443, Remoteip: "::", State: machine.ConnectRecord_LISTEN, Process: &machine.ConnectRecord_Process{},
 				Inode: 7, Ref: 1,
-			}},
+			},
+		},
 	}
 	for _, tt := range tests {
 		got, err := parseSockets("tcp", header+tt.line)
@@ -43,7 +49,11 @@ func TestParseSockets(t *testing.T) {
 			t.Errorf("parseSockets(%s) = %v, %v; want %v", tt.name, got, err, tt.want)
 		}
 	}
-	for _, bad := range []string{"   1: 0200050A:C350\n", strings.Replace(tests[0].line, "0200050A", "02", 1), strings.Replace(tests[0].line, "00000010", "x", 1)} {
+	for _, bad := range []string{
+		"   1: 0200050A:C350\n",
+		strings.Replace(tests[0].line, "0200050A", "02", 1),
+		strings.Replace(tests[0].line, "00000010", "x", 1),
+	} {
 		if got, err := parseSockets("tcp", header+bad); err == nil {
 			t.Errorf("parseSockets(%q) = %v; want an error", bad, got)
 		}
@@ -71,7 +81,11 @@ func TestHistory(t *testing.T) {
 	var got []string
 	read := func(n int) error {
 		got = nil
-		return g.stream(t.Context(), false, func(lines []string) int { return tailIndex(lines, n) }, func(line string) error { got = append(got, line); return nil })
+		start := func(lines []string) int { return tailIndex(lines, n) }
+		return g.stream(t.Context(), false, start, func(line string) error {
+			got = append(got, line)
+			return nil
+		})
 	}
 	if err := read(3); err != nil || len(got) != 3 || got[0] != "a\n" || got[1] != "b\n" || len(got[2]) != maxLineLength+1 {
 		t.Errorf("the last 3 lines = %.20q, %v; want a, b and a long one cut", got, err)

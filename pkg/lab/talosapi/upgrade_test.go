@@ -17,7 +17,9 @@ func TestUpgradeAndConfigChangesAreSimulated(t *testing.T) {
 	const addr = "127.0.0.1"
 	admin := newFleet(t, addr).client(addr, "os:admin")
 
-	upgraded, err := admin.MachineClient.Upgrade(t.Context(), &machine.UpgradeRequest{Image: "ghcr.io/siderolabs/installer:v1.14.1"}) //nolint:staticcheck // talosctl still does
+	const image = "ghcr.io/siderolabs/installer:v1.14.1"
+	//nolint:staticcheck // talosctl still uses this API
+	upgraded, err := admin.MachineClient.Upgrade(t.Context(), &machine.UpgradeRequest{Image: image})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +32,10 @@ func TestUpgradeAndConfigChangesAreSimulated(t *testing.T) {
 	}
 
 	apply := func(data string) (string, error) {
-		done, err := admin.ApplyConfiguration(t.Context(), &machine.ApplyConfigurationRequest{Data: []byte(data), Mode: machine.ApplyConfigurationRequest_STAGED})
+		done, err := admin.ApplyConfiguration(t.Context(), &machine.ApplyConfigurationRequest{
+			Data: []byte(data),
+			Mode: machine.ApplyConfigurationRequest_STAGED,
+		})
 		if err != nil {
 			return "", err
 		}
@@ -43,7 +48,10 @@ func TestUpgradeAndConfigChangesAreSimulated(t *testing.T) {
 		t.Errorf("no configuration: %v; want InvalidArgument", err)
 	}
 
-	made, err := admin.GenerateClientConfiguration(t.Context(), &machine.GenerateClientConfigurationRequest{Roles: []string{"os:reader"}, CrtTtl: durationpb.New(time.Hour)})
+	made, err := admin.GenerateClientConfiguration(t.Context(), &machine.GenerateClientConfigurationRequest{
+		Roles:  []string{"os:reader"},
+		CrtTtl: durationpb.New(time.Hour),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,13 +5,12 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	"google.golang.org/grpc/codes"
@@ -23,7 +22,11 @@ func TestNodeResourceUsage(t *testing.T) {
 	fleet := newFleet(t, addr)
 	dir := fleet.nodes[addr].dir
 	for name, size := range map[string]int{"etcd/member/snap/db": 3000, "etcd/member/wal/0.wal": 5000, "pki/etcd/ca.crt": 10} {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755), os.WriteFile(filepath.Join(dir, name), make([]byte, size), 0o600)); err != nil {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, make([]byte, size), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -53,13 +56,24 @@ func TestNodeResourceUsage(t *testing.T) {
 		t.Errorf("/var/lib/etcd has %v; want the file with 3000 bytes too", got)
 	}
 
-	if got, err := copied(t.Context(), admin, "/var/lib/etcd/member/snap/db"); err != nil || got != "db 3000" {
-		t.Errorf("a copy of the database has %q, %v; want db", got, err)
+	for path, want := range map[string][]archivedFile{
+		"/var/lib/etcd/member/snap/db": {{Name: "db", Size: 3000}},
+		"/var/lib/etcd/member/": {
+			{Name: "snap"},
+			{Name: "snap/db", Size: 3000},
+			{Name: "wal"},
+			{Name: "wal/0.wal", Size: 5000},
+		},
+	} {
+		got, err := listCopiedFiles(t.Context(), admin, path)
+		if err != nil {
+			t.Errorf("Copy(%s) = %v", path, err)
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("Copy(%s) (-want +got):\n%s", path, diff)
+		}
 	}
-	if got, err := copied(t.Context(), admin, "/var/lib/etcd/member/"); err != nil || got != "snap 0 snap/db 3000 wal 0 wal/0.wal 5000" {
-		t.Errorf("a copy of a directory has %q, %v; want what is in it", got, err)
-	}
-	if _, err := copied(t.Context(), admin, "/etc/passwd"); client.StatusCode(err) != codes.NotFound {
+	if _, err := listCopiedFiles(t.Context(), admin, "/etc/passwd"); client.StatusCode(err) != codes.NotFound {
 		t.Errorf("a copy of another file: %v; want NotFound", err)
 	}
 
@@ -73,26 +87,31 @@ func TestNodeResourceUsage(t *testing.T) {
 	}
 }
 
-// copied lists the files of the archive that the node sends, with their sizes.
-func copied(ctx context.Context, c *client.Client, path string) (string, error) {
+type archivedFile struct {
+	Name string
+	Size int64
+}
+
+// listCopiedFiles lists the files of the archive that the node sends, with their sizes.
+func listCopiedFiles(ctx context.Context, c *client.Client, path string) ([]archivedFile, error) {
 	archive, err := c.Copy(ctx, path)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer func() { _ = archive.Close() }()
 	zip, err := gzip.NewReader(archive)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	var list []string
+	var list []archivedFile
 	for files := tar.NewReader(zip); ; {
 		header, err := files.Next()
 		if errors.Is(err, io.EOF) {
-			return strings.Join(list, " "), nil
+			return list, nil
 		}
 		if err != nil {
-			return "", err
+			return nil, err
 		}
-		list = append(list, fmt.Sprint(header.Name, " ", header.Size))
+		list = append(list, archivedFile{Name: header.Name, Size: header.Size})
 	}
 }

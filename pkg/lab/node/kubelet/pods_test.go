@@ -19,10 +19,22 @@ func TestContainerTerminationState(t *testing.T) {
 		meantime func(*Kubelet) error
 		want     any
 	}{
-		{"the node crashed", func(k *Kubelet) error { k.bootID = "another"; return nil }, "Unknown"},
-		{"the node was rebooted", func(k *Kubelet) error { k.bootID = "another"; return k.recordContainerStop(at) }, "Completed"},
-		{"the process was killed", func(*Kubelet) error { return nil }, "Error"},
-		{"the kernel killed it for lack of memory", func(k *Kubelet) error { k.oomKilled.Store(true); return nil }, "OOMKilled"},
+		{
+			name:     "the node crashed",
+			meantime: func(k *Kubelet) error { k.bootID = "another"; return nil },
+			want:     "Unknown",
+		},
+		{
+			name:     "the node was rebooted",
+			meantime: func(k *Kubelet) error { k.bootID = "another"; return k.recordContainerStop(at) },
+			want:     "Completed",
+		},
+		{name: "the process was killed", meantime: func(*Kubelet) error { return nil }, want: "Error"},
+		{
+			name:     "the kernel killed it for lack of memory",
+			meantime: func(k *Kubelet) error { k.oomKilled.Store(true); return nil },
+			want:     "OOMKilled",
+		},
 	} {
 		k := New(&services.Runtime{Config: node.Config{Dir: t.TempDir()}}, "one", nil)
 		for _, err := range []error{k.recordContainerStart(at), tt.meantime(k), k.recordContainerStart(at.Add(time.Minute))} {

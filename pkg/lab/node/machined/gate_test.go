@@ -56,12 +56,29 @@ func TestGateMakesOperatorsWithdraw(t *testing.T) {
 		what             func(*resources.Store)
 		candidate, owner bool // gives up
 	}{
-		{"the kubelet's lifecycle is torn down", func(s *resources.Store) { _, _ = s.Teardown(context.Background(), kubeletLifecyclePointer()) }, true, true},
-		{"the etcd service is gone", func(s *resources.Store) { resources.Remove(s, "test", v1alpha1.NewService("etcd").Metadata()) }, true, true},
-		{"the apiserver's static pod is gone", func(s *resources.Store) { resources.Remove(s, "test", pod("kube-apiserver-cp-1").Metadata()) }, false, true},
-		{"etcd is not healthy", func(s *resources.Store) { setEtcd(s, false) }, false, false},
-		{"the apiserver is not ready", func(s *resources.Store) { setPod(s, "False") }, false, false},
-		{"another static pod is gone", func(s *resources.Store) { resources.Remove(s, "test", pod("kube-scheduler-cp-1").Metadata()) }, false, false},
+		{
+			when:      "the kubelet's lifecycle is torn down",
+			what:      func(s *resources.Store) { _, _ = s.Teardown(context.Background(), kubeletLifecyclePointer()) },
+			candidate: true,
+			owner:     true,
+		},
+		{
+			when:      "the etcd service is gone",
+			what:      func(s *resources.Store) { resources.Remove(s, "test", v1alpha1.NewService("etcd").Metadata()) },
+			candidate: true,
+			owner:     true,
+		},
+		{
+			when:  "the apiserver's static pod is gone",
+			what:  func(s *resources.Store) { resources.Remove(s, "test", pod("kube-apiserver-cp-1").Metadata()) },
+			owner: true,
+		},
+		{when: "etcd is not healthy", what: func(s *resources.Store) { setEtcd(s, false) }},
+		{when: "the apiserver is not ready", what: func(s *resources.Store) { setPod(s, "False") }},
+		{
+			when: "another static pod is gone",
+			what: func(s *resources.Store) { resources.Remove(s, "test", pod("kube-scheduler-cp-1").Metadata()) },
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.when, func(t *testing.T) {

@@ -333,47 +333,43 @@ func TestMachineFromBootToReboot(t *testing.T) {
 	}
 }
 
-func TestForcedReboot(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	t.Parallel()
-	config, secrets := newDisk(t, node.VIP{Addr: testVIP, Link: "eth0"})
-	for _, resigns := range []bool{true, false} {
-		p := switchOn(t, config, secrets)
-		p.saw(truth.AddressAdded, "10.5.0.50/32", 1)
-		eventually(t, "AddressStatus of the VIP", p.holdsVIP)
-		if err := p.client.Reboot(t.Context(), func(r *machineapi.RebootRequest) { r.Mode = machineapi.RebootRequest_FORCE }); err != nil {
-			t.Fatal(err)
-		}
-		if got := p.exitCode(); got != node.ExitReboot {
-			t.Fatalf("exit code after Reboot FORCE = %d; want %d", got, node.ExitReboot)
-		}
-		p.saw(truth.AddressRemoved, "10.5.0.50/32", 1)
-		if resigns {
-			p.saw(truth.Resigned, "", 1)
-			continue
-		}
-		p.mu.Lock()
-		if slices.ContainsFunc(p.events, func(e truth.Event) bool { return e.Kind == truth.Resigned }) {
-			t.Error("the owner resigned in its second boot; want etcd to stop first")
-		}
-		p.mu.Unlock()
-	}
-}
-
 // publishesAsTalos compares the namespaces, IDs and owners of resources with those that Talos v1.13.9 itself
 // publishes on a VIP's owner with this address and link.
 func (p *powered) publishesAsTalos() {
 	p.t.Helper()
 	for _, want := range []struct{ namespace, typ, id, owner string }{
-		{"network", "AddressSpecs.net.talos.dev", "eth0/10.5.0.50/32", "AddressMergeControllers.net.talos.dev"},
-		{"network-config", "AddressSpecs.net.talos.dev", "vip/eth0/eth0/10.5.0.50/32", "network.OperatorSpecController"},
-		{"network", "AddressStatuses.net.talos.dev", "eth0/10.5.0.2/24", "network.AddressStatusController"},
-		{"network", "AddressStatuses.net.talos.dev", "eth0/10.5.0.50/32", "network.AddressStatusController"},
-		{"network", "LinkStatuses.net.talos.dev", "eth0", "network.LinkStatusController"},
-		{"network", "OperatorSpecs.net.talos.dev", "vip/eth0/10.5.0.50", "OperatorMergeControllers.net.talos.dev"},
-		{"k8s", "KubeletLifecycles.kubernetes.talos.dev", "kubelet", ""},
+		{
+			namespace: "network",
+			typ:       "AddressSpecs.net.talos.dev",
+			id:        "eth0/10.5.0.50/32",
+			owner:     "AddressMergeControllers.net.talos.dev",
+		},
+		{
+			namespace: "network-config",
+			typ:       "AddressSpecs.net.talos.dev",
+			id:        "vip/eth0/eth0/10.5.0.50/32",
+			owner:     "network.OperatorSpecController",
+		},
+		{
+			namespace: "network",
+			typ:       "AddressStatuses.net.talos.dev",
+			id:        "eth0/10.5.0.2/24",
+			owner:     "network.AddressStatusController",
+		},
+		{
+			namespace: "network",
+			typ:       "AddressStatuses.net.talos.dev",
+			id:        "eth0/10.5.0.50/32",
+			owner:     "network.AddressStatusController",
+		},
+		{namespace: "network", typ: "LinkStatuses.net.talos.dev", id: "eth0", owner: "network.LinkStatusController"},
+		{
+			namespace: "network",
+			typ:       "OperatorSpecs.net.talos.dev",
+			id:        "vip/eth0/10.5.0.50",
+			owner:     "OperatorMergeControllers.net.talos.dev",
+		},
+		{namespace: "k8s", typ: "KubeletLifecycles.kubernetes.talos.dev", id: "kubelet"},
 	} {
 		var r resource.Resource
 		eventually(p.t, want.typ+" "+want.id, func() (ok bool) {

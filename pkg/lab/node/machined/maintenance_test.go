@@ -45,17 +45,29 @@ func TestMaintenanceEnds(t *testing.T) {
 		end  func(*testing.T, *machine)
 		code int
 	}{
-		{"when its fault is undone", func(t *testing.T, m *machine) {
-			if err := (&faultInjector{m: m}).handleOrder(node.Order{Fault: faultMaintenance}); err != nil {
-				t.Fatal(err)
-			}
-		}, node.ExitReboot},
-		{"when the power button is pressed", func(t *testing.T, m *machine) {
-			if err := (&faultInjector{m: m}).handleOrder(node.Order{ACPI: true}); err != nil {
-				t.Fatal(err)
-			}
-		}, node.ExitPowerOff},
-		{"by a reboot, into maintenance again", func(_ *testing.T, m *machine) { m.Reboot(machineapi.RebootRequest_POWERCYCLE) }, node.ExitReboot},
+		{
+			name: "when its fault is undone",
+			end: func(t *testing.T, m *machine) {
+				if err := (&faultInjector{m: m}).handleOrder(node.Order{Fault: faultMaintenance}); err != nil {
+					t.Fatal(err)
+				}
+			},
+			code: node.ExitReboot,
+		},
+		{
+			name: "when the power button is pressed",
+			end: func(t *testing.T, m *machine) {
+				if err := (&faultInjector{m: m}).handleOrder(node.Order{ACPI: true}); err != nil {
+					t.Fatal(err)
+				}
+			},
+			code: node.ExitPowerOff,
+		},
+		{
+			name: "by a reboot, into maintenance again",
+			end:  func(_ *testing.T, m *machine) { m.Reboot(machineapi.RebootRequest_POWERCYCLE) },
+			code: node.ExitReboot,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			m, d, exit := newFake(t, hideConfig(t))

@@ -29,11 +29,11 @@ func TestAddressSpecOfOwner(t *testing.T) {
 		kernel      fakeKernel
 		owned, left bool // after it was added, after it was removed
 	}{
-		"the address is added and removed": {fakeKernel{}, true, false},
-		"the address was there already":    {fakeKernel{add: fs.ErrExist}, true, false},
-		"the address was gone already":     {fakeKernel{remove: fs.ErrNotExist}, true, false},
-		"the kernel refuses to add it":     {fakeKernel{add: fs.ErrPermission}, false, false},
-		"the kernel refuses to remove it":  {fakeKernel{remove: fs.ErrPermission}, true, true},
+		"the address is added and removed": {kernel: fakeKernel{}, owned: true},
+		"the address was there already":    {kernel: fakeKernel{add: fs.ErrExist}, owned: true},
+		"the address was gone already":     {kernel: fakeKernel{remove: fs.ErrNotExist}, owned: true},
+		"the kernel refuses to add it":     {kernel: fakeKernel{add: fs.ErrPermission}},
+		"the kernel refuses to remove it":  {kernel: fakeKernel{remove: fs.ErrPermission}, owned: true, left: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, err := newMachine(node.Config{Link: "eth0", Dir: t.TempDir()}, &truth.Log{}, log.New(io.Discard, "", 0), bootInfo{})

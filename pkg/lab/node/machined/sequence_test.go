@@ -30,21 +30,35 @@ func TestSequencesReleaseTheVIPAndEnd(t *testing.T) {
 		order []string
 	}{
 		{
-			"reboot", "", func(m *machine) { m.Reboot(machineapi.RebootRequest_DEFAULT) }, node.ExitReboot,
-			[]string{"sequence-started reboot", "vip released", "apiserver got SIGTERM", "etcd got SIGTERM", "api closed"},
+			name: "reboot",
+			end:  func(m *machine) { m.Reboot(machineapi.RebootRequest_DEFAULT) },
+			exit: node.ExitReboot,
+			order: []string{
+				"sequence-started reboot",
+				"vip released",
+				"apiserver got SIGTERM",
+				"etcd got SIGTERM",
+				"api closed",
+			},
 		},
 		{
-			"powercycle, which is as graceful", "", func(m *machine) { m.Reboot(machineapi.RebootRequest_POWERCYCLE) }, node.ExitReboot,
-			[]string{"vip released", "apiserver got SIGTERM", "etcd got SIGTERM", "api closed"},
+			name:  "powercycle, which is as graceful",
+			end:   func(m *machine) { m.Reboot(machineapi.RebootRequest_POWERCYCLE) },
+			exit:  node.ExitReboot,
+			order: []string{"vip released", "apiserver got SIGTERM", "etcd got SIGTERM", "api closed"},
 		},
 		{
-			"forced shutdown, which is graceful for the VIP", "", func(m *machine) { m.Shutdown(true) }, node.ExitPowerOff,
-			[]string{"sequence-started shutdown", "vip released", "etcd got SIGTERM", "api closed"},
+			name:  "forced shutdown, which is graceful for the VIP",
+			end:   func(m *machine) { m.Shutdown(true) },
+			exit:  node.ExitPowerOff,
+			order: []string{"sequence-started shutdown", "vip released", "etcd got SIGTERM", "api closed"},
 		},
 		{
-			"forced reboot of a version without that mode", "v1.11.5",
-			func(m *machine) { m.Reboot(machineapi.RebootRequest_FORCE) }, node.ExitReboot,
-			[]string{"vip released", "apiserver got SIGTERM", "etcd got SIGTERM", "api closed"},
+			name:    "forced reboot of a version without that mode",
+			version: "v1.11.5",
+			end:     func(m *machine) { m.Reboot(machineapi.RebootRequest_FORCE) },
+			exit:    node.ExitReboot,
+			order:   []string{"vip released", "apiserver got SIGTERM", "etcd got SIGTERM", "api closed"},
 		},
 	}
 	for _, tt := range tests {

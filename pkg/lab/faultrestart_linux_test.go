@@ -1,0 +1,37 @@
+//go:build integration || slow
+
+package lab
+
+import (
+	"testing"
+
+	"github.com/vipctl/vipctl/pkg/lab/truth"
+)
+
+// Undo must find its node while the node reboots.
+func TestUndoDuringAReboot(t *testing.T) {
+	l := start(t, singleControlPlane)
+	req := FaultRequest{Fault: "maintenance", Node: "cp-1"}
+	before := lastEventTime(events(t, l), "cp-1", truth.Booted)
+	if err := l.Inject(t.Context(), req); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Undo(t.Context(), req); err != nil {
+		t.Fatalf("Undo(%v) during a reboot = %v", req, err)
+	}
+	eventually(t, "the node has its configuration again", func() bool { return lastEventTime(events(t, l), "cp-1", truth.Booted) > before })
+	wantActiveFaults(t, l)
+}
+
+// etcd rejects a membership change until all other members have been connected for 5s. A fault that removes a
+// member must therefore wait for another member that is restarting.
+func TestMemberRemovalWaitsForARestartingMember(t *testing.T) {
+	w := watchNodes(t, start(t))
+	w.awaitInitialState()
+	w.inject("etcd-kill", "cp-2", nil) // the node restarts etcd after 5s
+	w.inject("member-removed", "cp-3", nil)
+	eventually(t, "etcd has two voters", func() bool {
+		voters, _ := w.members("cp-1")
+		return len(voters) == 2
+	})
+}
