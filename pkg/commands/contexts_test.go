@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
@@ -37,18 +39,48 @@ func TestSeveralContexts(t *testing.T) {
 	unreachable := errors.New("no Talos node answers")
 	path := writeContexts(t, "c", "b", "a")
 	for _, tt := range []struct {
-		name        string
-		contextFlag string // the value of --context, or "" for --all-contexts
-		results     map[string]any
-		want        string // the contexts in order, with "!" after each failed one
-		code        cli.ExitCode
+		name         string
+		contextFlag  string // the value of --context, or "" for --all-contexts
+		results      map[string]any
+		wantContexts []string // in order
+		wantFailed   []string
+		wantCode     cli.ExitCode
 	}{
-		{"--all-contexts sorts the contexts", "", nil, "a b c", 0},
-		{"named contexts keep their order and are deduplicated", "c,a,c", nil, "c a", 0},
-		{"an unreachable cluster is listed and sets the exit code", "", map[string]any{"b": unreachable}, "a b! c", 1},
-		{"a problem takes precedence over an unreachable cluster", "", map[string]any{"b": unreachable, "a": cli.ExitProblemFound}, "a b! c", 3},
-		{"a split brain takes precedence over every other result", "", map[string]any{"a": cli.ExitInconclusive, "b": unreachable, "c": cli.ExitSplitBrain}, "a b! c", 6},
-		{"one misconfigured context is not a usage error", "", map[string]any{"b": cli.Usagef("no endpoints")}, "a b! c", 1},
+		{name: "--all-contexts sorts the contexts", wantContexts: []string{"a", "b", "c"}, wantCode: 0},
+		{
+			name:         "named contexts keep their order and are deduplicated",
+			contextFlag:  "c,a,c",
+			wantContexts: []string{"c", "a"},
+			wantCode:     0,
+		},
+		{
+			name:         "an unreachable cluster is listed and sets the exit code",
+			results:      map[string]any{"b": unreachable},
+			wantContexts: []string{"a", "b", "c"},
+			wantFailed:   []string{"b"},
+			wantCode:     1,
+		},
+		{
+			name:         "a problem takes precedence over an unreachable cluster",
+			results:      map[string]any{"b": unreachable, "a": cli.ExitProblemFound},
+			wantContexts: []string{"a", "b", "c"},
+			wantFailed:   []string{"b"},
+			wantCode:     3,
+		},
+		{
+			name:         "a split brain takes precedence over every other result",
+			results:      map[string]any{"a": cli.ExitInconclusive, "b": unreachable, "c": cli.ExitSplitBrain},
+			wantContexts: []string{"a", "b", "c"},
+			wantFailed:   []string{"b"},
+			wantCode:     6,
+		},
+		{
+			name:         "one misconfigured context is not a usage error",
+			results:      map[string]any{"b": cli.Usagef("no endpoints")},
+			wantContexts: []string{"a", "b", "c"},
+			wantFailed:   []string{"b"},
+			wantCode:     1,
+		},
 	} {
 		h := newHarness(t)
 		h.F.Flags.Talosconfig = path
@@ -69,22 +101,28 @@ func TestSeveralContexts(t *testing.T) {
 			}
 			return &cfg.Context, 0, nil
 		})
-		var got []string
+		var contexts, failed []string
 		for _, i := range items {
 			var name string
 			if i.Failure != nil {
 				name = i.Failure.Context
-				got = append(got, name+"!")
+				failed = append(failed, name)
 			} else {
 				name = *i.Document
-				got = append(got, name)
 			}
+			contexts = append(contexts, name)
 			if want := name + ": warning: asked\n" + name + ": and answered\n"; !strings.Contains(h.Err.String(), want) {
 				t.Errorf("%s: stderr = %q; want %q", tt.name, h.Err, want)
 			}
 		}
-		if err != nil || strings.Join(got, " ") != tt.want || code != tt.code {
-			t.Errorf("%s: %q, exit code %d, %v; want %q, %d", tt.name, got, code, err, tt.want, tt.code)
+		if err != nil || code != tt.wantCode {
+			t.Errorf("%s: exit code %d, %v; want %d", tt.name, code, err, tt.wantCode)
+		}
+		if diff := cmp.Diff(tt.wantContexts, contexts); diff != "" {
+			t.Errorf("%s: contexts (-want +got):\n%s", tt.name, diff)
+		}
+		if diff := cmp.Diff(tt.wantFailed, failed); diff != "" {
+			t.Errorf("%s: failed contexts (-want +got):\n%s", tt.name, diff)
 		}
 	}
 }
@@ -107,12 +145,12 @@ func TestQueryWithAllNodesUnreachable(t *testing.T) {
 func TestInvalidContextCombinations(t *testing.T) {
 	path := writeContexts(t, "a", "b", "c")
 	for _, tt := range []struct{ args, err, hint string }{
-		{"owner --context a,bb", `has no context "bb"`, "did you mean --context b?"},
-		{"etcd --all-contexts --context a", "--all-contexts", "--context"},
-		{"owner --all-contexts -n cp-1", "--nodes", "--context"},
-		{"owner --context a,b --vip 10.5.0.50", "--vip", "--context"},
-		{"doctor --all-contexts --save x", "--save", "--context"},
-		{"owner --context a,b --watch", "--watch", "--context"},
+		{args: "owner --context a,bb", err: `has no context "bb"`, hint: "did you mean --context b?"},
+		{args: "etcd --all-contexts --context a", err: "--all-contexts", hint: "--context"},
+		{args: "owner --all-contexts -n cp-1", err: "--nodes", hint: "--context"},
+		{args: "owner --context a,b --vip 10.5.0.50", err: "--vip", hint: "--context"},
+		{args: "doctor --all-contexts --save x", err: "--save", hint: "--context"},
+		{args: "owner --context a,b --watch", err: "--watch", hint: "--context"},
 	} {
 		stdout, stderr, code := vipctl(t, tt.args+" --talosconfig "+path)
 		if code != 2 || !strings.Contains(stderr, tt.err) || !strings.Contains(stderr, "\nhint: ") || !strings.Contains(stderr, tt.hint) || stdout != "" {
@@ -134,13 +172,18 @@ func TestListsOfUnreachableContexts(t *testing.T) {
 			t.Fatalf("%s = exit code %d, %v, %s; want 1 and a %s with two items", command, code, err, stdout, kind)
 		}
 		for i, context := range []string{"a", "b"} {
-			if e := doc.Items[i]; e.Context != context || e.ExitCode != 1 || !strings.Contains(e.Hint, "single --context") || !strings.Contains(e.Error, "127.0.0.1") {
+			e := doc.Items[i]
+			if e.Context != context || e.ExitCode != 1 {
+				t.Errorf("%s: item %d = %+v; want context %s and exit code 1", command, i, e, context)
+			}
+			if !strings.Contains(e.Hint, "single --context") || !strings.Contains(e.Error, "127.0.0.1") {
 				t.Errorf("%s: item %d = %+v; want the reason why %s could not be queried", command, i, e, context)
 			}
 		}
 	}
 	stdout, _, code := vipctl(t, "owner --all-contexts --timeout 2s --talosconfig "+path)
-	if code != 1 || !strings.HasPrefix(stdout, "a: error: cannot query any control plane node") || !strings.Contains(stdout, "\nb: error: cannot query any control plane node") {
+	const message = "error: cannot query any control plane node"
+	if code != 1 || !strings.HasPrefix(stdout, "a: "+message) || !strings.Contains(stdout, "\nb: "+message) {
 		t.Errorf("owner --all-contexts = exit code %d,\n%s\nwant 1 and an error for each context", code, stdout)
 	}
 	for _, args := range []string{"", " --context a", " --context a,a"} {

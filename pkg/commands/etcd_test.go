@@ -22,7 +22,12 @@ func TestSecondSampleDetectsElection(t *testing.T) {
 			}
 		})
 		h.F.Flags.Timeout = 5 * time.Second
-		assessment, err := h.F.Collect(t.Context(), observer.CollectOptions{Facts: talos.Agents, NodesOnly: true, EtcdResampleDelay: etcdResampleDelay, ResampleOnlyIfNeeded: true})
+		assessment, err := h.F.Collect(t.Context(), observer.CollectOptions{
+			Facts:                talos.Agents,
+			NodesOnly:            true,
+			EtcdResampleDelay:    etcdResampleDelay,
+			ResampleOnlyIfNeeded: true,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

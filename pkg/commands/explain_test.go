@@ -12,8 +12,13 @@ import (
 func TestExplainIsPlainText(t *testing.T) {
 	for _, c := range checks.All() {
 		out, _, code := vipctl(t, "doctor explain "+c.ID)
-		if code != 0 || len(out) < 50 || strings.ContainsAny(out, "`*"+noBreak) || strings.Contains(out, "](") || strings.Contains(out, " | ") || strings.Contains(out, "---") {
-			t.Errorf("vipctl doctor explain %s = %d\n%s\nwant plain text", c.ID, code, out)
+		if code != 0 || len(out) < 50 {
+			t.Errorf("vipctl doctor explain %s = %d\n%s\nwant an explanation", c.ID, code, out)
+		}
+		for _, markup := range []string{"`", "*", noBreak, "](", " | ", "---"} {
+			if strings.Contains(out, markup) {
+				t.Errorf("vipctl doctor explain %s printed %q; want plain text:\n%s", c.ID, markup, out)
+			}
 		}
 		var narrow strings.Builder
 		if err := writeMarkdownAsText(&narrow, 60, docs.CheckSection(c.ID)); err != nil {
@@ -29,14 +34,22 @@ func TestExplainIsPlainText(t *testing.T) {
 
 // Each step starts on a new line. On a terminal, continuation lines are aligned after the step number.
 func TestExplainPrintsEachStepOnItsOwnLine(t *testing.T) {
+	const markdown = "In this order:\n\n" +
+		"1. Bring back the members that are\n   missing.\n" +
+		"2. Save the data: `talosctl cp db .`\n" +
+		"10. Rest.\n\nThen go on."
 	var wide, narrow strings.Builder
 	for width, out := range map[int]*strings.Builder{0: &wide, 40: &narrow} {
-		if err := writeMarkdownAsText(out, width, "In this order:\n\n1. Bring back the members that are\n   missing.\n2. Save the data: `talosctl cp db .`\n10. Rest.\n\nThen go on."); err != nil {
+		if err := writeMarkdownAsText(out, width, markdown); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if want := "In this order:\n\n1. Bring back the members that are missing.\n2. Save the data: talosctl cp db .\n10. Rest.\n\nThen go on.\n"; wide.String() != want {
-		t.Errorf("got\n%s\nwant\n%s", &wide, want)
+	const wantWide = "In this order:\n\n" +
+		"1. Bring back the members that are missing.\n" +
+		"2. Save the data: talosctl cp db .\n" +
+		"10. Rest.\n\nThen go on.\n"
+	if wide.String() != wantWide {
+		t.Errorf("got\n%s\nwant\n%s", &wide, wantWide)
 	}
 	if want := "1. Bring back the members that are\n   missing.\n2. Save"; !strings.Contains(narrow.String(), want) {
 		t.Errorf("got\n%s\nwant\n%s", &narrow, want)

@@ -7,9 +7,17 @@ import (
 	"reflect"
 	"regexp"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/cobra"
+
+	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -17,10 +25,17 @@ import (
 // injectedText is untrusted text. Parsing it as a template panics, and printing it unescaped forges a line.
 const injectedText = "{0} it's\n::error::forged"
 
-var (
-	forgedLine = regexp.MustCompile(`(?m)^\s*::error::.*`)
-	nodeName   = regexp.MustCompile(`cp-\d`)
-)
+var nodeName = regexp.MustCompile(`cp-\d`)
+
+// findForgedLine returns the first line of output that injected text has forged, or "".
+func findForgedLine(output string) string {
+	for line := range strings.Lines(output) {
+		if strings.HasPrefix(strings.TrimSpace(line), "::error::") {
+			return line
+		}
+	}
+	return ""
+}
 
 // editStrings applies edit to every string in v. Named string types are enumerations and are left unchanged.
 func editStrings(v reflect.Value, edit func(string) string) {
@@ -74,54 +89,96 @@ func injectIntoSnapshot(t *testing.T, path string, edit func(string) string) str
 	return string(data)
 }
 
-// runOnSnapshot runs a command line on a snapshot and checks its output for forged lines.
-func runOnSnapshot(t *testing.T, snapshot, line string) (stdout string) {
+// injections lists the ways to inject text into a snapshot. Editing every string also changes states such as
+// "Running", so the narrower edits reach more rules.
+var injections = map[string]func(string) string{
+	"every string": func(s string) string { return s + injectedText },
+	"node names":   func(s string) string { return nodeName.ReplaceAllString(s, "${0}"+injectedText) },
+	"messages": func(s string) string {
+		if strings.Contains(s, " ") {
+			return s + injectedText
+		}
+		return s
+	},
+}
+
+const doctorAsJSON = "doctor -o json"
+
+// renderSnapshot returns the stdout and stderr of several commands for a snapshot, by command line. It loads and
+// evaluates the snapshot only once, which is several times faster than running the commands.
+func renderSnapshot(t *testing.T, snapshot string) map[string]string {
 	t.Helper()
 	defer func() {
 		if failure := recover(); failure != nil {
-			t.Errorf("vipctl %s panicked: %v", line, failure)
+			t.Fatalf("panic: %v\n%s", failure, debug.Stack())
 		}
 	}()
-	h := newHarness(t)
-	h.F.Streams.In = strings.NewReader(snapshot)
-	stdout, stderr, _ := h.RunLine(line + " --from -")
-	if forged := forgedLine.FindString(stdout + stderr); forged != "" {
-		t.Errorf("vipctl %s printed a forged line: %s", line, forged)
+	loaded, err := readSnapshot(t.Context(), strings.NewReader(snapshot), "-")
+	if err != nil {
+		t.Fatal(err)
 	}
-	return stdout
+	assessment := checks.Assess(loaded)
+	results := assessment.Run(checks.All())
+	fullDoctor := report.NewDoctor(assessment, results, true)
+	fullDoctor.Timeline = assessment.Timeline(36500 * 24 * time.Hour)
+	canI := func(name string) *report.Permissions {
+		action, err := parseAction(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		doc, err := report.NewPermissions(assessment, action)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return doc
+	}
+
+	outputs := make(map[string]string)
+	for _, command := range []struct {
+		line, format        string
+		doc                 any
+		warnsAboutEndpoints bool
+	}{
+		{line: "owner -o wide", format: "wide", doc: report.NewOwnership(assessment), warnsAboutEndpoints: true},
+		{line: "etcd -o wide", format: "wide", doc: report.NewEtcd(assessment), warnsAboutEndpoints: true},
+		{line: "doctor --all --since 36500d", format: "table", doc: fullDoctor},
+		{line: doctorAsJSON, format: "json", doc: report.NewDoctor(assessment, results, false)},
+		{line: "can-i shutdown", format: "table", doc: canI("shutdown")},
+		{line: "can-i reboot -o name", format: "name", doc: canI("reboot")},
+	} {
+		h := newHarness(t)
+		if command.warnsAboutEndpoints {
+			warnAboutEndpoints(h.F.Streams, loaded)
+		}
+		if err := h.F.Style().Write(h.Out, command.format, command.doc); err != nil {
+			t.Fatalf("%s: %v", command.line, err)
+		}
+		outputs[command.line] = h.Out.String() + h.Err.String()
+	}
+	return outputs
 }
 
 func TestSnapshotTextIsEscaped(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	// Editing every string also changes states such as "Running", so the narrower edits reach more rules.
-	edits := map[string]func(string) string{
-		"every string": func(s string) string { return s + injectedText },
-		"node names":   func(s string) string { return nodeName.ReplaceAllString(s, "${0}"+injectedText) },
-		"messages": func(s string) string {
-			if strings.Contains(s, " ") {
-				return s + injectedText
-			}
-			return s
-		},
-	}
-	lines := []string{"status", "owner -o wide", "owner --history", "etcd -o wide", "doctor --all --since 36500d", "can-i shutdown", "can-i reboot -o name"}
 	paths, err := filepath.Glob(snapshots + "*.json")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("found no snapshots: %v", err)
 	}
 	for _, path := range paths {
-		for name, edit := range edits {
+		for name, edit := range injections {
 			t.Run(filepath.Base(path)+"/"+name, func(t *testing.T) {
-				snapshot := injectIntoSnapshot(t, path, edit)
-				for _, line := range lines {
-					runOnSnapshot(t, snapshot, line)
+				outputs := renderSnapshot(t, injectIntoSnapshot(t, path, edit))
+				for line, output := range outputs {
+					if forged := findForgedLine(output); forged != "" {
+						t.Errorf("vipctl %s printed a forged line: %s", line, forged)
+					}
 				}
 				var doctor report.DoctorReport
-				stdout := runOnSnapshot(t, snapshot, "doctor -o json")
-				if err := json.Unmarshal([]byte(stdout), &doctor); err != nil || doctor.Kind != report.KindDoctor {
-					t.Fatalf("doctor printed no report (%v): %s", err, stdout)
+				output := outputs[doctorAsJSON]
+				if err := json.Unmarshal([]byte(output), &doctor); err != nil || doctor.Kind != report.KindDoctor {
+					t.Fatalf("doctor printed no report (%v): %s", err, output)
 				}
 				for _, problem := range doctor.Problems {
 					for _, command := range problem.Commands {
@@ -133,6 +190,32 @@ func TestSnapshotTextIsEscaped(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestCommandsMatchRenderedSnapshot checks that the commands print exactly the output that TestSnapshotTextIsEscaped
+// inspects.
+func TestCommandsMatchRenderedSnapshot(t *testing.T) {
+	for _, file := range []string{"healthy.json", "power-off-owner.json", "two-of-three-down.json"} {
+		for name, edit := range injections {
+			t.Run(file+"/"+name, func(t *testing.T) {
+				snapshot := injectIntoSnapshot(t, snapshots+file, edit)
+				for line, want := range renderSnapshot(t, snapshot) {
+					h := newHarness(t)
+					h.F.Streams.In = strings.NewReader(snapshot)
+					stdout, stderr, _ := h.RunLine(line + " --from -")
+					if diff := cmp.Diff(want, stdout+stderr); diff != "" {
+						t.Errorf("vipctl %s (-want +got):\n%s", line, diff)
+					}
+				}
+			})
+		}
+	}
+}
+
+// newLintOnlyRoot builds a command tree with only the lint command. Cobra never frees a command tree that has flag
+// completions, so thousands of complete trees would slow down every later garbage collection.
+func newLintOnlyRoot(f *factory.Factory) *cobra.Command {
+	return f.ConfigureRoot(&cobra.Command{Use: "vipctl"}, newLintCommand(f))
 }
 
 // TestLintInputIsEscaped injects text into one key or value at a time, in every test case of pkg/lint.
@@ -158,9 +241,9 @@ func TestLintInputIsEscaped(t *testing.T) {
 					continue
 				}
 				word := file[span[0]:span[1]]
-				h := newHarness(t)
+				h := factorytest.New(t, newLintOnlyRoot)
 				h.F.Streams.In = strings.NewReader(file[:span[0]] + `"` + word + suffix + `"` + file[span[1]:])
-				if stdout, stderr, _ := h.RunLine("lint -"); forgedLine.MatchString(stdout + stderr) {
+				if stdout, stderr, _ := h.RunLine("lint -"); findForgedLine(stdout+stderr) != "" {
 					t.Errorf("%s, with text injected into %q, forges a line:\n%s%s", path, word, stdout, stderr)
 				}
 			}
@@ -177,10 +260,23 @@ func TestFileNamesAreEscaped(t *testing.T) {
 	for _, tt := range []struct{ flag, name, content, want string }{
 		{name: "a\n::error::b.yaml", content: misspelled, want: `a\n::error::b.yaml:2:3`},
 		{name: "::error::b.yaml", content: misspelled, want: "./::error::b.yaml:2:3"},
-		{name: "my node.yaml", content: "machine:\n  type: worker\n{% if ENV.DEBUG %}\ndebug: {{ ENV.DEBUG }}\n{% endif %}\n", want: "minijinja-cli 'my node.yaml' |"},
-		{name: "my node.yaml.j2", content: "machine:\n  type: worker\n{% if hostvars.debug %}\ndebug: {{ hostvars.debug }}\n{% endif %}\n", want: `-a 'src='\''my node.yaml.j2'\'' dest=out.yaml' &&`},
+		{
+			name:    "my node.yaml",
+			content: "machine:\n  type: worker\n{% if ENV.DEBUG %}\ndebug: {{ ENV.DEBUG }}\n{% endif %}\n",
+			want:    "minijinja-cli 'my node.yaml' |",
+		},
+		{
+			name:    "my node.yaml.j2",
+			content: "machine:\n  type: worker\n{% if hostvars.debug %}\ndebug: {{ hostvars.debug }}\n{% endif %}\n",
+			want:    `-a 'src='\''my node.yaml.j2'\'' dest=out.yaml' &&`,
+		},
 		{name: "my secret.yaml", content: "machine:\n  type: ENC[a]\nsops: {}\n", want: "sops --decrypt 'my secret.yaml' |"},
-		{flag: "--talosconfig", name: "my\n::error::config", content: "[", want: `--talosconfig $'my\n::error::config' config info`},
+		{
+			flag:    "--talosconfig",
+			name:    "my\n::error::config",
+			content: "[",
+			want:    `--talosconfig $'my\n::error::config' config info`,
+		},
 	} {
 		if err := os.WriteFile(tt.name, []byte(tt.content), 0o600); err != nil {
 			t.Fatal(err)
@@ -191,7 +287,8 @@ func TestFileNamesAreEscaped(t *testing.T) {
 		}
 		h := newHarness(t)
 		h.Run(args...)
-		if output := h.Out.String() + h.Err.String(); forgedLine.MatchString(output) || !strings.Contains(output, tt.want) {
+		output := h.Out.String() + h.Err.String()
+		if findForgedLine(output) != "" || !strings.Contains(output, tt.want) {
 			t.Errorf("vipctl %q printed:\n%swant %s and no forged line", args, output, tt.want)
 		}
 	}

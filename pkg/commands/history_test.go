@@ -17,7 +17,9 @@ import (
 
 // operatorLine returns a log line of the VIP operator at the given time on 2023-11-15.
 func operatorLine(at, message string) string {
-	return "2023-11-15T" + at + "Z INFO " + message + ` {"component": "controller-runtime", "controller": "network.OperatorSpecController", "operator": "vip", "link": "eth0", "ip": "` + factorytest.TheVIP + "\"}\n"
+	const fields = `{"component": "controller-runtime", "controller": "network.OperatorSpecController", ` +
+		`"operator": "vip", "link": "eth0", "ip": "` + factorytest.TheVIP + `"}`
+	return "2023-11-15T" + at + "Z INFO " + message + " " + fields + "\n"
 }
 
 // TestHistory uses a cluster behind a proxy in which the VIP has moved from cp-2 to cp-1.
@@ -30,24 +32,45 @@ func TestHistory(t *testing.T) {
 	}
 	var screens strings.Builder
 	for _, tt := range []struct {
-		name    string
-		args    string
-		arrange func([]*talostest.Node)
-		code    cli.ExitCode
+		name     string
+		args     string
+		arrange  func([]*talostest.Node)
+		wantCode cli.ExitCode
 	}{
-		{"all nodes are reachable", "", func([]*talostest.Node) {}, 0},
-		{"--nodes selects rows only", "--nodes cp-1 -o wide", func([]*talostest.Node) {}, 0},
-		{"an agent moved the VIP", "", func(n []*talostest.Node) {
-			const agent = "kube-system/vipctl-agent-x8k2p:vipctl-agent:0123abcd4567"
-			n[2].SetContainers(agent)
-			n[2].SetLog(agent, "2023-11-15T09:00:00.011Z moved 10.5.0.50 from cp-2 to cp-1, after 12.300 s without an answer: cp-2 did not serve the Kubernetes API\n")
-		}, 0},
-		{"one node is unreachable", "", func(n []*talostest.Node) { n[2].SetResponseHook(talostest.Hang) }, 0},
-		{"no log is readable", "", func(nodes []*talostest.Node) {
-			for _, n := range nodes {
-				n.SetResponseHook(refuse)
-			}
-		}, 7},
+		{name: "all nodes are reachable", args: "", arrange: func([]*talostest.Node) {}, wantCode: 0},
+		{
+			name:     "--nodes selects rows only",
+			args:     "--nodes cp-1 -o wide",
+			arrange:  func([]*talostest.Node) {},
+			wantCode: 0,
+		},
+		{
+			name: "an agent moved the VIP",
+			args: "",
+			arrange: func(n []*talostest.Node) {
+				const agent = "kube-system/vipctl-agent-x8k2p:vipctl-agent:0123abcd4567"
+				n[2].SetContainers(agent)
+				n[2].SetLog(agent, "2023-11-15T09:00:00.011Z moved 10.5.0.50 from cp-2 to cp-1, "+
+					"after 12.300 s without an answer: cp-2 did not serve the Kubernetes API\n")
+			},
+			wantCode: 0,
+		},
+		{
+			name:     "one node is unreachable",
+			args:     "",
+			arrange:  func(n []*talostest.Node) { n[2].SetResponseHook(talostest.Hang) },
+			wantCode: 0,
+		},
+		{
+			name: "no log is readable",
+			args: "",
+			arrange: func(nodes []*talostest.Node) {
+				for _, n := range nodes {
+					n.SetResponseHook(refuse)
+				}
+			},
+			wantCode: 7,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,8 +82,8 @@ func TestHistory(t *testing.T) {
 				nodes[2].SetLog("controller-runtime", begin)
 				tt.arrange(nodes)
 				code := h.Run(append([]string{"owner", "--history"}, strings.Fields(tt.args)...)...)
-				if code != tt.code || h.Err.String() != "" {
-					t.Errorf("exit code %d, stderr %q; want %d and no stderr", code, h.Err, tt.code)
+				if code != tt.wantCode || h.Err.String() != "" {
+					t.Errorf("exit code %d, stderr %q; want %d and no stderr", code, h.Err, tt.wantCode)
 				}
 				screens.WriteString("# " + tt.name + "\n" + h.Out.String() + "\n")
 			})

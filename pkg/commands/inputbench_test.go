@@ -92,13 +92,33 @@ func BenchmarkAssess(b *testing.B) {
 		build func(n int) *cluster.Snapshot
 	}{
 		// Every member lists every member, so the input grows with the square of their number.
-		{"members", []int{25, 85}, func(n int) *cluster.Snapshot { return snap.Healthy(n) }},
-		{"members-one-off", []int{25, 85}, func(n int) *cluster.Snapshot { return snap.Healthy(n, snap.PoweredOff(n)) }},
-		{"workers", []int{500, 5000}, func(n int) *cluster.Snapshot { return snap.Healthy(3, withWorkers(n)) }},
-		{"non-members", []int{30, 300}, func(n int) *cluster.Snapshot { return withExtraNodes(n, snap.EtcdStopped) }},
-		{"no-member-list", []int{30, 300}, withoutMemberList},
-		{"clock-skew", []int{30, 300}, func(n int) *cluster.Snapshot { return withExtraNodes(n, skewed) }},
-		{"unreachable", []int{30, 300}, func(n int) *cluster.Snapshot { return withExtraNodes(n, unreachable) }},
+		{name: "members", sizes: []int{25, 85}, build: func(n int) *cluster.Snapshot { return snap.Healthy(n) }},
+		{
+			name:  "members-one-off",
+			sizes: []int{25, 85},
+			build: func(n int) *cluster.Snapshot { return snap.Healthy(n, snap.PoweredOff(n)) },
+		},
+		{
+			name:  "workers",
+			sizes: []int{500, 5000},
+			build: func(n int) *cluster.Snapshot { return snap.Healthy(3, withWorkers(n)) },
+		},
+		{
+			name:  "non-members",
+			sizes: []int{30, 300},
+			build: func(n int) *cluster.Snapshot { return withExtraNodes(n, snap.EtcdStopped) },
+		},
+		{name: "no-member-list", sizes: []int{30, 300}, build: withoutMemberList},
+		{
+			name:  "clock-skew",
+			sizes: []int{30, 300},
+			build: func(n int) *cluster.Snapshot { return withExtraNodes(n, skewed) },
+		},
+		{
+			name:  "unreachable",
+			sizes: []int{30, 300},
+			build: func(n int) *cluster.Snapshot { return withExtraNodes(n, unreachable) },
+		},
 	} {
 		for _, size := range shape.sizes {
 			b.Run(fmt.Sprintf("%s/%d", shape.name, size), func(b *testing.B) {

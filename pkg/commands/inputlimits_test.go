@@ -115,6 +115,9 @@ func withWorkers(count int) snap.Change {
 }
 
 func TestSnapshotOfALargeClusterOpens(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	path := writeInput(t, "")
 	if err := saveSnapshot(path, snap.Healthy(27, withWorkers(5000))); err != nil {
 		t.Fatal(err)

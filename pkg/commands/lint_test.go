@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
-	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate"
@@ -22,18 +22,23 @@ import (
 // lintCases is the directory of lint test cases, which reproduce mistakes from real files.
 const lintCases = "../lint/testdata/cases/"
 
-// generateConfig returns a complete machine configuration with secrets, as talosctl gen config creates it.
-func generateConfig(t *testing.T, kind machine.Type) string {
-	t.Helper()
+// generateConfigOnce caches the configuration, because its RSA key takes up to a second to generate.
+var generateConfigOnce = sync.OnceValues(func() (string, error) {
 	input, err := generate.NewInput("lab", "https://10.5.0.50:6443", "1.36.3", generate.WithInstallDisk("/dev/sda"))
 	if err != nil {
-		t.Fatal(err)
+		return "", err
 	}
-	var cfg config.Provider
-	if cfg, err = input.Config(kind); err != nil {
-		t.Fatal(err)
+	cfg, err := input.Config(machine.TypeControlPlane)
+	if err != nil {
+		return "", err
 	}
-	text, err := cfg.EncodeString()
+	return cfg.EncodeString()
+})
+
+// generateConfig returns a complete control plane configuration with secrets, as talosctl gen config creates it.
+func generateConfig(t *testing.T) string {
+	t.Helper()
+	text, err := generateConfigOnce()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,47 +46,96 @@ func generateConfig(t *testing.T, kind machine.Type) string {
 }
 
 func TestLint(t *testing.T) {
-	good := factorytest.WriteTempFile(t, "controlplane.yaml", generateConfig(t, machine.TypeControlPlane))
+	if testing.Short() {
+		t.Skip("generates an RSA key")
+	}
+	good := factorytest.WriteTempFile(t, "controlplane.yaml", generateConfig(t))
 	patch := factorytest.WriteTempFile(t, "vip.yaml", "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n")
-	broken, kubernetes, empty := factorytest.WriteTempFile(t, "broken.yaml", "machine: [\n"), factorytest.WriteTempFile(t, "service.yaml", "apiVersion: v1\nkind: Service\n"), factorytest.WriteTempFile(t, "empty.yaml", "")
+	broken := factorytest.WriteTempFile(t, "broken.yaml", "machine: [\n")
+	kubernetes := factorytest.WriteTempFile(t, "service.yaml", "apiVersion: v1\nkind: Service\n")
+	empty := factorytest.WriteTempFile(t, "empty.yaml", "")
+	const (
+		inlinePatch = `{"machine":{"network":{"interfaces":[{"interface":"eth0","vip":{"ip":"10.5.0.50"}}]}}}`
+		patchCase   = lintCases + "patch-for-control-planes-only"
+	)
 	for _, tt := range []struct {
-		line     string
-		code     cli.ExitCode
-		out, err string
+		line                   string
+		wantCode               cli.ExitCode
+		wantStdout, wantStderr string
 	}{
-		{good + " --config-patch @" + patch, 0, "No problems found in 1 file (VIP 10.5.0.50)", ""},
-		{good + " --config-patch " + patch, 0, "No problems found in 1 file (VIP 10.5.0.50)", ""},
-		{good + ` --config-patch {"machine":{"network":{"interfaces":[{"interface":"eth0","vip":{"ip":"10.5.0.50"}}]}}}`, 3, "--config-patch:1:38: error: eth0 ", ""},
-		{good, 0, "1 file.", "$ vipctl lint --vip "},
-		{lintCases + "vip-on-two-of-three", 3, "vip-on-two-of-three/cp-1.yaml:5:9: error: ", ""},
-		{lintCases + "patch-for-control-planes-only", 0, "2 files.", "$ vipctl lint --vip "},
-		{lintCases + "patch-for-control-planes-only --config-patch-control-plane @" + lintCases + "patch-for-control-planes-only/vip", 0, "\n1 note found in 2 files (VIP 10.40.0.10)", ""},
-		{lintCases + "patch-for-control-planes-only --config-patch-worker @" + lintCases + "patch-for-control-planes-only/vip", 3, "[vip-on-worker]", ""},
-		{lintCases + "templates", 0, " (in part)", "\n  $ minijinja-cli controlplane.yaml.j2 | vipctl lint -\n"},
-		{lintCases + "etcd-election-timeout", 0, "[etcd-timeouts]", ""},
-		{lintCases + "etcd-election-timeout --skip etcd-timeouts", 0, "No problems", ""},
-		{lintCases + "vip-off-the-subnet " + lintCases + "vip-off-the-subnet/cp-1.yaml", 3, " 2 files ", ""},
-		{good + " " + broken, 2, broken + ":2:1: error: ", ""},
-		{good + " " + kubernetes + " " + empty, 0, " 1 file.", "warning: skipped " + kubernetes + ": "},
-		{filepath.Dir(kubernetes), 2, "", filepath.Dir(kubernetes) + "\nhint: "},
-		{empty, 2, "", empty + "\nhint: "},
-		{"no/such.yaml", 2, "", "error: no/such.yaml: no such file"},
-		{good + " --config-patch @no/such", 2, "", "--config-patch: open no/such"},
-		{good + " --config-patch=", 2, "", "--config-patch has no value"},
-		{good + " --skip frob", 2, "", `--skip: unknown rule "frob"` + "\nhint: expected one of syntax, "},
-		{good + " -o xml", 2, "", "one of table, wide, json, yaml, junit, sarif"},
-		{"", 2, "", "\nhint: "},
-		{good + " --vip 10.5.0.50", 2, "", "--vip and --link"},
-		{"--vip 10.5.0.50", 2, "", "--link eth0"},
-		{"--vip ten --link eth0", 2, "", `"ten" is not an IP address`},
-		{"--vip 127.0.0.1 --link eth0", 2, "", "VIP 127.0.0.1"},
-		{"--vip 10.5.0.50 --link a:b", 2, "", `"a:b"`},
-		{"--vip 10.5.0.50 --link eth0 --style new", 2, "", "--style legacy"},
-		{"--vip 10.5.0.50,10.5.0.51 --link eth0 --style legacy", 2, "", "--style document"},
+		{
+			line:       good + " --config-patch @" + patch,
+			wantCode:   0,
+			wantStdout: "No problems found in 1 file (VIP 10.5.0.50)",
+		},
+		{
+			line:       good + " --config-patch " + patch,
+			wantCode:   0,
+			wantStdout: "No problems found in 1 file (VIP 10.5.0.50)",
+		},
+		{line: good + " --config-patch " + inlinePatch, wantCode: 3, wantStdout: "--config-patch:1:38: error: eth0 "},
+		{line: good, wantCode: 0, wantStdout: "1 file.", wantStderr: "$ vipctl lint --vip "},
+		{
+			line:       lintCases + "vip-on-two-of-three",
+			wantCode:   3,
+			wantStdout: "vip-on-two-of-three/cp-1.yaml:5:9: error: ",
+		},
+		{line: patchCase, wantCode: 0, wantStdout: "2 files.", wantStderr: "$ vipctl lint --vip "},
+		{
+			line:       patchCase + " --config-patch-control-plane @" + patchCase + "/vip",
+			wantCode:   0,
+			wantStdout: "\n1 note found in 2 files (VIP 10.40.0.10)",
+		},
+		{line: patchCase + " --config-patch-worker @" + patchCase + "/vip", wantCode: 3, wantStdout: "[vip-on-worker]"},
+		{
+			line:       lintCases + "templates",
+			wantCode:   0,
+			wantStdout: " (in part)",
+			wantStderr: "\n  $ minijinja-cli controlplane.yaml.j2 | vipctl lint -\n",
+		},
+		{line: lintCases + "etcd-election-timeout", wantCode: 0, wantStdout: "[etcd-timeouts]"},
+		{line: lintCases + "etcd-election-timeout --skip etcd-timeouts", wantCode: 0, wantStdout: "No problems"},
+		{
+			line:       lintCases + "vip-off-the-subnet " + lintCases + "vip-off-the-subnet/cp-1.yaml",
+			wantCode:   3,
+			wantStdout: " 2 files ",
+		},
+		{line: good + " " + broken, wantCode: 2, wantStdout: broken + ":2:1: error: "},
+		{
+			line:       good + " " + kubernetes + " " + empty,
+			wantCode:   0,
+			wantStdout: " 1 file.",
+			wantStderr: "warning: skipped " + kubernetes + ": ",
+		},
+		{line: filepath.Dir(kubernetes), wantCode: 2, wantStderr: filepath.Dir(kubernetes) + "\nhint: "},
+		{line: empty, wantCode: 2, wantStderr: empty + "\nhint: "},
+		{line: "no/such.yaml", wantCode: 2, wantStderr: "error: no/such.yaml: no such file"},
+		{line: good + " --config-patch @no/such", wantCode: 2, wantStderr: "--config-patch: open no/such"},
+		{line: good + " --config-patch=", wantCode: 2, wantStderr: "--config-patch has no value"},
+		{
+			line:       good + " --skip frob",
+			wantCode:   2,
+			wantStderr: `--skip: unknown rule "frob"` + "\nhint: expected one of syntax, ",
+		},
+		{line: good + " -o xml", wantCode: 2, wantStderr: "one of table, wide, json, yaml, junit, sarif"},
+		{line: "", wantCode: 2, wantStderr: "\nhint: "},
+		{line: good + " --vip 10.5.0.50", wantCode: 2, wantStderr: "--vip and --link"},
+		{line: "--vip 10.5.0.50", wantCode: 2, wantStderr: "--link eth0"},
+		{line: "--vip ten --link eth0", wantCode: 2, wantStderr: `"ten" is not an IP address`},
+		{line: "--vip 127.0.0.1 --link eth0", wantCode: 2, wantStderr: "VIP 127.0.0.1"},
+		{line: "--vip 10.5.0.50 --link a:b", wantCode: 2, wantStderr: `"a:b"`},
+		{line: "--vip 10.5.0.50 --link eth0 --style new", wantCode: 2, wantStderr: "--style legacy"},
+		{line: "--vip 10.5.0.50,10.5.0.51 --link eth0 --style legacy", wantCode: 2, wantStderr: "--style document"},
 	} {
 		out, stderr, code := vipctl(t, "lint "+tt.line)
-		if code != tt.code || !strings.Contains(out, tt.out) || !strings.Contains(stderr, tt.err) || (tt.out == "") != (out == "") || (tt.err == "") != (stderr == "") {
-			t.Errorf("vipctl lint %s = exit code %d, %q, and %q on stderr; want %d, %q, %q", tt.line, code, out, stderr, tt.code, tt.out, tt.err)
+		if code != tt.wantCode {
+			t.Errorf("vipctl lint %s: exit code %d; want %d\n%s%s", tt.line, code, tt.wantCode, out, stderr)
+		}
+		if !strings.Contains(out, tt.wantStdout) || (tt.wantStdout == "" && out != "") {
+			t.Errorf("vipctl lint %s: stdout = %q; want %q", tt.line, out, tt.wantStdout)
+		}
+		if !strings.Contains(stderr, tt.wantStderr) || (tt.wantStderr == "" && stderr != "") {
+			t.Errorf("vipctl lint %s: stderr = %q; want %q", tt.line, stderr, tt.wantStderr)
 		}
 	}
 	h := newHarness(t)
@@ -94,8 +148,11 @@ func TestLint(t *testing.T) {
 		Kind     string
 		Findings []lint.Finding
 	}
-	if err := json.Unmarshal([]byte(out), &doc); err != nil || doc.Kind != "LintReport" || len(doc.Findings) != 1 || doc.Findings[0].Instead != "link: enp0s31f6.4000" {
-		t.Errorf("vipctl lint -o json wrote %q (%v); want a LintReport with one finding", out, err)
+	if err := json.Unmarshal([]byte(out), &doc); err != nil || doc.Kind != "LintReport" {
+		t.Fatalf("vipctl lint -o json wrote %q (%v); want a LintReport", out, err)
+	}
+	if len(doc.Findings) != 1 || doc.Findings[0].Instead != "link: enp0s31f6.4000" {
+		t.Errorf("findings = %+v; want one that suggests the VLAN interface", doc.Findings)
 	}
 }
 
@@ -110,15 +167,22 @@ func TestLintSkipsUnreadableFiles(t *testing.T) {
 		}
 	}
 	out, stderr, code := vipctl(t, "lint "+dir)
-	skipped := strings.Contains(stderr, ".#vip.yaml: no such file or directory\n") && strings.Contains(stderr, "folder.yaml: is a directory\n")
-	if code != 0 || out != alone || !skipped {
-		t.Errorf("vipctl lint of a directory with unreadable symlinks = exit code %d, %q, and %q on stderr; want 0, %q, and the symlinks reported as skipped", code, out, stderr, alone)
+	if code != 0 || out != alone {
+		t.Errorf("vipctl lint of a directory with unreadable symlinks = exit code %d, %q; want 0, %q", code, out, alone)
+	}
+	for _, want := range []string{".#vip.yaml: no such file or directory\n", "folder.yaml: is a directory\n"} {
+		if !strings.Contains(stderr, want) {
+			t.Errorf("stderr = %q; want %q", stderr, want)
+		}
 	}
 }
 
 // Talos must accept the patch that lint generates, and lint must find no problems in that patch.
 func TestGeneratedPatchesAreValid(t *testing.T) {
-	base := generateConfig(t, machine.TypeControlPlane)
+	if testing.Short() {
+		t.Skip("generates an RSA key")
+	}
+	base := generateConfig(t)
 	for _, tt := range []struct {
 		flags string
 		vips  []string // each with its interface
@@ -170,7 +234,10 @@ func TestGeneratedPatchesAreValid(t *testing.T) {
 		if !slices.Equal(got, tt.vips) {
 			t.Errorf("vipctl lint %s prints %s, which configures %q; want %q", tt.flags, out, got, tt.vips)
 		}
-		if out, _, code := vipctl(t, "lint "+factorytest.WriteTempFile(t, "a.yaml", base)+" --config-patch @"+factorytest.WriteTempFile(t, "vip.yaml", out)); code != 0 || strings.Count(out, "\n") != 1 {
+		basePath := factorytest.WriteTempFile(t, "a.yaml", base)
+		patchPath := factorytest.WriteTempFile(t, "vip.yaml", out)
+		out, _, code = vipctl(t, "lint "+basePath+" --config-patch @"+patchPath)
+		if code != 0 || strings.Count(out, "\n") != 1 {
 			t.Errorf("the patch from vipctl lint %s does not pass lint: %s", tt.flags, out)
 		}
 	}
@@ -203,8 +270,13 @@ func TestSARIFExplainsRules(t *testing.T) {
 	}
 	rules := log.Runs[0].Tool.Driver.Rules
 	for _, r := range rules {
-		if full := r.FullDescription.Text; len(full) < 20 || len(full) > 1000 || strings.Contains(full, "\n") || !strings.HasPrefix(r.Help.Markdown, full[:20]) || r.Help.Text == "" {
-			t.Errorf("%s has fullDescription %q and help %+v; want the text from docs/lint.md", r.ID, full, r.Help)
+		full := r.FullDescription.Text
+		if len(full) < 20 || len(full) > 1000 || strings.Contains(full, "\n") {
+			t.Errorf("%s has fullDescription %q; want one line of 20-1000 bytes", r.ID, full)
+			continue
+		}
+		if !strings.HasPrefix(r.Help.Markdown, full[:20]) || r.Help.Text == "" {
+			t.Errorf("%s has help %+v; want the text from docs/lint.md", r.ID, r.Help)
 		}
 	}
 	if len(rules) == 0 {
@@ -217,16 +289,28 @@ func TestLintRevealsNoSecrets(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	text := generateConfig(t, machine.TypeControlPlane)
+	text := generateConfig(t)
 	cfg, err := configloader.NewFromBytes([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
 	secrets := []string{cfg.Machine().Security().Token(), cfg.Cluster().Secret(), cfg.Cluster().Token().Secret(), cfg.Cluster().SecretboxEncryptionSecret()}
 	for _, change := range []struct{ old, new string }{
-		{"token: ", "tokn: "}, {"    secret: ", "    secrt: "}, {"    token: ", "    debug: "}, {"machine:\n", "machin:\n"}, {"cluster:\n", "cluster:\n    machine:\n        x: "},
-		{"    token: ", "    token: : "}, {"    token: ", "    token: ["}, {"    token: ", "    token: \""}, {"    token: ", "    type: "}, {"    secret: ", "    etcd: "},
-		{"    secret: ", "    controlPlane: {endpoint: "}, {"key: ", "key: '"}, {"crt: ", "crt: '%"}, {"    ca:\n", "    features:\n"}, {"    secret: ", "    network: !!int "},
+		{old: "token: ", new: "tokn: "},
+		{old: "    secret: ", new: "    secrt: "},
+		{old: "    token: ", new: "    debug: "},
+		{old: "machine:\n", new: "machin:\n"},
+		{old: "cluster:\n", new: "cluster:\n    machine:\n        x: "},
+		{old: "    token: ", new: "    token: : "},
+		{old: "    token: ", new: "    token: ["},
+		{old: "    token: ", new: "    token: \""},
+		{old: "    token: ", new: "    type: "},
+		{old: "    secret: ", new: "    etcd: "},
+		{old: "    secret: ", new: "    controlPlane: {endpoint: "},
+		{old: "key: ", new: "key: '"},
+		{old: "crt: ", new: "crt: '%"},
+		{old: "    ca:\n", new: "    features:\n"},
+		{old: "    secret: ", new: "    network: !!int "},
 	} {
 		if !strings.Contains(text, change.old) {
 			t.Fatalf("the configuration has no %q", change.old)
@@ -250,11 +334,15 @@ func TestLintRevealsNoSecrets(t *testing.T) {
 
 // A file of 1 MB is within the input limits.
 func TestLintOfALargeFile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("lints 1 MB")
+	}
 	data, err := os.ReadFile(lintCases + "etcd-election-timeout/cp-1.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	large := string(data) + "---\napiVersion: v1alpha1\nkind: StaticHostConfig\nname: 10.5.0.9\nhostnames:\n" + strings.Repeat("  - a-rather-long-name.example\n", 1<<15)
+	large := string(data) + "---\napiVersion: v1alpha1\nkind: StaticHostConfig\nname: 10.5.0.9\nhostnames:\n" +
+		strings.Repeat("  - a-rather-long-name.example\n", 1<<15)
 	if out, _, code := vipctl(t, "lint "+factorytest.WriteTempFile(t, "a.yaml", large)); code != 0 || !strings.Contains(out, "\n1 note ") {
 		t.Errorf("lint of 1 MB = exit code %d, %.300q; want exactly one note", code, out)
 	}

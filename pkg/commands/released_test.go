@@ -2,7 +2,7 @@ package commands
 
 import (
 	"encoding/json"
-	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/adrg/xdg"
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -25,24 +26,29 @@ const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.
 func TestReleasedSnapshots(t *testing.T) {
+	// The exit code of etcd for the snapshots of owner that lack etcd data. It is 0 for the other releases.
+	incompleteEtcdCodes := map[string]cli.ExitCode{
+		"17ecf4d16": cli.ExitInconclusive, // did not collect etcd data
+		"9004fa46":  cli.ExitProblemFound, // did not wait for cp-2
+	}
 	for _, release := range []string{"17ecf4d16", "97fb248", "816656b", "c835e09", "9004fa46"} {
 		for _, tt := range []struct {
 			snapshot, command string
 			code              cli.ExitCode
 			want              string
 		}{
-			{"doctor", "owner", 0, "  Healthy"},
-			{"doctor", "etcd", 0, "3/3 healthy"},
-			{"doctor", "doctor", 0, "any one node can fail"},
-			{"doctor-one-node-off", "etcd", 3, "2/3 healthy"},
-			{"doctor-one-node-off", "doctor", 3, "[nodes-answer]"},
-			{"owner", "owner", 0, "  Healthy"},
-			{"owner", "etcd", map[string]cli.ExitCode{"17ecf4d16": 7, "9004fa46": 3}[release], "/3 healthy (quorum 2)"}, // the first release did not collect etcd data, and the other did not wait for cp-2
-			{"owner", "doctor", 0, "10.5.0.50 on cp-"},
-			{"owner-election", "owner", 0, "Election for 10.5.0.50: cp-"},
-			{"etcd", "owner", 0, "10.5.0.50  cp-"},
-			{"etcd", "etcd", 0, "3/3 healthy"},
-			{"etcd", "doctor", 0, "3/3 members healthy"},
+			{snapshot: "doctor", command: "owner", code: 0, want: "  Healthy"},
+			{snapshot: "doctor", command: "etcd", code: 0, want: "3/3 healthy"},
+			{snapshot: "doctor", command: "doctor", code: 0, want: "any one node can fail"},
+			{snapshot: "doctor-one-node-off", command: "etcd", code: 3, want: "2/3 healthy"},
+			{snapshot: "doctor-one-node-off", command: "doctor", code: 3, want: "[nodes-answer]"},
+			{snapshot: "owner", command: "owner", code: 0, want: "  Healthy"},
+			{snapshot: "owner", command: "etcd", code: incompleteEtcdCodes[release], want: "/3 healthy (quorum 2)"},
+			{snapshot: "owner", command: "doctor", code: 0, want: "10.5.0.50 on cp-"},
+			{snapshot: "owner-election", command: "owner", code: 0, want: "Election for 10.5.0.50: cp-"},
+			{snapshot: "etcd", command: "owner", code: 0, want: "10.5.0.50  cp-"},
+			{snapshot: "etcd", command: "etcd", code: 0, want: "3/3 healthy"},
+			{snapshot: "etcd", command: "doctor", code: 0, want: "3/3 members healthy"},
 		} {
 			t.Run(release+"/"+tt.snapshot+"/"+tt.command, func(t *testing.T) {
 				out, errs, code := vipctl(t, tt.command+" --from "+releases+release+"/snapshots/"+tt.snapshot+".json")
@@ -98,11 +104,15 @@ func TestReleasedRuns(t *testing.T) {
 				code cli.ExitCode
 				want string // "" means no output
 			}{
-				{"recover --forget", 2, "vipctl runs list"},
-				{"recover " + killed + " --talosconfig /nowhere", 2, "$ vipctl recover " + killed + " --forget\n"},
-				{"recover " + killed + " --forget", 0, "cp-3"},
-				{"recover " + killed + " --forget", 0, "Nothing to recover"},
-				{"runs list", 0, ""},
+				{line: "recover --forget", code: 2, want: "vipctl runs list"},
+				{
+					line: "recover " + killed + " --talosconfig /nowhere",
+					code: 2,
+					want: "$ vipctl recover " + killed + " --forget\n",
+				},
+				{line: "recover " + killed + " --forget", code: 0, want: "cp-3"},
+				{line: "recover " + killed + " --forget", code: 0, want: "Nothing to recover"},
+				{line: "runs list", code: 0, want: ""},
 			} {
 				_, errs, code := vipctl(t, step.line)
 				if code != step.code || !strings.Contains(errs, step.want) || (step.want == "" && errs != "") {
@@ -115,27 +125,70 @@ func TestReleasedRuns(t *testing.T) {
 
 // TestReleasedMonitor opens the monitor records of each release.
 func TestReleasedMonitor(t *testing.T) {
-	for release, want := range map[string]string{
-		"816656b": "84.2% of 81.010s: cp-3 to cp-1 rebooted 0.031s, cp-1 to cp-2 crashed 6.184s, cp-2 to cp-3 rebooted 0.009s, cp-3 to cp-1 silent 6.583s, ",
-		"c835e09": "95.3% of 259.816s: cp-1 to cp-3 rebooted 0.027s, cp-3 to cp-2 rebooted 0.050s, cp-2 to cp-3 crashed 6.710s, " +
-			"cp-3 to cp-1 rebooted 0.092s, cp-1 to cp-2 rebooted 0.046s, cp-2 to cp-3 rebooted 0.070s, cp-3 to cp-2 crashed 5.267s, ",
-		"9004fa46": "97.4% of 40.543s: cp-3 to cp-2 crashed 1.052s, by fast failover after 1.041s, cp-1 to cp-2 rebooted 0.022s, ",
+	type outage struct {
+		OldOwner, NewOwner, Cause string
+		Seconds                   float64
+		RevokedAfterSeconds       *float64 // set if fast failover moved the VIP
+	}
+	type summary struct {
+		AvailabilityPercent, WatchedSeconds float64
+		Outages                             []outage
+	}
+	round := func(value float64, decimals int) float64 {
+		return math.Round(value*math.Pow10(decimals)) / math.Pow10(decimals)
+	}
+	for _, tt := range []struct {
+		release string
+		want    summary
+	}{
+		{
+			release: "816656b",
+			want: summary{AvailabilityPercent: 84.2, WatchedSeconds: 81.010, Outages: []outage{
+				{OldOwner: "cp-3", NewOwner: "cp-1", Cause: "rebooted", Seconds: 0.031},
+				{OldOwner: "cp-1", NewOwner: "cp-2", Cause: "crashed", Seconds: 6.184},
+				{OldOwner: "cp-2", NewOwner: "cp-3", Cause: "rebooted", Seconds: 0.009},
+				{OldOwner: "cp-3", NewOwner: "cp-1", Cause: "silent", Seconds: 6.583},
+			}},
+		},
+		{
+			release: "c835e09",
+			want: summary{AvailabilityPercent: 95.3, WatchedSeconds: 259.816, Outages: []outage{
+				{OldOwner: "cp-1", NewOwner: "cp-3", Cause: "rebooted", Seconds: 0.027},
+				{OldOwner: "cp-3", NewOwner: "cp-2", Cause: "rebooted", Seconds: 0.050},
+				{OldOwner: "cp-2", NewOwner: "cp-3", Cause: "crashed", Seconds: 6.710},
+				{OldOwner: "cp-3", NewOwner: "cp-1", Cause: "rebooted", Seconds: 0.092},
+				{OldOwner: "cp-1", NewOwner: "cp-2", Cause: "rebooted", Seconds: 0.046},
+				{OldOwner: "cp-2", NewOwner: "cp-3", Cause: "rebooted", Seconds: 0.070},
+				{OldOwner: "cp-3", NewOwner: "cp-2", Cause: "crashed", Seconds: 5.267},
+			}},
+		},
+		{
+			release: "9004fa46",
+			want: summary{AvailabilityPercent: 97.4, WatchedSeconds: 40.543, Outages: []outage{
+				{OldOwner: "cp-3", NewOwner: "cp-2", Cause: "crashed", Seconds: 1.052, RevokedAfterSeconds: new(1.041)},
+				{OldOwner: "cp-1", NewOwner: "cp-2", Cause: "rebooted", Seconds: 0.022},
+			}},
+		},
 	} {
-		out, errs, code := vipctl(t, "monitor report -o json --since 36500d --state "+releases+release+"/monitor")
+		out, errs, code := vipctl(t, "monitor report -o json --since 36500d --state "+releases+tt.release+"/monitor")
+		if code != 0 || strings.Contains(errs, "error") {
+			t.Fatalf("%s: exit code %d\n%s\n%s", tt.release, code, out, errs)
+		}
 		var doc report.MonitorReport
-		if err := json.Unmarshal([]byte(out), &doc); err != nil || len(doc.VIPs) != 1 || code != 0 || strings.Contains(errs, "error") {
-			t.Fatalf("%s: exit code %d, %v\n%s\n%s\nwant one VIP", release, code, err, out, errs)
+		if err := json.Unmarshal([]byte(out), &doc); err != nil || len(doc.VIPs) != 1 {
+			t.Fatalf("%s: %v\n%s\nwant one VIP", tt.release, err, out)
 		}
 		v := doc.VIPs[0]
-		got := fmt.Sprintf("%.1f%% of %.3fs: ", 100**v.Availability, v.WatchedSeconds)
+		got := summary{AvailabilityPercent: round(*v.Availability*100, 1), WatchedSeconds: round(v.WatchedSeconds, 3)}
 		for _, o := range v.Outages {
-			got += fmt.Sprintf("%s to %s %s %.3fs, ", o.OldOwner, o.NewOwner, o.Cause, *o.Seconds)
+			entry := outage{OldOwner: o.OldOwner, NewOwner: o.NewOwner, Cause: string(o.Cause), Seconds: round(*o.Seconds, 3)}
 			if o.RevokedAfterSeconds != nil {
-				got += fmt.Sprintf("by fast failover after %.3fs, ", *o.RevokedAfterSeconds)
+				entry.RevokedAfterSeconds = new(round(*o.RevokedAfterSeconds, 3))
 			}
+			got.Outages = append(got.Outages, entry)
 		}
-		if got != want {
-			t.Errorf("%s: got %s\nwant %s", release, got, want)
+		if diff := cmp.Diff(tt.want, got); diff != "" {
+			t.Errorf("%s: report (-want +got):\n%s", tt.release, diff)
 		}
 	}
 }

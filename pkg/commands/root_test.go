@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -117,105 +118,346 @@ func TestTyposNeverSuggestDisruptiveCommands(t *testing.T) {
 // was requested.
 func TestBadInput(t *testing.T) {
 	w := talostest.New(t)
-	good, expired, noEndpoints := w.WriteTalosconfig(time.Hour, "127.0.0.1:1"), w.WriteTalosconfig(-time.Minute, "127.0.0.1:1"), w.WriteTalosconfig(time.Hour)
+	good := w.WriteTalosconfig(time.Hour, "127.0.0.1:1")
+	expired := w.WriteTalosconfig(-time.Minute, "127.0.0.1:1")
+	noEndpoints := w.WriteTalosconfig(time.Hour)
 	garbage := factorytest.WriteTempFile(t, "garbage", "garbage\n")
 	unknownKey := factorytest.WriteTempFile(t, "config.yaml", "apiVersion: vipctl.dev/v1alpha1\nnodez: {}\n")
 	truncated := factorytest.WriteTempFile(t, "half.json", `{"apiVersion":"vipctl.dev/v1alpha1","kind":"Snapshot","nodes":[{"na`)
 	newer := factorytest.WriteTempFile(t, "newer.json", `{"apiVersion":"vipctl.dev/v7","kind":"Snapshot","nodes":{}}`)
 	const healthy = snapshots + "healthy.json"
 	for _, tt := range []struct {
-		args      string
-		code      cli.ExitCode
-		err, hint string
+		args                string
+		wantCode            cli.ExitCode
+		wantError, wantHint string
 	}{
-		{"ownr", 2, `unknown command "ownr"`, "did you mean owner or power?"},
-		{"frobnicate", 2, `unknown command "frobnicate"`, "vipctl --help"},
-		{"reboot cp-2", 2, `unknown command "reboot"`, "can-i"},
-		{"health", 2, `unknown command "health"`, "did you mean doctor?"},
-		{"help ownr", 2, `unknown command "ownr"`, "did you mean owner or power?"},
-		{"help lab falt", 2, `unknown command "falt"`, "did you mean fault?"},
-		{"owner cp-1", 2, `"cp-1"`, "vipctl owner --help"},
-		{"recover a b", 2, "vipctl recover expects at most one run", "vipctl recover 01K"},
-		{"doctor explain", 2, "vipctl doctor explain expects one check ID", "vipctl doctor explain vip-segment"},
-		{"owner --no-such", 2, "unknown flag: --no-such", "vipctl owner --help"},
-		{"owner --contxt x", 2, "unknown flag: --contxt", "--context"},
-		{"owner --timeout 5", 2, "must be a duration", "200ms"},
-		{"owner --timeout -1s", 2, "--timeout: -1s is not a positive duration", "--timeout 5s"},
-		{"etcd --timeout 0", 2, "--timeout: 0s is not a positive duration", "--timeout 5s"},
-		{"owner --watch --timeout 0", 2, "--timeout: 0s is not a positive duration", "--timeout 5s"},
-		{"completion tcsh", 2, "shell", "fish"},
+		{args: "ownr", wantCode: 2, wantError: `unknown command "ownr"`, wantHint: "did you mean owner or power?"},
+		{args: "frobnicate", wantCode: 2, wantError: `unknown command "frobnicate"`, wantHint: "vipctl --help"},
+		{args: "reboot cp-2", wantCode: 2, wantError: `unknown command "reboot"`, wantHint: "can-i"},
+		{args: "health", wantCode: 2, wantError: `unknown command "health"`, wantHint: "did you mean doctor?"},
+		{args: "help ownr", wantCode: 2, wantError: `unknown command "ownr"`, wantHint: "did you mean owner or power?"},
+		{args: "help lab falt", wantCode: 2, wantError: `unknown command "falt"`, wantHint: "did you mean fault?"},
+		{args: "owner cp-1", wantCode: 2, wantError: `"cp-1"`, wantHint: "vipctl owner --help"},
+		{
+			args:      "recover a b",
+			wantCode:  2,
+			wantError: "vipctl recover expects at most one run",
+			wantHint:  "vipctl recover 01K",
+		},
+		{
+			args:      "doctor explain",
+			wantCode:  2,
+			wantError: "vipctl doctor explain expects one check ID",
+			wantHint:  "vipctl doctor explain vip-segment",
+		},
+		{args: "owner --no-such", wantCode: 2, wantError: "unknown flag: --no-such", wantHint: "vipctl owner --help"},
+		{args: "owner --contxt x", wantCode: 2, wantError: "unknown flag: --contxt", wantHint: "--context"},
+		{args: "owner --timeout 5", wantCode: 2, wantError: "must be a duration", wantHint: "200ms"},
+		{
+			args:      "owner --timeout -1s",
+			wantCode:  2,
+			wantError: "--timeout: -1s is not a positive duration",
+			wantHint:  "--timeout 5s",
+		},
+		{
+			args:      "etcd --timeout 0",
+			wantCode:  2,
+			wantError: "--timeout: 0s is not a positive duration",
+			wantHint:  "--timeout 5s",
+		},
+		{
+			args:      "owner --watch --timeout 0",
+			wantCode:  2,
+			wantError: "--timeout: 0s is not a positive duration",
+			wantHint:  "--timeout 5s",
+		},
+		{args: "completion tcsh", wantCode: 2, wantError: "shell", wantHint: "fish"},
 
-		{"owner", 2, "no talosconfig found", "--talosconfig or TALOSCONFIG"},
-		{"owner --talosconfig no/such", 2, "talosconfig no/such: no such file", "--talosconfig"},
-		{"owner --context= --nodes= --endpoints= --talosconfig no/such", 2, "no/such", "--talosconfig"},
-		{"owner --talosconfig " + garbage, 2, "not a valid talosconfig", "--talosconfig"},
-		{"owner --context other --talosconfig " + good, 2, `has no context "other"`, "lab"},
-		{"doctor --talosconfig " + noEndpoints, 2, "has no endpoints", "--endpoints"},
-		{"owner --talosconfig " + expired, 1, "expired at ", "talosctl -n NODE config new FILE"},
-		{"owner -e not/an/endpoint --talosconfig " + good, 2, `endpoint "not/an/endpoint"`, "--endpoints"},
-		{"owner --timeout 2s --talosconfig " + good, 1, "cannot query any control plane node", "--endpoints"},
-		{"owner --vip ten --talosconfig " + good, 2, `--vip: "ten" is not an IP address`, "10.5.0.50"},
-		{"owner --vip=", 2, "--vip", "unset"},
-		{"doctor --vip ,", 2, "--vip", "unset"},
-		{"owner --config no/such.yaml --talosconfig " + good, 2, "no/such.yaml", "--config or VIPCTL_CONFIG"},
-		{"owner --config " + unknownKey + " --talosconfig " + good, 2, unknownKey + `:2: unknown key "nodez"`, "schemas/config.json"},
-		{"etcd --kubeconfig no/such --talosconfig " + good, 2, "kubeconfig no/such: ", "--kubeconfig"},
-		{"etcd --kubeconfig /dev/zero --talosconfig " + good, 2, "kubeconfig /dev/zero: not a regular file", "--kubeconfig"},
-		{"etcd --talosconfig /dev/zero", 2, "talosconfig /dev/zero: file is larger than 16 MiB", "--talosconfig"},
+		{args: "owner", wantCode: 2, wantError: "no talosconfig found", wantHint: "--talosconfig or TALOSCONFIG"},
+		{
+			args:      "owner --talosconfig no/such",
+			wantCode:  2,
+			wantError: "talosconfig no/such: no such file",
+			wantHint:  "--talosconfig",
+		},
+		{
+			args:      "owner --context= --nodes= --endpoints= --talosconfig no/such",
+			wantCode:  2,
+			wantError: "no/such",
+			wantHint:  "--talosconfig",
+		},
+		{
+			args:      "owner --talosconfig " + garbage,
+			wantCode:  2,
+			wantError: "not a valid talosconfig",
+			wantHint:  "--talosconfig",
+		},
+		{
+			args:      "owner --context other --talosconfig " + good,
+			wantCode:  2,
+			wantError: `has no context "other"`,
+			wantHint:  "lab",
+		},
+		{
+			args:      "doctor --talosconfig " + noEndpoints,
+			wantCode:  2,
+			wantError: "has no endpoints",
+			wantHint:  "--endpoints",
+		},
+		{
+			args:      "owner --talosconfig " + expired,
+			wantCode:  1,
+			wantError: "expired at ",
+			wantHint:  "talosctl -n NODE config new FILE",
+		},
+		{
+			args:      "owner -e not/an/endpoint --talosconfig " + good,
+			wantCode:  2,
+			wantError: `endpoint "not/an/endpoint"`,
+			wantHint:  "--endpoints",
+		},
+		{
+			args:      "owner --timeout 2s --talosconfig " + good,
+			wantCode:  1,
+			wantError: "cannot query any control plane node",
+			wantHint:  "--endpoints",
+		},
+		{
+			args:      "owner --vip ten --talosconfig " + good,
+			wantCode:  2,
+			wantError: `--vip: "ten" is not an IP address`,
+			wantHint:  "10.5.0.50",
+		},
+		{args: "owner --vip=", wantCode: 2, wantError: "--vip", wantHint: "unset"},
+		{args: "doctor --vip ,", wantCode: 2, wantError: "--vip", wantHint: "unset"},
+		{
+			args:      "owner --config no/such.yaml --talosconfig " + good,
+			wantCode:  2,
+			wantError: "no/such.yaml",
+			wantHint:  "--config or VIPCTL_CONFIG",
+		},
+		{
+			args:      "owner --config " + unknownKey + " --talosconfig " + good,
+			wantCode:  2,
+			wantError: unknownKey + `:2: unknown key "nodez"`,
+			wantHint:  "schemas/config.json",
+		},
+		{
+			args:      "etcd --kubeconfig no/such --talosconfig " + good,
+			wantCode:  2,
+			wantError: "kubeconfig no/such: ",
+			wantHint:  "--kubeconfig",
+		},
+		{
+			args:      "etcd --kubeconfig /dev/zero --talosconfig " + good,
+			wantCode:  2,
+			wantError: "kubeconfig /dev/zero: not a regular file",
+			wantHint:  "--kubeconfig",
+		},
+		{
+			args:      "etcd --talosconfig /dev/zero",
+			wantCode:  2,
+			wantError: "talosconfig /dev/zero: file is larger than 16 MiB",
+			wantHint:  "--talosconfig",
+		},
 
-		{"monitor --notify-file /dev/zero --talosconfig " + good, 2, "--notify-file: read /dev/zero: file is larger than 1 MiB", "URL"},
-		{"monitor --listen 127.0.0.1:0 --web.config.file /dev/zero --talosconfig " + good, 2, "--web.config.file: read /dev/zero: not a regular file", "Prometheus"},
+		{
+			args:      "monitor --notify-file /dev/zero --talosconfig " + good,
+			wantCode:  2,
+			wantError: "--notify-file: read /dev/zero: file is larger than 1 MiB",
+			wantHint:  "URL",
+		},
+		{
+			args:      "monitor --listen 127.0.0.1:0 --web.config.file /dev/zero --talosconfig " + good,
+			wantCode:  2,
+			wantError: "--web.config.file: read /dev/zero: not a regular file",
+			wantHint:  "Prometheus",
+		},
 
-		{"owner --context lob --talosconfig " + good, 2, `has no context "lob"`, "did you mean --context lab?"},
-		{"doctor explain nodes-anser", 2, `unknown check "nodes-anser"`, "did you mean nodes-answer?"},
-		{"doctor --skip etcd-qourum", 2, `unknown check "etcd-qourum"`, "did you mean etcd-quorum?"},
-		{"doctor --category node", 2, `unknown category "node"`, "did you mean nodes?"},
-		{"can-i rebot", 2, `unknown action "rebot"`, "did you mean reboot?"},
-		{"lint --skip vip-lnk x.yaml", 2, `unknown rule "vip-lnk"`, "did you mean vip-link"},
-		{"failover-test --mode gracefol", 2, `unknown mode "gracefol"`, "did you mean graceful?"},
-		{"doctor --only vip-frob", 2, `"vip-frob"`, "vip-one-owner"},
-		{"doctor --category frob", 2, `"frob"`, "etcd"},
-		{"doctor --fail-on pass", 2, `--fail-on: unknown status "pass"`, "warn or fail"},
-		{"etcd --without=", 2, "--without", "unset"},
-		{"etcd --without cp-9 --from " + healthy, 2, `"cp-9"`, "cp-1, cp-2, cp-3"},
-		{"owner -n cp-9 --from " + healthy, 2, `"cp-9"`, "one of cp-1, cp-2, cp-3"},
-		{"etcd -n cp-1,cp-9 --from " + healthy, 2, `"cp-9"`, "one of cp-1, cp-2, cp-3"},
-		{"doctor -n 10.5.0.99 --from " + healthy, 2, `"10.5.0.99"`, "one of cp-1, cp-2, cp-3"},
-		{"can-i reboot -n cp-9 --from " + healthy, 2, `"cp-9"`, "one of cp-1, cp-2, cp-3"},
-		{"owner --watch --from " + healthy, 2, "--watch cannot be combined with --from", "remove --watch"},
-		{"owner --watch --save x", 2, "--watch cannot be combined with --save", "--watch"},
-		{"owner --history --watch", 2, "--history cannot be combined with --watch", "remove"},
-		{"owner --history --from " + healthy, 2, "--history cannot be combined with --from", "remove --history"},
-		{"owner --watch --election", 2, "--watch cannot be combined with --election", "--watch"},
+		{
+			args:      "owner --context lob --talosconfig " + good,
+			wantCode:  2,
+			wantError: `has no context "lob"`,
+			wantHint:  "did you mean --context lab?",
+		},
+		{
+			args:      "doctor explain nodes-anser",
+			wantCode:  2,
+			wantError: `unknown check "nodes-anser"`,
+			wantHint:  "did you mean nodes-answer?",
+		},
+		{
+			args:      "doctor --skip etcd-qourum",
+			wantCode:  2,
+			wantError: `unknown check "etcd-qourum"`,
+			wantHint:  "did you mean etcd-quorum?",
+		},
+		{
+			args:      "doctor --category node",
+			wantCode:  2,
+			wantError: `unknown category "node"`,
+			wantHint:  "did you mean nodes?",
+		},
+		{args: "can-i rebot", wantCode: 2, wantError: `unknown action "rebot"`, wantHint: "did you mean reboot?"},
+		{
+			args:      "lint --skip vip-lnk x.yaml",
+			wantCode:  2,
+			wantError: `unknown rule "vip-lnk"`,
+			wantHint:  "did you mean vip-link",
+		},
+		{
+			args:      "failover-test --mode gracefol",
+			wantCode:  2,
+			wantError: `unknown mode "gracefol"`,
+			wantHint:  "did you mean graceful?",
+		},
+		{args: "doctor --only vip-frob", wantCode: 2, wantError: `"vip-frob"`, wantHint: "vip-one-owner"},
+		{args: "doctor --category frob", wantCode: 2, wantError: `"frob"`, wantHint: "etcd"},
+		{
+			args:      "doctor --fail-on pass",
+			wantCode:  2,
+			wantError: `--fail-on: unknown status "pass"`,
+			wantHint:  "warn or fail",
+		},
+		{args: "etcd --without=", wantCode: 2, wantError: "--without", wantHint: "unset"},
+		{args: "etcd --without cp-9 --from " + healthy, wantCode: 2, wantError: `"cp-9"`, wantHint: "cp-1, cp-2, cp-3"},
+		{
+			args:      "owner -n cp-9 --from " + healthy,
+			wantCode:  2,
+			wantError: `"cp-9"`,
+			wantHint:  "one of cp-1, cp-2, cp-3",
+		},
+		{
+			args:      "etcd -n cp-1,cp-9 --from " + healthy,
+			wantCode:  2,
+			wantError: `"cp-9"`,
+			wantHint:  "one of cp-1, cp-2, cp-3",
+		},
+		{
+			args:      "doctor -n 10.5.0.99 --from " + healthy,
+			wantCode:  2,
+			wantError: `"10.5.0.99"`,
+			wantHint:  "one of cp-1, cp-2, cp-3",
+		},
+		{
+			args:      "can-i reboot -n cp-9 --from " + healthy,
+			wantCode:  2,
+			wantError: `"cp-9"`,
+			wantHint:  "one of cp-1, cp-2, cp-3",
+		},
+		{
+			args:      "owner --watch --from " + healthy,
+			wantCode:  2,
+			wantError: "--watch cannot be combined with --from",
+			wantHint:  "remove --watch",
+		},
+		{
+			args:      "owner --watch --save x",
+			wantCode:  2,
+			wantError: "--watch cannot be combined with --save",
+			wantHint:  "--watch",
+		},
+		{
+			args:      "owner --history --watch",
+			wantCode:  2,
+			wantError: "--history cannot be combined with --watch",
+			wantHint:  "remove",
+		},
+		{
+			args:      "owner --history --from " + healthy,
+			wantCode:  2,
+			wantError: "--history cannot be combined with --from",
+			wantHint:  "remove --history",
+		},
+		{
+			args:      "owner --watch --election",
+			wantCode:  2,
+			wantError: "--watch cannot be combined with --election",
+			wantHint:  "--watch",
+		},
 
-		{"owner --save x --from " + healthy, 2, "--save cannot be combined with --from", "copy the file"},
-		{"owner --save -", 2, "stdout", "--save snapshot.json"},
-		{"owner --save=", 2, "--save", "--save snapshot.json"},
-		{"doctor --from=", 2, "--from", "--from snapshot.json"},
-		{"owner --context lab --from " + healthy, 2, "--context cannot be combined with --from", "remove --context"},
-		{"etcd -e 10.5.0.2 --from " + healthy, 2, "--endpoints cannot be combined with --from", "remove --endpoints"},
-		{"doctor --vip 10.5.0.50 --from " + healthy, 2, "--vip cannot be combined with --from", "remove --vip"},
-		{"owner --vip 10.5.0.99 --from " + healthy, 2, "VIP 10.5.0.99 is not in the vipctl snapshot", "10.5.0.50"},
-		{"owner --from no/such", 2, "--from: open no/such: no such file", "--save FILE"},
-		{"etcd --from -", 2, "--from: stdin: not a vipctl snapshot", "--save FILE"},
-		{"owner --from " + truncated, 2, "--from: " + truncated + ": not a vipctl snapshot: unexpected end of JSON input", "--save FILE"},
-		{"doctor --from " + newer, 2, `version "vipctl.dev/v7"`, "newer release"},
+		{
+			args:      "owner --save x --from " + healthy,
+			wantCode:  2,
+			wantError: "--save cannot be combined with --from",
+			wantHint:  "copy the file",
+		},
+		{args: "owner --save -", wantCode: 2, wantError: "stdout", wantHint: "--save snapshot.json"},
+		{args: "owner --save=", wantCode: 2, wantError: "--save", wantHint: "--save snapshot.json"},
+		{args: "doctor --from=", wantCode: 2, wantError: "--from", wantHint: "--from snapshot.json"},
+		{
+			args:      "owner --context lab --from " + healthy,
+			wantCode:  2,
+			wantError: "--context cannot be combined with --from",
+			wantHint:  "remove --context",
+		},
+		{
+			args:      "etcd -e 10.5.0.2 --from " + healthy,
+			wantCode:  2,
+			wantError: "--endpoints cannot be combined with --from",
+			wantHint:  "remove --endpoints",
+		},
+		{
+			args:      "doctor --vip 10.5.0.50 --from " + healthy,
+			wantCode:  2,
+			wantError: "--vip cannot be combined with --from",
+			wantHint:  "remove --vip",
+		},
+		{
+			args:      "owner --vip 10.5.0.99 --from " + healthy,
+			wantCode:  2,
+			wantError: "VIP 10.5.0.99 is not in the vipctl snapshot",
+			wantHint:  "10.5.0.50",
+		},
+		{
+			args:      "owner --from no/such",
+			wantCode:  2,
+			wantError: "--from: open no/such: no such file",
+			wantHint:  "--save FILE",
+		},
+		{
+			args:      "etcd --from -",
+			wantCode:  2,
+			wantError: "--from: stdin: not a vipctl snapshot",
+			wantHint:  "--save FILE",
+		},
+		{
+			args:      "owner --from " + truncated,
+			wantCode:  2,
+			wantError: "--from: " + truncated + ": not a vipctl snapshot: unexpected end of JSON input",
+			wantHint:  "--save FILE",
+		},
+		{args: "doctor --from " + newer, wantCode: 2, wantError: `version "vipctl.dev/v7"`, wantHint: "newer release"},
 	} {
 		stdout, stderr, code := vipctl(t, tt.args)
 		message, hint, _ := strings.Cut(stderr, "\nhint: ")
-		if code != tt.code || !strings.HasPrefix(message, "error: ") || !strings.Contains(message, tt.err) || !strings.Contains(hint, tt.hint) || stdout != "" {
-			t.Errorf("vipctl %s = exit code %d, %q, and %q on stdout; want %d, error: %s, hint: %s", tt.args, code, stderr, stdout, tt.code, tt.err, tt.hint)
+		if code != tt.wantCode || stdout != "" {
+			t.Errorf("vipctl %s = exit code %d, stdout %q; want %d and no stdout", tt.args, code, stdout, tt.wantCode)
+		}
+		if !strings.HasPrefix(message, "error: ") || !strings.Contains(message, tt.wantError) {
+			t.Errorf("vipctl %s: stderr = %q; want an error with %q", tt.args, stderr, tt.wantError)
+		}
+		if !strings.Contains(hint, tt.wantHint) {
+			t.Errorf("vipctl %s: stderr = %q; want a hint with %q", tt.args, stderr, tt.wantHint)
 		}
 		stdout, _, _ = vipctl(t, tt.args+" -o json")
 		var doc struct {
 			Kind, Error, Hint string
 			ExitCode          cli.ExitCode
 		}
-		if err := json.Unmarshal([]byte(stdout), &doc); err != nil || doc.Kind != "Error" || doc.ExitCode != tt.code || !strings.Contains(doc.Error, tt.err) || !strings.Contains(doc.Hint, tt.hint) {
-			t.Errorf("vipctl %s -o json wrote %q (%v); want one Error document with the same error, hint and exit code", tt.args, stdout, err)
+		if err := json.Unmarshal([]byte(stdout), &doc); err != nil || doc.Kind != "Error" {
+			t.Errorf("vipctl %s -o json wrote %q (%v); want one Error document", tt.args, stdout, err)
+			continue
+		}
+		if doc.ExitCode != tt.wantCode {
+			t.Errorf("vipctl %s -o json: exitCode = %d; want %d", tt.args, doc.ExitCode, tt.wantCode)
+		}
+		if !strings.Contains(doc.Error, tt.wantError) || !strings.Contains(doc.Hint, tt.wantHint) {
+			t.Errorf("vipctl %s -o json = %+v; want error %q and hint %q", tt.args, doc, tt.wantError, tt.wantHint)
 		}
 	}
-	if _, stderr, code := vipctl(t, "owner -o xml"); code != 2 || !strings.Contains(stderr, `"xml"`) || !strings.HasSuffix(stderr, " table, wide, json, yaml\n") {
+	_, stderr, code := vipctl(t, "owner -o xml")
+	if code != 2 || !strings.Contains(stderr, `"xml"`) || !strings.HasSuffix(stderr, " table, wide, json, yaml\n") {
 		t.Errorf("vipctl owner -o xml = exit code %d, %q; want 2 and the list of formats", code, stderr)
 	}
 	if _, stderr, code := vipctl(t, "owner -o jsn"); code != 2 || !strings.Contains(stderr, "hint: did you mean json?") {
@@ -269,7 +511,11 @@ func TestExitCodesTopic(t *testing.T) {
 	}
 }
 
-func TestMain(m *testing.M) { factorytest.Main(m) }
+func TestMain(m *testing.M) {
+	// The tests run thousands of commands. At the default setting, garbage collection takes a third of their CPU time.
+	debug.SetGCPercent(400)
+	factorytest.Main(m)
+}
 
 func newHarness(t *testing.T) *factorytest.Harness {
 	t.Helper()
@@ -288,9 +534,21 @@ const snapshots = "../checks/testdata/snapshots/"
 // A user can pass a file that contains a password by mistake.
 func TestErrorsQuoteNoSecret(t *testing.T) {
 	for _, content := range []string{
-		"hunter2\n", "*hunter2\n", "!hunter2", "!!int hunter2", "- hunter2", "[hunter2, x]\n", "password: *hunter2\n", "hunter2”x\n",
-		"contexts: hunter2\n", "apiVersion: v1\nkind: hunter2\n", "apiVersion: hunter2\n", "clusters: hunter2\nkind: Config\napiVersion: v1\n", "%TAG hunter2 x\n",
-		"current-context: a\ncontexts: [{name: a, context: {cluster: a}}]\nclusters: [{name: a, cluster: {server: 'https://a', proxy-url: 'ftp://a:hunter2@b'}}]\n",
+		"hunter2\n",
+		"*hunter2\n",
+		"!hunter2",
+		"!!int hunter2",
+		"- hunter2",
+		"[hunter2, x]\n",
+		"password: *hunter2\n",
+		"hunter2”x\n",
+		"contexts: hunter2\n",
+		"apiVersion: v1\nkind: hunter2\n",
+		"apiVersion: hunter2\n",
+		"clusters: hunter2\nkind: Config\napiVersion: v1\n",
+		"%TAG hunter2 x\n",
+		"current-context: a\ncontexts: [{name: a, context: {cluster: a}}]\n" +
+			"clusters: [{name: a, cluster: {server: 'https://a', proxy-url: 'ftp://a:hunter2@b'}}]\n",
 		"basic_auth_users: hunter2\n",
 	} {
 		path := factorytest.WriteTempFile(t, "password", content)

@@ -118,41 +118,136 @@ func containsText(output, text string) bool {
 }
 
 func TestDoctorRemovesSecrets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
 	const (
 		secret  = "plumtree" // an ordinary word, which only its position gives away
 		klog    = "E1201 05:14:46.761948    1 a.go:1] "
 		address = "https://bob:" + secret + "@example.org"
 	)
 	for _, tt := range []secretCase{
-		{name: "container dump", source: "kubelet", kept: "ErrImagePull",
-			text: `{"ts":1,"msg":"Unhandled Error","err":"container &Container{Args:[run plumtree],Env:[]EnvVar{EnvVar{Name:A,Value:plumtree,},},} start failed: ErrImagePull"}`},
-		{name: "multi-line container dump", source: "kubelet", kept: "Unhandled Error",
-			text: klog + "\"Unhandled Error\" err=<\n\tcontainer &Container{Command:[sh -c\n\tlogin plumtree || fail\n\t],} start failed\n >"},
-		{name: "probe output", source: "kubelet", kept: "Probe failed", text: `{"ts":1,"msg":"Probe failed","output":"bad plumtree","input":"plumtree"}`},
-		{name: "probe command", source: "kubelet", kept: "timed out", text: klog + `"ExecSync failed" err="command \"check plumtree\" timed out" cmd=["check","plumtree"]`},
-		{name: "lifecycle hook", source: "kubelet", kept: "for Container", text: klog + `Exec lifecycle hook ([login plumtree]) for Container "a" failed`},
-		{name: "mount arguments", source: "kubelet", kept: "exit status 32",
-			text: `{"ts":1,"msg":"Mount failed","err":"exit status 32\nMounting arguments: -o plumtree\nOutput: plumtree"}`},
-		{name: "unknown keys", source: "talos", kept: "unknown keys found",
-			text: "failed to load config: unknown keys found during decoding:\nmachine:\n    a: failsafe-plumtree\nerrors: plumtree"},
-		{name: "unknown keys in a field", source: "talos", kept: "unknown keys found",
-			text: `controller failed {"controller": "config.AcquireController", "error": "unknown keys found during decoding:\nmachine:\n    a: plumtree\n"}`},
-		{name: "download", source: "talos", kept: "status code 403", text: `retrying error: failed to download config, status code 403, body "plumtree"`},
-		{name: "join URL", source: "talos", kept: "example.org", text: `error dialing SideroLink endpoint "grpc://example.org:8090?join=plumtree": refused`},
-		{name: "kernel argument", source: "kernel", kept: "panic=10", text: "kern:  notice: [2000-01-01T00:00:00Z]: Booting with panic=10 luks.phrase=plumtree"},
-		{name: "request", source: "etcd", kept: "failed to apply request", text: `{"level":"warn","msg":"failed to apply request","request":"put plumtree","error":"no space"}`},
-		{name: "flag value", source: "etcd", kept: "invalid value", text: "invalid value \"plumtree\" for flag -discovery-password: parse error\nUsage:\n  etcd [flags]"},
-		{name: "auth token options", source: "etcd", kept: "invalid auth options", text: `{"level":"fatal","msg":"bad token","token-options":"jwt,plumtree","error":"invalid auth options"}`},
-		{name: "registry URL", source: "cri", kept: "invalid port",
-			text: `{"level":"error","msg":"failed to pull","error":"parse \"https://bob:plumtree/2@example.org\": invalid port \":plumtree\" after host"}`},
-		{name: "registry response", source: "cri", kept: "401 Unauthorized",
-			text: `time="2000-01-01T00:00:00Z" level=error msg="failed to pull" error="401 Unauthorized: {\"details\":\"plumtree\"}"`},
-		{name: "environment", source: "cri", kept: "runc create failed", text: `{"level":"error","msg":"runc create failed","error":"invalid variable \"SMTP=plumtree\""}`},
-		{name: "split line", source: "kube-apiserver", kept: "bad object",
-			text: "2000-01-01T00:00:00Z stderr P " + klog + "bad object {a\n2000-01-01T00:00:00Z stderr F plumtree failed"},
-		{name: "configuration before an exit", source: "ext-example", kept: "invalid settings", text: "invalid settings:\n  a: plumtree\n  b: plumtree"},
-		{name: "last log", source: "service event", kept: "bad WAL",
-			text: `task "etcd" failed: exit code 1 (last log "{\"level\":\"info\",\"a\":\"plumtree\"}\n{\"level\":\"fatal\",\"msg\":\"bad WAL\"}")`},
+		{
+			name:   "container dump",
+			source: "kubelet",
+			kept:   "ErrImagePull",
+			text: `{"ts":1,"msg":"Unhandled Error","err":"container &Container{Args:[run plumtree],` +
+				`Env:[]EnvVar{EnvVar{Name:A,Value:plumtree,},},} start failed: ErrImagePull"}`,
+		},
+		{
+			name:   "multi-line container dump",
+			source: "kubelet",
+			kept:   "Unhandled Error",
+			text:   klog + "\"Unhandled Error\" err=<\n\tcontainer &Container{Command:[sh -c\n\tlogin plumtree || fail\n\t],} start failed\n >",
+		},
+		{
+			name:   "probe output",
+			source: "kubelet",
+			kept:   "Probe failed",
+			text:   `{"ts":1,"msg":"Probe failed","output":"bad plumtree","input":"plumtree"}`,
+		},
+		{
+			name:   "probe command",
+			source: "kubelet",
+			kept:   "timed out",
+			text:   klog + `"ExecSync failed" err="command \"check plumtree\" timed out" cmd=["check","plumtree"]`,
+		},
+		{
+			name:   "lifecycle hook",
+			source: "kubelet",
+			kept:   "for Container",
+			text:   klog + `Exec lifecycle hook ([login plumtree]) for Container "a" failed`,
+		},
+		{
+			name:   "mount arguments",
+			source: "kubelet",
+			kept:   "exit status 32",
+			text:   `{"ts":1,"msg":"Mount failed","err":"exit status 32\nMounting arguments: -o plumtree\nOutput: plumtree"}`,
+		},
+		{
+			name:   "unknown keys",
+			source: "talos",
+			kept:   "unknown keys found",
+			text:   "failed to load config: unknown keys found during decoding:\nmachine:\n    a: failsafe-plumtree\nerrors: plumtree",
+		},
+		{
+			name:   "unknown keys in a field",
+			source: "talos",
+			kept:   "unknown keys found",
+			text:   `controller failed {"controller": "config.AcquireController", "error": "unknown keys found during decoding:\nmachine:\n    a: plumtree\n"}`,
+		},
+		{
+			name:   "download",
+			source: "talos",
+			kept:   "status code 403",
+			text:   `retrying error: failed to download config, status code 403, body "plumtree"`,
+		},
+		{
+			name:   "join URL",
+			source: "talos",
+			kept:   "example.org",
+			text:   `error dialing SideroLink endpoint "grpc://example.org:8090?join=plumtree": refused`,
+		},
+		{
+			name:   "kernel argument",
+			source: "kernel",
+			kept:   "panic=10",
+			text:   "kern:  notice: [2000-01-01T00:00:00Z]: Booting with panic=10 luks.phrase=plumtree",
+		},
+		{
+			name:   "request",
+			source: "etcd",
+			kept:   "failed to apply request",
+			text:   `{"level":"warn","msg":"failed to apply request","request":"put plumtree","error":"no space"}`,
+		},
+		{
+			name:   "flag value",
+			source: "etcd",
+			kept:   "invalid value",
+			text:   "invalid value \"plumtree\" for flag -discovery-password: parse error\nUsage:\n  etcd [flags]",
+		},
+		{
+			name:   "auth token options",
+			source: "etcd",
+			kept:   "invalid auth options",
+			text:   `{"level":"fatal","msg":"bad token","token-options":"jwt,plumtree","error":"invalid auth options"}`,
+		},
+		{
+			name:   "registry URL",
+			source: "cri",
+			kept:   "invalid port",
+			text:   `{"level":"error","msg":"failed to pull","error":"parse \"https://bob:plumtree/2@example.org\": invalid port \":plumtree\" after host"}`,
+		},
+		{
+			name:   "registry response",
+			source: "cri",
+			kept:   "401 Unauthorized",
+			text:   `time="2000-01-01T00:00:00Z" level=error msg="failed to pull" error="401 Unauthorized: {\"details\":\"plumtree\"}"`,
+		},
+		{
+			name:   "environment",
+			source: "cri",
+			kept:   "runc create failed",
+			text:   `{"level":"error","msg":"runc create failed","error":"invalid variable \"SMTP=plumtree\""}`,
+		},
+		{
+			name:   "split line",
+			source: "kube-apiserver",
+			kept:   "bad object",
+			text:   "2000-01-01T00:00:00Z stderr P " + klog + "bad object {a\n2000-01-01T00:00:00Z stderr F plumtree failed",
+		},
+		{
+			name:   "configuration before an exit",
+			source: "ext-example",
+			kept:   "invalid settings",
+			text:   "invalid settings:\n  a: plumtree\n  b: plumtree",
+		},
+		{
+			name:   "last log",
+			source: "service event",
+			kept:   "bad WAL",
+			text:   `task "etcd" failed: exit code 1 (last log "{\"level\":\"info\",\"a\":\"plumtree\"}\n{\"level\":\"fatal\",\"msg\":\"bad WAL\"}")`,
+		},
 		{name: "service event", source: "service event", kept: "cannot reach", text: "cannot reach " + address},
 		{name: "etcd status", source: "etcd status", kept: "cannot reach", text: "cannot reach " + address},
 		{name: "unmet condition", source: "unmet condition", kept: "cannot reach", text: "cannot reach " + address},

@@ -37,44 +37,79 @@ func TestExitCodes(t *testing.T) {
 		code           cli.ExitCode
 		wantOutput     string
 	}{
-		{"healthy", "owner", 0, "10.5.0.50  cp-3   eth0       Healthy"},
-		{"port-security-owner", "owner", 3, "  Down"},
-		{"foreign-host", "owner", 3, "  Disputed"},
-		{"leftover-vip-other", "owner", 6, "[vip-one-owner]"},
-		{"api-hang-owner", "owner", 7, "  Unknown"},
-		{"talos-cp-3-just-off", "owner", 7, "  Down"},
-		{"apiserver-kill-owner", "owner", 3, "[apiserver-ready]"},
-		{"apiserver-hang-owner", "owner", 3, "[apiserver-ready]"},
-		{"apiserver-unready-owner", "owner", 3, "HTTP 500"},
-		{"apiserver-kill-other", "owner", 0, "  Healthy"},
-		{"service-has-the-vip", "owner", 3, "  Down"},
-		{"kubelets-without-certificates-closed", "owner", 3, "  Down"},
-		{"no-kube-apiserver-runs", "owner", 3, "no kube-apiserver is serving"},
-		{"stale-arp-after-a-crash", "owner", 3, "ARP cache still points to cp-1"},
-		{"healthy", "owner --vip 10.5.0.50 -n cp-2,cp-1 -o wide", 0, "\ncp-1  10.5.0.2"},
-		{"healthy", "owner -n 10.5.0.3 -o wide", 0, "\ncp-2  10.5.0.3"},
-		{"healthy", "etcd", 0, "3/3 healthy"},
-		{"power-off-owner", "etcd", 3, "Degraded"},
-		{"talos-two-of-three-off", "etcd", 3, "No quorum"},
-		{"healthy", "etcd --without cp-1", 0, "(2 healthy, needs 2)"},
-		{"healthy", "etcd --without cp-1,10.5.0.3", 3, "(1 healthy, needs 2)"},
-		{"power-off-owner", "etcd --without cp-1", 7, "(1 healthy, needs 2)"},
-		{"member-removed-other", "can-i reboot", 3, "cp-1 is not an etcd member"},
-		{"member-removed-other", "can-i reboot cp-2", 3, "cp-1 is not an etcd member"},
-		{"power-off-owner", "can-i reboot -n 10.5.0.4", 0, "REASON\ncp-3  10.5.0.4  yes"},
-		{"talos-1.14-not-bootstrapped-owner", "can-i reboot", 3, "$ talosctl -n 10.7.0.11 bootstrap"},
-		{"healthy", "doctor", 0, "OK  Nodes "},
-		{"power-off-owner", "doctor", 3, "FAIL  Nodes "},
-		{"leftover-vip-other", "doctor", 6, "FAIL  VIP "},
-		{"leftover-vip-other", "doctor --only etcd-quorum", 0, "OK  etcd "},
-		{"power-off-owner", "doctor --only vip-one-owner", 0, ""},
-		{"api-hang-owner", "doctor --only vip-one-owner", 0, "WARN  VIP "},
-		{"api-hang-owner", "doctor --only vip-one-owner --fail-on warn", 3, "WARN  VIP "},
-		{"routed-endpoint", "doctor --only vip-one-owner --fail-on warn", 3, ""}, // without a VIP, nothing is found
-		{"healthy", "doctor --skip vip-one-owner --category vip --all", 0, "\nPASS    vip-configured-alike"},
-		{"healthy", "doctor --category nodes", 0, "OK  Nodes "},
-		{"healthy", "doctor --category VIP,ETCD", 0, "OK  etcd "},
-		{"api-hang-owner", "doctor --only vip-one-owner --fail-on WARN", 3, "WARN  VIP "},
+		{snapshot: "healthy", args: "owner", code: 0, wantOutput: "10.5.0.50  cp-3   eth0       Healthy"},
+		{snapshot: "port-security-owner", args: "owner", code: 3, wantOutput: "  Down"},
+		{snapshot: "foreign-host", args: "owner", code: 3, wantOutput: "  Disputed"},
+		{snapshot: "leftover-vip-other", args: "owner", code: 6, wantOutput: "[vip-one-owner]"},
+		{snapshot: "api-hang-owner", args: "owner", code: 7, wantOutput: "  Unknown"},
+		{snapshot: "talos-cp-3-just-off", args: "owner", code: 7, wantOutput: "  Down"},
+		{snapshot: "apiserver-kill-owner", args: "owner", code: 3, wantOutput: "[apiserver-ready]"},
+		{snapshot: "apiserver-hang-owner", args: "owner", code: 3, wantOutput: "[apiserver-ready]"},
+		{snapshot: "apiserver-unready-owner", args: "owner", code: 3, wantOutput: "HTTP 500"},
+		{snapshot: "apiserver-kill-other", args: "owner", code: 0, wantOutput: "  Healthy"},
+		{snapshot: "service-has-the-vip", args: "owner", code: 3, wantOutput: "  Down"},
+		{snapshot: "kubelets-without-certificates-closed", args: "owner", code: 3, wantOutput: "  Down"},
+		{snapshot: "no-kube-apiserver-runs", args: "owner", code: 3, wantOutput: "no kube-apiserver is serving"},
+		{snapshot: "stale-arp-after-a-crash", args: "owner", code: 3, wantOutput: "ARP cache still points to cp-1"},
+		{
+			snapshot:   "healthy",
+			args:       "owner --vip 10.5.0.50 -n cp-2,cp-1 -o wide",
+			code:       0,
+			wantOutput: "\ncp-1  10.5.0.2",
+		},
+		{snapshot: "healthy", args: "owner -n 10.5.0.3 -o wide", code: 0, wantOutput: "\ncp-2  10.5.0.3"},
+		{snapshot: "healthy", args: "etcd", code: 0, wantOutput: "3/3 healthy"},
+		{snapshot: "power-off-owner", args: "etcd", code: 3, wantOutput: "Degraded"},
+		{snapshot: "talos-two-of-three-off", args: "etcd", code: 3, wantOutput: "No quorum"},
+		{snapshot: "healthy", args: "etcd --without cp-1", code: 0, wantOutput: "(2 healthy, needs 2)"},
+		{snapshot: "healthy", args: "etcd --without cp-1,10.5.0.3", code: 3, wantOutput: "(1 healthy, needs 2)"},
+		{snapshot: "power-off-owner", args: "etcd --without cp-1", code: 7, wantOutput: "(1 healthy, needs 2)"},
+		{snapshot: "member-removed-other", args: "can-i reboot", code: 3, wantOutput: "cp-1 is not an etcd member"},
+		{
+			snapshot:   "member-removed-other",
+			args:       "can-i reboot cp-2",
+			code:       3,
+			wantOutput: "cp-1 is not an etcd member",
+		},
+		{
+			snapshot:   "power-off-owner",
+			args:       "can-i reboot -n 10.5.0.4",
+			code:       0,
+			wantOutput: "REASON\ncp-3  10.5.0.4  yes",
+		},
+		{
+			snapshot:   "talos-1.14-not-bootstrapped-owner",
+			args:       "can-i reboot",
+			code:       3,
+			wantOutput: "$ talosctl -n 10.7.0.11 bootstrap",
+		},
+		{snapshot: "healthy", args: "doctor", code: 0, wantOutput: "OK  Nodes "},
+		{snapshot: "power-off-owner", args: "doctor", code: 3, wantOutput: "FAIL  Nodes "},
+		{snapshot: "leftover-vip-other", args: "doctor", code: 6, wantOutput: "FAIL  VIP "},
+		{snapshot: "leftover-vip-other", args: "doctor --only etcd-quorum", code: 0, wantOutput: "OK  etcd "},
+		{snapshot: "power-off-owner", args: "doctor --only vip-one-owner", code: 0},
+		{snapshot: "api-hang-owner", args: "doctor --only vip-one-owner", code: 0, wantOutput: "WARN  VIP "},
+		{
+			snapshot:   "api-hang-owner",
+			args:       "doctor --only vip-one-owner --fail-on warn",
+			code:       3,
+			wantOutput: "WARN  VIP ",
+		},
+		{snapshot: "routed-endpoint", args: "doctor --only vip-one-owner --fail-on warn", code: 3}, // without a VIP, nothing is found
+		{
+			snapshot:   "healthy",
+			args:       "doctor --skip vip-one-owner --category vip --all",
+			code:       0,
+			wantOutput: "\nPASS    vip-configured-alike",
+		},
+		{snapshot: "healthy", args: "doctor --category nodes", code: 0, wantOutput: "OK  Nodes "},
+		{snapshot: "healthy", args: "doctor --category VIP,ETCD", code: 0, wantOutput: "OK  etcd "},
+		{
+			snapshot:   "api-hang-owner",
+			args:       "doctor --only vip-one-owner --fail-on WARN",
+			code:       3,
+			wantOutput: "WARN  VIP ",
+		},
 	} {
 		path := snapshots + tt.snapshot + ".json"
 		stdout, stderr, code := vipctl(t, tt.args+" --from "+path)
@@ -120,13 +155,33 @@ func TestOwnersOfSeveralVIPs(t *testing.T) {
 		edit       func(*cluster.Snapshot)
 		code       cli.ExitCode
 	}{
-		{"one of two VIPs has no owner", "owner", func(s *cluster.Snapshot) { s.VIPs = append(s.VIPs, unowned) }, 3},
-		{"--vip selects the owned VIP", "owner --vip 10.5.0.50", func(s *cluster.Snapshot) { s.VIPs = append(s.VIPs, unowned) }, 0},
-		{"--vip selects the unowned VIP", "owner --vip 10.5.0.51", func(s *cluster.Snapshot) { s.VIPs = append(s.VIPs, unowned) }, 3},
-		{"no VIP is configured", "owner", func(s *cluster.Snapshot) { s.VIPs = nil }, 3},
-		{"no known VIP, and one node's VIP configuration is unknown", "owner", func(s *cluster.Snapshot) {
-			s.VIPs, s.Nodes[1].VIPs = nil, cluster.Fact[[]netip.Addr]{Reason: cluster.Unsupported, Detail: "not supported by this Talos version"}
-		}, 7},
+		{
+			name: "one of two VIPs has no owner",
+			args: "owner",
+			edit: func(s *cluster.Snapshot) { s.VIPs = append(s.VIPs, unowned) },
+			code: 3,
+		},
+		{
+			name: "--vip selects the owned VIP",
+			args: "owner --vip 10.5.0.50",
+			edit: func(s *cluster.Snapshot) { s.VIPs = append(s.VIPs, unowned) },
+			code: 0,
+		},
+		{
+			name: "--vip selects the unowned VIP",
+			args: "owner --vip 10.5.0.51",
+			edit: func(s *cluster.Snapshot) { s.VIPs = append(s.VIPs, unowned) },
+			code: 3,
+		},
+		{name: "no VIP is configured", args: "owner", edit: func(s *cluster.Snapshot) { s.VIPs = nil }, code: 3},
+		{
+			name: "no known VIP, and one node's VIP configuration is unknown",
+			args: "owner",
+			edit: func(s *cluster.Snapshot) {
+				s.VIPs, s.Nodes[1].VIPs = nil, cluster.Fact[[]netip.Addr]{Reason: cluster.Unsupported, Detail: "not supported by this Talos version"}
+			},
+			code: 7,
+		},
 	} {
 		if stdout, stderr, code := vipctl(t, tt.args+" --from "+editedSnapshot(t, tt.edit)); code != tt.code {
 			t.Errorf("%s: vipctl %s = exit code %d; want %d\n%s%s", tt.name, tt.args, code, tt.code, stdout, stderr)
@@ -137,9 +192,15 @@ func TestOwnersOfSeveralVIPs(t *testing.T) {
 // A talosconfig whose endpoint is the VIP works only while the VIP is up.
 func TestWarnsAboutNonNodeEndpoints(t *testing.T) {
 	path := editedSnapshot(t, func(s *cluster.Snapshot) {
-		s.Endpoints = []cluster.Endpoint{{Name: "10.5.0.2"}, {Name: "vip.example", Addresses: []netip.Addr{s.VIPs[0].Addr}}, {Name: "10.5.0.99", Error: "connection refused"}}
+		s.Endpoints = []cluster.Endpoint{
+			{Name: "10.5.0.2"},
+			{Name: "vip.example", Addresses: []netip.Addr{s.VIPs[0].Addr}},
+			{Name: "10.5.0.99", Error: "connection refused"},
+		}
 	})
-	want := regexp.MustCompile(`^warning: .* vip\.example .*\nwarning: .* 10\.5\.0\.99 .*connection refused\nhint: .*\n  \$ talosctl --context healthy config endpoint .*\n$`)
+	want := regexp.MustCompile(`^warning: .* vip\.example .*\n` +
+		`warning: .* 10\.5\.0\.99 .*connection refused\n` +
+		`hint: .*\n  \$ talosctl --context healthy config endpoint .*\n$`)
 	for _, command := range []string{"owner", "etcd"} {
 		if _, stderr, code := vipctl(t, command+" --from "+path); code != 0 || !want.MatchString(stderr) {
 			t.Errorf("vipctl %s = exit code %d, stderr\n%s\nwant 0,\n%s", command, code, stderr, want)
@@ -171,8 +232,12 @@ func TestSnapshotRoundTrip(t *testing.T) {
 			unsaved := newHarness(t)
 			unsaved.SetUpCluster()
 			code = unsaved.Run(append(args, "--save", filepath.Join(path, "below"))...)
-			if code != 1 || !strings.Contains(unsaved.Err.String(), "error: --save: ") || !strings.Contains(unsaved.Err.String(), "\nhint: ") || !strings.Contains(unsaved.Out.String(), `"takenAt"`) {
-				t.Errorf("vipctl %s with an unwritable --save path = exit code %d, %s%s; want 1, an error with a hint, and the document", command, code, unsaved.Out, unsaved.Err)
+			stderr := unsaved.Err.String()
+			if code != 1 || !strings.Contains(stderr, "error: --save: ") || !strings.Contains(stderr, "\nhint: ") {
+				t.Errorf("vipctl %s with an unwritable path = %d, %s; want 1 and a hint", command, code, stderr)
+			}
+			if !strings.Contains(unsaved.Out.String(), `"takenAt"`) {
+				t.Errorf("vipctl %s with an unwritable path printed %s; want the document", command, unsaved.Out)
 			}
 		})
 	}
@@ -184,20 +249,66 @@ func TestOwnerOfLiveCluster(t *testing.T) {
 		name         string
 		edit         func(nodes []*talostest.Node)
 		args         string
-		code         cli.ExitCode
+		wantCode     cli.ExitCode
 		wantOutput   string
 		wantDuration time.Duration // a second poll starts after two seconds
 	}{
-		{"the first node owns the VIP", func([]*talostest.Node) {}, "owner", 0, "10.5.0.50  cp-1   eth0 ", 0},
-		{"a VIP that no node has configured", func([]*talostest.Node) {}, "owner --vip 10.5.0.77", 2, "error: no node has the VIP 10.5.0.77 configured\nhint: configured VIPs: 10.5.0.50\n", 0},
-		{"doctor reports an unconfigured VIP in JSON", func([]*talostest.Node) {}, "doctor --vip 10.5.0.77 -o json", 2, "{\n  \"apiVersion\": \"vipctl.dev/v1alpha1\",\n  \"kind\": \"Error\"", 0},
-		{"an unreachable node may have the VIP configured", func(nodes []*talostest.Node) { nodes[2].SetResponseHook(talostest.Hang) }, "owner --vip 10.5.0.77", 7, "10.5.0.77  -      -          Unknown", 5 * time.Second},
-		{"no owner in two consecutive polls", func(nodes []*talostest.Node) { nodes[0].ReleaseVIP(factorytest.TheVIP) }, "owner", 3, "10.5.0.50  -      -          Down", 2 * time.Second},
-		{"two owners in two consecutive polls", func(nodes []*talostest.Node) { nodes[1].AcquireVIP(factorytest.TheVIP) }, "owner", 6, "10.5.0.50  cp-1,cp-2 ", 2 * time.Second},
-		{"a handover", func(nodes []*talostest.Node) {
-			nodes[1].AcquireVIP(factorytest.TheVIP)
-			time.AfterFunc(time.Second, func() { nodes[0].ReleaseVIP(factorytest.TheVIP) })
-		}, "owner", 0, "10.5.0.50  cp-2   eth0 ", 2 * time.Second},
+		{
+			name:       "the first node owns the VIP",
+			edit:       func([]*talostest.Node) {},
+			args:       "owner",
+			wantCode:   0,
+			wantOutput: "10.5.0.50  cp-1   eth0 ",
+		},
+		{
+			name:       "a VIP that no node has configured",
+			edit:       func([]*talostest.Node) {},
+			args:       "owner --vip 10.5.0.77",
+			wantCode:   2,
+			wantOutput: "error: no node has the VIP 10.5.0.77 configured\nhint: configured VIPs: 10.5.0.50\n",
+		},
+		{
+			name:       "doctor reports an unconfigured VIP in JSON",
+			edit:       func([]*talostest.Node) {},
+			args:       "doctor --vip 10.5.0.77 -o json",
+			wantCode:   2,
+			wantOutput: "{\n  \"apiVersion\": \"vipctl.dev/v1alpha1\",\n  \"kind\": \"Error\"",
+		},
+		{
+			name:         "an unreachable node may have the VIP configured",
+			edit:         func(nodes []*talostest.Node) { nodes[2].SetResponseHook(talostest.Hang) },
+			args:         "owner --vip 10.5.0.77",
+			wantCode:     7,
+			wantOutput:   "10.5.0.77  -      -          Unknown",
+			wantDuration: 5 * time.Second,
+		},
+		{
+			name:         "no owner in two consecutive polls",
+			edit:         func(nodes []*talostest.Node) { nodes[0].ReleaseVIP(factorytest.TheVIP) },
+			args:         "owner",
+			wantCode:     3,
+			wantOutput:   "10.5.0.50  -      -          Down",
+			wantDuration: 2 * time.Second,
+		},
+		{
+			name:         "two owners in two consecutive polls",
+			edit:         func(nodes []*talostest.Node) { nodes[1].AcquireVIP(factorytest.TheVIP) },
+			args:         "owner",
+			wantCode:     6,
+			wantOutput:   "10.5.0.50  cp-1,cp-2 ",
+			wantDuration: 2 * time.Second,
+		},
+		{
+			name: "a handover",
+			edit: func(nodes []*talostest.Node) {
+				nodes[1].AcquireVIP(factorytest.TheVIP)
+				time.AfterFunc(time.Second, func() { nodes[0].ReleaseVIP(factorytest.TheVIP) })
+			},
+			args:         "owner",
+			wantCode:     0,
+			wantOutput:   "10.5.0.50  cp-2   eth0 ",
+			wantDuration: 2 * time.Second,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -205,8 +316,12 @@ func TestOwnerOfLiveCluster(t *testing.T) {
 				tt.edit(h.SetUpCluster())
 				begun := time.Now()
 				code := h.Run(strings.Fields(tt.args)...)
-				if output := h.Out.String() + h.Err.String(); code != tt.code || !strings.Contains(output, tt.wantOutput) || (code == 2 && strings.Contains(output, "cp-1")) {
-					t.Errorf("vipctl %s = exit code %d, %s; want %d, %q", tt.args, code, output, tt.code, tt.wantOutput)
+				output := h.Out.String() + h.Err.String()
+				if code == cli.ExitUsage && strings.Contains(output, "cp-1") {
+					t.Errorf("vipctl %s printed %s; want no node in a usage error", tt.args, output)
+				}
+				if code != tt.wantCode || !strings.Contains(output, tt.wantOutput) {
+					t.Errorf("vipctl %s = exit code %d, %s; want %d, %q", tt.args, code, output, tt.wantCode, tt.wantOutput)
 				}
 				if took := time.Since(begun).Round(time.Second); took != tt.wantDuration {
 					t.Errorf("vipctl %s took %v; want %v", tt.args, took, tt.wantDuration)
@@ -222,6 +337,9 @@ type endlessReader struct{}
 func (endlessReader) Read(p []byte) (int, error) { return len(p), nil }
 
 func TestSnapshotSizeIsLimited(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads a snapshot of the maximum size")
+	}
 	h := newHarness(t)
 	h.F.Streams.In = endlessReader{}
 	if code := h.Run("owner", "--from", "-"); code != 2 || !strings.Contains(h.Err.String(), "error: --from: stdin is too large") {
@@ -261,8 +379,14 @@ func TestWaitingForASnapshotCanBeInterrupted(t *testing.T) {
 // Every flag either controls the output or controls queries to the cluster. --from must reject the latter,
 // because ignoring them would mislead the user. Single-cluster flags must be rejected with several contexts.
 func TestFromRejectsLiveOnlyFlags(t *testing.T) {
-	outputFlags := strings.Fields("from help output nodes save no-color config without only skip category fail-on all since")
-	perContextFlags := strings.Fields("all-contexts context talosconfig siderov1-keys-dir timeout output help election history only skip category fail-on without no-color config all wait since")
+	outputFlags := []string{
+		"from", "help", "output", "nodes", "save", "no-color", "config", "without", "only", "skip", "category",
+		"fail-on", "all", "since",
+	}
+	perContextFlags := []string{
+		"all-contexts", "context", "talosconfig", "siderov1-keys-dir", "timeout", "output", "help", "election",
+		"history", "only", "skip", "category", "fail-on", "without", "no-color", "config", "all", "wait", "since",
+	}
 	h := newHarness(t)
 	for _, cmd := range newRootCommand(h.F).Commands() {
 		if !slices.Contains([]string{"owner", "etcd", "doctor"}, cmd.Name()) {
@@ -274,7 +398,10 @@ func TestFromRejectsLiveOnlyFlags(t *testing.T) {
 			defer func() { flag.Changed = false }()
 			h.F.Flags.AllContexts = true
 			refused := (&snapshotFlags{From: "x"}).validate(cmd)
-			if want := !slices.Contains(outputFlags, flag.Name) && (flag.Name != "vip" || cmd.Name() != "owner"); (refused != nil) != want && flag.Name != "from" && flag.Name != "save" {
+			isOwnerFilter := flag.Name == "vip" && cmd.Name() == "owner"
+			isFileFlag := flag.Name == "from" || flag.Name == "save"
+			want := !slices.Contains(outputFlags, flag.Name) && !isOwnerFilter
+			if !isFileFlag && (refused != nil) != want {
 				t.Errorf("vipctl %s --%s --from x: %v; want rejected: %t", cmd.Name(), flag.Name, refused, want)
 			}
 			if err := h.F.Flags.ValidateContextFlags(cmd); (err != nil) == slices.Contains(perContextFlags, flag.Name) {
@@ -293,13 +420,35 @@ func TestWindowsEncodings(t *testing.T) {
 		}
 		return string(data)
 	}
-	kubeconfig := "apiVersion: v1\nkind: Config\ncurrent-context: a\ncontexts: [{name: a, context: {cluster: a}}]\nclusters: [{name: a, cluster: {server: 'https://10.5.0.50:6443'}}]\n"
+	kubeconfig := "apiVersion: v1\nkind: Config\ncurrent-context: a\ncontexts: [{name: a, context: {cluster: a}}]\n" +
+		"clusters: [{name: a, cluster: {server: 'https://10.5.0.50:6443'}}]\n"
 	for _, tt := range []struct{ name, text, args, wantOutput string }{
-		{"snapshot", read(snapshots + "healthy.json"), "owner --from FILE", "10.5.0.50  cp-3"},
-		{"machine configuration", "machine:\n  type: controlplane\n  network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}\n", "lint FILE", "VIP 10.5.0.50"},
-		{"talosconfig", read(talostest.New(t).WriteTalosconfig(-time.Hour, "127.0.0.1:1")), "owner --talosconfig FILE", "expired"},
-		{"configuration file", "apiVersion: vipctl.dev/v1alpha1\nvips: [256.0.0.1]\n", "power status --config FILE", "kubeconfig:2: "},
-		{"kubeconfig", kubeconfig, "lint FILE", "1 file"},
+		{
+			name:       "snapshot",
+			text:       read(snapshots + "healthy.json"),
+			args:       "owner --from FILE",
+			wantOutput: "10.5.0.50  cp-3",
+		},
+		{
+			name: "machine configuration",
+			text: "machine:\n  type: controlplane\n" +
+				"  network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}\n",
+			args:       "lint FILE",
+			wantOutput: "VIP 10.5.0.50",
+		},
+		{
+			name:       "talosconfig",
+			text:       read(talostest.New(t).WriteTalosconfig(-time.Hour, "127.0.0.1:1")),
+			args:       "owner --talosconfig FILE",
+			wantOutput: "expired",
+		},
+		{
+			name:       "configuration file",
+			text:       "apiVersion: vipctl.dev/v1alpha1\nvips: [256.0.0.1]\n",
+			args:       "power status --config FILE",
+			wantOutput: "kubeconfig:2: ",
+		},
+		{name: "kubeconfig", text: kubeconfig, args: "lint FILE", wantOutput: "1 file"},
 	} {
 		units := utf16.Encode([]rune("\ufeff" + strings.ReplaceAll(tt.text, "\n", "\r\n")))
 		little, _ := binary.Append(nil, binary.LittleEndian, units)

@@ -75,12 +75,16 @@ func TestTimelineOfSnapshots(t *testing.T) {
 	})))
 	var screens strings.Builder
 	for _, tt := range []struct{ name, path, since string }{
-		{"an eventful night", night, "24h"},
-		{"a quiet hour", night, "1h"},
-		{"an older snapshot with log lines", oldLines, "1m"},
-		{"an older snapshot with etcd events", snapshots + "talos-main-after-partition.json", "1d"},
-		{"an older snapshot with reboots", snapshots + "talos-main-leadership-transferred.json", "1d"},
-		{"an unreachable node", snapshots + "power-off-owner.json", "1h"},
+		{name: "an eventful night", path: night, since: "24h"},
+		{name: "a quiet hour", path: night, since: "1h"},
+		{name: "an older snapshot with log lines", path: oldLines, since: "1m"},
+		{name: "an older snapshot with etcd events", path: snapshots + "talos-main-after-partition.json", since: "1d"},
+		{
+			name:  "an older snapshot with reboots",
+			path:  snapshots + "talos-main-leadership-transferred.json",
+			since: "1d",
+		},
+		{name: "an unreachable node", path: snapshots + "power-off-owner.json", since: "1h"},
 	} {
 		usual, _, usualCode := vipctl(t, "doctor --from "+tt.path)
 		stdout, stderr, code := vipctl(t, "doctor --from "+tt.path+" --since "+tt.since)

@@ -3,15 +3,15 @@ package commands
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/netip"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
@@ -47,26 +47,72 @@ func TestWatch(t *testing.T) {
 			wait time.Duration
 			want string // a pattern for the row, without its time and padding
 		}{
-			{"the initial poll", func() {}, 0, `^10.5.0.50 cp-1 `},
-			{"the owner releases the VIP", func() { nodes[0].ReleaseVIP(factorytest.TheVIP) }, 0, `^10.5.0.50 - Down`},
-			{"another node acquires the VIP", func() { nodes[1].AcquireVIP(factorytest.TheVIP) }, 0, `^10.5.0.50 cp-2 .*cp-1.* 0\.1s`},
-			{"an unrelated address is ignored", func() { nodes[1].AddAddress("10.5.0.77/32") }, 0, ""},
-			{"a second node acquires the VIP", func() { nodes[2].AcquireVIP(factorytest.TheVIP) }, 0, `^10.5.0.50 cp-2,cp-3 Disputed`},
-			{"two nodes own the VIP for two seconds", func() {}, 2 * time.Second, `^10.5.0.50 cp-2,cp-3 Split`},
-			{"the second owner releases the VIP", func() { nodes[2].ReleaseVIP(factorytest.TheVIP) }, 0, `^10.5.0.50 cp-2 `},
-			{"a node becomes unreachable", func() { nodes[2].SetResponseHook(talostest.Hang) }, 5 * time.Second, `^- - cp-3 .*unreachable`},
-			{"the unreachable node reconnects", func() { nodes[2].SetResponseHook(nil) }, 10 * time.Second, `^- - cp-3 .*again`},
-			{"a node joins", func() {
-				cp4 := h.Network.StartNode("cp-4", "10.5.0.5")
-				for _, n := range nodes {
-					n.SetMembers(append(nodes, cp4)...)
-				}
-			}, ownerwatch.DiscoveryInterval, `^- - cp-4 \(10.5.0.5\) joined`},
-			{"a node is powered off", func() { nodes[2].SetResponseHook(talostest.Hang) }, 4 * time.Second, `^- - cp-3 .*unreachable`},
-			{"the powered-off node leaves the cluster", func() {
-				nodes[0].SetMembers(nodes[:2]...)
-				nodes[1].SetMembers(nodes[:2]...)
-			}, 15 * time.Second, `^- - cp-3 \(10.5.0.4\) left`},
+			{name: "the initial poll", do: func() {}, want: `^10.5.0.50 cp-1 `},
+			{
+				name: "the owner releases the VIP",
+				do:   func() { nodes[0].ReleaseVIP(factorytest.TheVIP) },
+				want: `^10.5.0.50 - Down`,
+			},
+			{
+				name: "another node acquires the VIP",
+				do:   func() { nodes[1].AcquireVIP(factorytest.TheVIP) },
+				want: `^10.5.0.50 cp-2 .*cp-1.* 0\.1s`,
+			},
+			{name: "an unrelated address is ignored", do: func() { nodes[1].AddAddress("10.5.0.77/32") }, want: ""},
+			{
+				name: "a second node acquires the VIP",
+				do:   func() { nodes[2].AcquireVIP(factorytest.TheVIP) },
+				want: `^10.5.0.50 cp-2,cp-3 Disputed`,
+			},
+			{
+				name: "two nodes own the VIP for two seconds",
+				do:   func() {},
+				wait: 2 * time.Second,
+				want: `^10.5.0.50 cp-2,cp-3 Split`,
+			},
+			{
+				name: "the second owner releases the VIP",
+				do:   func() { nodes[2].ReleaseVIP(factorytest.TheVIP) },
+				want: `^10.5.0.50 cp-2 `,
+			},
+			{
+				name: "a node becomes unreachable",
+				do:   func() { nodes[2].SetResponseHook(talostest.Hang) },
+				wait: 5 * time.Second,
+				want: `^- - cp-3 .*unreachable`,
+			},
+			{
+				name: "the unreachable node reconnects",
+				do:   func() { nodes[2].SetResponseHook(nil) },
+				wait: 10 * time.Second,
+				want: `^- - cp-3 .*again`,
+			},
+			{
+				name: "a node joins",
+				do: func() {
+					cp4 := h.Network.StartNode("cp-4", "10.5.0.5")
+					for _, n := range nodes {
+						n.SetMembers(append(nodes, cp4)...)
+					}
+				},
+				wait: ownerwatch.DiscoveryInterval,
+				want: `^- - cp-4 \(10.5.0.5\) joined`,
+			},
+			{
+				name: "a node is powered off",
+				do:   func() { nodes[2].SetResponseHook(talostest.Hang) },
+				wait: 4 * time.Second,
+				want: `^- - cp-3 .*unreachable`,
+			},
+			{
+				name: "the powered-off node leaves the cluster",
+				do: func() {
+					nodes[0].SetMembers(nodes[:2]...)
+					nodes[1].SetMembers(nodes[:2]...)
+				},
+				wait: 15 * time.Second,
+				want: `^- - cp-3 \(10.5.0.4\) left`,
+			},
 		} {
 			step.do()
 			time.Sleep(step.wait + 100*time.Millisecond)
@@ -98,25 +144,35 @@ func TestWatchInJSON(t *testing.T) {
 		nodes[2].SetResponseHook(talostest.Hang)
 		time.Sleep(5 * time.Second)
 		end()
-		var got []string
+		type event struct{ Type, Context, Verdict string }
+		var got []event
 		for line := range strings.Lines(h.Out.String()) {
 			var e report.OwnershipEvent
 			if err := json.Unmarshal([]byte(line), &e); err != nil {
 				t.Fatalf("%q: %v; want a JSON value on each line", line, err)
 			}
-			got = append(got, strings.TrimSpace(e.Type+" "+e.Context+" "+e.Verdict))
+			got = append(got, event{Type: e.Type, Context: e.Context, Verdict: e.Verdict})
 			if e.Type == report.EventGap && (e.HeardAt == nil || e.SinceSeconds == nil || *e.SinceSeconds != e.At.Sub(*e.HeardAt).Seconds()) {
 				t.Errorf("%s; want the length of the gap in sinceSeconds", line)
 			}
 		}
-		if want := "look lab owned, change lab unowned, gap lab, change lab unknown"; strings.Join(got, ", ") != want {
-			t.Errorf("the events are %q; want %s", got, want)
+		want := []event{
+			{Type: "look", Context: "lab", Verdict: "owned"},
+			{Type: "change", Context: "lab", Verdict: "unowned"},
+			{Type: "gap", Context: "lab"},
+			{Type: "change", Context: "lab", Verdict: "unknown"},
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("events (-want +got):\n%s", diff)
 		}
 	})
 }
 
 // A watch exits successfully when its reader, such as head(1), exits, even if the cluster does not change.
 func TestWatchWithoutAReader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second")
+	}
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -143,8 +199,12 @@ func TestWatchOfUnreachableCluster(t *testing.T) {
 		for _, n := range h.SetUpCluster() {
 			n.SetResponseHook(talostest.Hang)
 		}
-		if code := h.Run("owner", "--watch"); code != 1 || !strings.HasPrefix(h.Err.String(), "error: cannot query any control plane node") || h.Out.String() != "" {
-			t.Errorf("owner --watch = exit code %d, %q, and %q on stdout; want 1 and an error that no node is reachable", code, h.Err, h.Out)
+		code := h.Run("owner", "--watch")
+		if code != 1 || !strings.HasPrefix(h.Err.String(), "error: cannot query any control plane node") {
+			t.Errorf("owner --watch = exit code %d, %q; want 1 and an error that no node is reachable", code, h.Err)
+		}
+		if h.Out.String() != "" {
+			t.Errorf("stdout = %q; want no output", h.Out)
 		}
 	})
 }
@@ -182,16 +242,19 @@ func TestWatchProbesTheVIP(t *testing.T) {
 			t.Fatal(err)
 		}
 		begun := time.Now()
-		var got []string
+		type event struct {
+			At               time.Duration
+			Type, VIP, Error string
+			HeardAt          *time.Duration
+			SinceSeconds     *float64
+		}
+		var got []event
 		w := ownerwatch.New(o, func(e report.OwnershipEvent) error {
-			event := fmt.Sprint(e.At.Sub(begun), " ", e.Type, " ", e.VIP)
+			summary := event{At: e.At.Sub(begun), Type: e.Type, VIP: e.VIP, SinceSeconds: e.SinceSeconds}
 			if e.HeardAt != nil {
-				event += fmt.Sprint(" heardAt=", e.HeardAt.Sub(begun), " error=", e.Error)
+				summary.HeardAt, summary.Error = new(e.HeardAt.Sub(begun)), e.Error
 			}
-			if e.SinceSeconds != nil {
-				event += fmt.Sprint(" since=", *e.SinceSeconds)
-			}
-			got = append(got, event)
+			got = append(got, summary)
 			return nil
 		})
 		if w.Probe != nil {
@@ -205,9 +268,13 @@ func TestWatchProbesTheVIP(t *testing.T) {
 		}
 		ctx := cancelAfter(t, time.Minute)
 		_ = w.Run(ctx, first)
-		want := []string{"0s look 10.5.0.50", "22s silent 10.5.0.50 heardAt=18s error=connection refused", "32s answers 10.5.0.50 since=14"}
-		if !slices.Equal(got, want) {
-			t.Errorf("the watch reported\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		want := []event{
+			{At: 0, Type: "look", VIP: "10.5.0.50"},
+			{At: 22 * time.Second, Type: "silent", VIP: "10.5.0.50", HeardAt: new(18 * time.Second), Error: "connection refused"},
+			{At: 32 * time.Second, Type: "answers", VIP: "10.5.0.50", SinceSeconds: new(14.0)},
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("events (-want +got):\n%s", diff)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/adrg/xdg"
+	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
@@ -73,12 +74,12 @@ func TestFlagDefaultsAreStable(t *testing.T) {
 		name      string
 		got, want time.Duration
 	}{
-		{"interval", o.Interval, 20 * time.Millisecond},
-		{"probe-timeout", o.Timeout, 200 * time.Millisecond},
-		{"baseline", o.Baseline, 5 * time.Second},
-		{"settle", o.Settle, 15 * time.Second},
-		{"drill-timeout", o.Outage, 150 * time.Second},
-		{"recovery-timeout", o.Recovery, 30 * time.Minute},
+		{name: "interval", got: o.Interval, want: 20 * time.Millisecond},
+		{name: "probe-timeout", got: o.Timeout, want: 200 * time.Millisecond},
+		{name: "baseline", got: o.Baseline, want: 5 * time.Second},
+		{name: "settle", got: o.Settle, want: 15 * time.Second},
+		{name: "drill-timeout", got: o.Outage, want: 150 * time.Second},
+		{name: "recovery-timeout", got: o.Recovery, want: 30 * time.Minute},
 	} {
 		if d.got != d.want {
 			t.Errorf("--%s = %s; want %s", d.name, d.got, d.want)
@@ -109,11 +110,19 @@ func TestUnrecoveredDrillIsReportedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		doc := report.NewDrillReport(factorytest.TheVIP, run.ID, run.Path, false, report.Anchor{})
-		doc.Drills = append(doc.Drills, report.Drill{Mode: "hard", Result: chaos.ResultNotRecovered, Error: "cp-1 does not answer", Hint: "look at its console"})
+		doc.Drills = append(doc.Drills, report.Drill{
+			Mode:   "hard",
+			Result: chaos.ResultNotRecovered,
+			Error:  "cp-1 does not answer",
+			Hint:   "look at its console",
+		})
 		err = finishDrills(h.F, run, doc, nil)
 		isOnStderr := strings.Contains(h.Err.String(), "cp-1 does not answer")
-		if cli.CodeOf(err) != cli.ExitNotRecovered || isOnStderr == isTerminal {
-			t.Errorf("terminal = %t: error = %v, stderr = %q; want ExitNotRecovered, and the drill's error on stderr only without a terminal", isTerminal, err, h.Err)
+		if cli.CodeOf(err) != cli.ExitNotRecovered {
+			t.Errorf("terminal = %t: error = %v; want ExitNotRecovered", isTerminal, err)
+		}
+		if isOnStderr == isTerminal {
+			t.Errorf("terminal = %t: stderr = %q; want the drill's error only without a terminal", isTerminal, h.Err)
 		}
 		if isTerminal && !strings.Contains(screen.String(), "cp-1 does not answer") {
 			t.Errorf("the screen has %q; want the error", screen)
@@ -130,7 +139,12 @@ func TestDrillWithAgents(t *testing.T) {
 		n.SetLog("kube-system/vipctl-agent-1:vipctl-agent:01", "")
 		if n.Name == "cp-3" {
 			n.SetLog("kube-system/vipctl-agent-1:vipctl-agent:01", agentlog.Move{
-				At: time.Now(), VIP: netip.MustParseAddr(factorytest.TheVIP), From: "cp-1", To: "cp-2", Gone: 357 * time.Millisecond, Reason: "cp-1 was dead or cut off",
+				At:     time.Now(),
+				VIP:    netip.MustParseAddr(factorytest.TheVIP),
+				From:   "cp-1",
+				To:     "cp-2",
+				Gone:   357 * time.Millisecond,
+				Reason: "cp-1 was dead or cut off",
 			}.String()+"\n")
 		}
 	}
@@ -149,8 +163,10 @@ func TestDrillWithAgents(t *testing.T) {
 	if downtime := checks.NewPrediction(chaos.Predict(chaos.Drill{Mode: hard}, first)); downtime.UpperSeconds != 1 {
 		t.Errorf("predicted downtime of a power cut = %+v; want an upper bound of 1s", downtime)
 	}
-	if got := w.FindAgentMove(t.Context(), first.Snapshot, chaos.Outcome{FaultAt: 1, Owner: "cp-1", NewOwner: "cp-2"}); got == nil || *got != (chaos.AgentMove{Node: "cp-3", Gone: 357 * time.Millisecond, Reason: "cp-1 was dead or cut off"}) {
-		t.Errorf("the VIP was moved by %+v; want the agent on cp-3", got)
+	outcome := chaos.Outcome{FaultAt: 1, Owner: "cp-1", NewOwner: "cp-2"}
+	want := &chaos.AgentMove{Node: "cp-3", Gone: 357 * time.Millisecond, Reason: "cp-1 was dead or cut off"}
+	if diff := cmp.Diff(want, w.FindAgentMove(t.Context(), first.Snapshot, outcome)); diff != "" {
+		t.Errorf("FindAgentMove() (-want +got):\n%s", diff)
 	}
 	if got := w.FindAgentMove(t.Context(), first.Snapshot, chaos.Outcome{FaultAt: 1, Owner: "cp-2", NewOwner: "cp-1"}); got != nil {
 		t.Errorf("an unrelated failover is attributed to %+v; want no agent", got)
@@ -188,11 +204,26 @@ func TestStatusForError(t *testing.T) {
 		err  error
 		want exitStatus
 	}{
-		"a safety check refuses the drill": {cli.WithHint(cli.Refusef("the cluster is not ready for this"), "vipctl doctor"), exitStatus{chaos.ResultRefused, 4}},
-		"Ctrl-C":                           {cli.Refusef("cannot read the switch: %w", context.Canceled), exitStatus{chaos.ResultInterrupted, 130}},
-		"two nodes own the VIP":            {fmt.Errorf("%w: cp-1 and cp-2", chaos.ErrSplitBrain), exitStatus{chaos.ResultSplitBrain, 6}},
-		"the disk is full":                 {errors.New("no space left on device"), exitStatus{chaos.ResultInconclusive, 1}},
-		"the config is wrong":              {cli.Usagef("no such VIP"), exitStatus{chaos.ResultInconclusive, 2}},
+		"a safety check refuses the drill": {
+			err:  cli.WithHint(cli.Refusef("the cluster is not ready for this"), "vipctl doctor"),
+			want: exitStatus{chaos.ResultRefused, 4},
+		},
+		"Ctrl-C": {
+			err:  cli.Refusef("cannot read the switch: %w", context.Canceled),
+			want: exitStatus{chaos.ResultInterrupted, 130},
+		},
+		"two nodes own the VIP": {
+			err:  fmt.Errorf("%w: cp-1 and cp-2", chaos.ErrSplitBrain),
+			want: exitStatus{chaos.ResultSplitBrain, 6},
+		},
+		"the disk is full": {
+			err:  errors.New("no space left on device"),
+			want: exitStatus{chaos.ResultInconclusive, 1},
+		},
+		"the config is wrong": {
+			err:  cli.Usagef("no such VIP"),
+			want: exitStatus{chaos.ResultInconclusive, 2},
+		},
 	} {
 		if got := statusForError(tt.err); got != tt.want {
 			t.Errorf("%s: %+v; want %+v", name, got, tt.want)

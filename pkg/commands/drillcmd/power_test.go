@@ -41,10 +41,13 @@ func setUpPowerStrip(t *testing.T, extraKeys string) (config string, requests fu
 	t.Helper()
 	dir := t.TempDir()
 	text := "apiVersion: vipctl.dev/v1alpha1\nnodes:\n  cp-4: {}\n"
-	for i, node := range []string{"cp-1", "cp-2", "cp-3"} {
-		text += strings.NewReplacer("PROGRAM", []string{"./strip", "./strip", "./gone"}[i], "NODE", node, "MORE", []string{extraKeys, "", ""}[i]).Replace(
-			"  NODE:\n    power: {driver: exec, onCommand: [PROGRAM, \"on\", NODE], offCommand: [PROGRAM, \"off\", NODE], statusCommand: [PROGRAM, status, NODE]MORE}\n")
-	}
+	const nodeTemplate = `  %[1]s:
+    power: {driver: exec, onCommand: [%[2]s, "on", %[1]s], offCommand: [%[2]s, "off", %[1]s],
+      statusCommand: [%[2]s, status, %[1]s]%[3]s}
+`
+	text += fmt.Sprintf(nodeTemplate, "cp-1", "./strip", extraKeys)
+	text += fmt.Sprintf(nodeTemplate, "cp-2", "./strip", "")
+	text += fmt.Sprintf(nodeTemplate, "cp-3", "./gone", "")
 	for name, text := range map[string]string{"strip": powerStripScript, "cp-1": "on", "cp-2": "off", "config.yaml": text} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755); err != nil {
 			t.Fatal(err)
@@ -133,10 +136,15 @@ func TestPowerTest(t *testing.T) {
 		code            cli.ExitCode
 		out             string
 	}{
-		{"test cp-1", "", 7, "UNKNOWN: "},
-		{"test cp-1", ", verified: true", 0, "PASS: "},
-		{"test cp-1 -o json", ", verified: true", 0, `"uuid": "4c4c4544-0042-3510-8053-b7c04f4e4732"`},
-		{"test cp-2", "", 3, "FAIL: "},
+		{line: "test cp-1", code: 7, out: "UNKNOWN: "},
+		{line: "test cp-1", extraKeys: ", verified: true", code: 0, out: "PASS: "},
+		{
+			line:      "test cp-1 -o json",
+			extraKeys: ", verified: true",
+			code:      0,
+			out:       `"uuid": "4c4c4544-0042-3510-8053-b7c04f4e4732"`,
+		},
+		{line: "test cp-2", code: 3, out: "FAIL: "},
 	} {
 		config, requests := setUpPowerStrip(t, tt.extraKeys)
 		h := newHarness(t)
@@ -167,7 +175,8 @@ func TestPowerTestRejectsUnreliableStatusCommand(t *testing.T) {
 	h := newHarness(t)
 	h.SetUpCluster()
 	t.Setenv("VIPCTL_CONFIG", config)
-	if code, want := h.Run("power", "test", "cp-1"), "FAIL: "+powerctl.UnreliableStatus; code != cli.ExitProblemFound || !strings.Contains(h.Out.String(), want) {
+	code, want := h.Run("power", "test", "cp-1"), "FAIL: "+powerctl.UnreliableStatus
+	if code != cli.ExitProblemFound || !strings.Contains(h.Out.String(), want) {
 		t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitProblemFound, want)
 	}
 }
@@ -210,13 +219,13 @@ func TestPowerCutDuringADrill(t *testing.T) {
 		code          cli.ExitCode
 		err, requests string
 	}{
-		{"off cp-1 --yes", "", 4, "is running on this cluster", ""},
-		{"cycle cp-1 --yes", "", 4, "--accept drill", ""},
-		{"cycle cp-1 --yes --accept quorum", "", 2, "--accept: \"quorum\"", ""},
-		{"off cp-1 --yes --accept drill", "", 0, "", "off cp-1"},
-		{"on cp-2", "", 0, "", "on cp-2"},
-		{"off cp-1 --yes", "cp-3", 4, "cp-3", ""},
-		{"off cp-1 --yes", "cp-1", 0, "", "off cp-1"},
+		{line: "off cp-1 --yes", code: 4, err: "is running on this cluster"},
+		{line: "cycle cp-1 --yes", code: 4, err: "--accept drill"},
+		{line: "cycle cp-1 --yes --accept quorum", code: 2, err: "--accept: \"quorum\""},
+		{line: "off cp-1 --yes --accept drill", code: 0, requests: "off cp-1"},
+		{line: "on cp-2", code: 0, requests: "on cp-2"},
+		{line: "off cp-1 --yes", lock: "cp-3", code: 4, err: "cp-3"},
+		{line: "off cp-1 --yes", lock: "cp-1", code: 0, requests: "off cp-1"},
 	} {
 		name := id.TypedSpec().ClusterID
 		if tt.lock != "" {
@@ -258,16 +267,58 @@ func TestCheckPowerCut(t *testing.T) {
 		name, node    string
 		state         power.State
 		restoresPower bool
-		refusal       string
-		warning       string
+		wantRefusal   string
+		wantWarning   string
 	}{
-		{"the controller belongs to the node", "cp-1", power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: own}}, true, "", ""},
-		{"the controller belongs to another node", "cp-1", power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}}, true, "cp-2", ""},
-		{"the controller belongs to a machine outside the cluster", "cp-1", power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: own[:35] + "9"}}, false, "different machine", ""},
-		{"the controller reports no machine identity", "cp-1", power.State{On: true, CanOn: true, CanOff: true}, true, "", "warning: "},
-		{"the controller belongs to another node, and the target is not found", "cp-9", power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}}, false, "cp-2", ""},
-		{"the controller cannot power on", "cp-1", power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}}, true, "power-on", ""},
-		{"the controller cannot power on, and the node is to stay off", "cp-1", power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}}, false, "", ""},
+		{
+			name:          "the controller belongs to the node",
+			node:          "cp-1",
+			state:         power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: own}},
+			restoresPower: true,
+		},
+		{
+			name:          "the controller belongs to another node",
+			node:          "cp-1",
+			state:         power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}},
+			restoresPower: true,
+			wantRefusal:   "cp-2",
+		},
+		{
+			name: "the controller belongs to a machine outside the cluster",
+			node: "cp-1",
+			state: power.State{
+				On:      true,
+				CanOn:   true,
+				CanOff:  true,
+				Machine: cluster.Machine{UUID: own[:35] + "9"},
+			},
+			wantRefusal: "different machine",
+		},
+		{
+			name:          "the controller reports no machine identity",
+			node:          "cp-1",
+			state:         power.State{On: true, CanOn: true, CanOff: true},
+			restoresPower: true,
+			wantWarning:   "warning: ",
+		},
+		{
+			name:        "the controller belongs to another node, and the target is not found",
+			node:        "cp-9",
+			state:       power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}},
+			wantRefusal: "cp-2",
+		},
+		{
+			name:          "the controller cannot power on",
+			node:          "cp-1",
+			state:         power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}},
+			restoresPower: true,
+			wantRefusal:   "power-on",
+		},
+		{
+			name:  "the controller cannot power on, and the node is to stay off",
+			node:  "cp-1",
+			state: power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}},
+		},
 	} {
 		before := len(h.Err.String())
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -275,8 +326,11 @@ func TestCheckPowerCut(t *testing.T) {
 		cut := &powerCut{Factory: h.F, controller: controller, restores: tt.restoresPower}
 		err := cut.checkAndConfirm(ctx, "", true)
 		cancel()
-		if got := errorText(err); !strings.Contains(got, tt.refusal) || (tt.refusal == "" && got != "") || !strings.Contains(h.Err.String()[before:], tt.warning) {
-			t.Errorf("%s: %q, and %q on stderr; want %q and %q", tt.name, got, h.Err.String()[before:], tt.refusal, tt.warning)
+		if got := errorText(err); !strings.Contains(got, tt.wantRefusal) || (tt.wantRefusal == "" && got != "") {
+			t.Errorf("%s: error = %q; want %q", tt.name, got, tt.wantRefusal)
+		}
+		if stderr := h.Err.String()[before:]; !strings.Contains(stderr, tt.wantWarning) {
+			t.Errorf("%s: stderr = %q; want %q", tt.name, stderr, tt.wantWarning)
 		}
 	}
 }

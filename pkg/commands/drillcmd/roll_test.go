@@ -51,7 +51,8 @@ func TestRollUsage(t *testing.T) {
 		"--all":                          {"error: --yes ", "--dry-run"},
 		"--all --context= --yes":         {"--context has no value", "unset"},
 	} {
-		if _, stderr, code := newHarness(t).RunLine("roll " + args); code != cli.ExitUsage || !strings.Contains(stderr, want.err) || !strings.Contains(stderr, want.hint) {
+		_, stderr, code := newHarness(t).RunLine("roll " + args)
+		if code != cli.ExitUsage || !strings.Contains(stderr, want.err) || !strings.Contains(stderr, want.hint) {
 			t.Errorf("vipctl roll %s = %d, %q; want 2, %q and %q", args, code, stderr, want.err, want.hint)
 		}
 	}
@@ -84,24 +85,52 @@ func TestRollOrdersNodes(t *testing.T) {
 	booted.BootID, booted.Kernel = cluster.Fact[string]{}, cluster.Fact[cluster.Kernel]{}
 	booted.BootTime.Value = booted.BootTime.Value.Add(-time.Hour)
 	for name, tt := range map[string]struct {
-		opts       rollOptions
-		done, left int
+		opts               rollOptions
+		wantDone, wantLeft int
 	}{
-		"all":                                    {rollOptions{All: true}, 0, 3},
-		"a node listed by both name and address": {rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(now.Owner, other, now.Snapshot.Node(other).At())}}, 0, 2},
-		"the interrupted node has since rebooted": {rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(names...), Current: &booted}}, 1, 2},
-		"a command that reboots no node":          {rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(names...), Current: &booted, NoReboot: true}}, 0, 3},
-		"the interrupted node has not rebooted":   {rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(names...), Current: now.Snapshot.Node(other)}}, 0, 3},
-		"the last node has already rebooted":      {rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(other), Current: &booted}}, 1, 0},
+		"all": {opts: rollOptions{All: true}, wantLeft: 3},
+		"a node listed by both name and address": {
+			opts: rollOptions{
+				Progress: runstate.Progress{Roll: rollWithRemaining(now.Owner, other, now.Snapshot.Node(other).At())},
+			},
+			wantLeft: 2,
+		},
+		"the interrupted node has since rebooted": {
+			opts:     rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(names...), Current: &booted}},
+			wantDone: 1,
+			wantLeft: 2,
+		},
+		"a command that reboots no node": {
+			opts: rollOptions{
+				Progress: runstate.Progress{Roll: rollWithRemaining(names...), Current: &booted, NoReboot: true},
+			},
+			wantLeft: 3,
+		},
+		"the interrupted node has not rebooted": {
+			opts: rollOptions{
+				Progress: runstate.Progress{Roll: rollWithRemaining(names...), Current: now.Snapshot.Node(other)},
+			},
+			wantLeft: 3,
+		},
+		"the last node has already rebooted": {
+			opts:     rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(other), Current: &booted}},
+			wantDone: 1,
+		},
 	} {
 		o := tt.opts
-		if err := o.orderNodes(checks.Assess(now.Snapshot)); err != nil || len(o.Done) != tt.done || len(o.Left) != tt.left || (tt.left > 0 && o.Left[tt.left-1] != now.Owner) {
-			t.Errorf("%s: done %v, left %v, %v; want %d and %d, %s last", name, o.Done, o.Left, err, tt.done, tt.left, now.Owner)
+		if err := o.orderNodes(checks.Assess(now.Snapshot)); err != nil {
+			t.Errorf("%s: orderNodes() = %v", name, err)
+		}
+		if len(o.Done) != tt.wantDone || len(o.Left) != tt.wantLeft {
+			t.Errorf("%s: done %v, left %v; want %d and %d nodes", name, o.Done, o.Left, tt.wantDone, tt.wantLeft)
+		}
+		if len(o.Left) > 0 && o.Left[len(o.Left)-1] != now.Owner {
+			t.Errorf("%s: left %v; want the owner %s last", name, o.Left, now.Owner)
 		}
 		if o.Done == nil {
 			t.Errorf("%s: done is null in JSON; want a list", name)
 		}
-		if tt.done > 0 && o.Current != nil {
+		if tt.wantDone > 0 && o.Current != nil {
 			t.Errorf("%s: %s is still marked as in progress and would be processed twice", name, o.Current.Name)
 		}
 	}
@@ -132,8 +161,15 @@ func TestRollCanBeContinuedFromTheStart(t *testing.T) {
 			Journal: func(chaos.Event) error { return nil },
 		}})
 		var saved runstate.Progress
-		if err := run.Roll(&saved); out.Target != "cp-1" || out.Result != chaos.ResultRefused || isDry != errors.Is(err, fs.ErrNotExist) || (!isDry && len(saved.Left) != 2) {
-			t.Errorf("dry run %t: %q is %s, and the saved progress is %+v, %v; want cp-1 refused, and both nodes left, or nothing after a dry run", isDry, out.Target, out.Result, saved, err)
+		err = run.Roll(&saved)
+		if out.Target != "cp-1" || out.Result != chaos.ResultRefused {
+			t.Errorf("dry run %t: %q is %s; want cp-1 refused", isDry, out.Target, out.Result)
+		}
+		if isDry != errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("dry run %t: reading the progress = %v; want a missing file only after a dry run", isDry, err)
+		}
+		if !isDry && len(saved.Left) != 2 {
+			t.Errorf("saved progress = %+v, %v; want both nodes left", saved, err)
 		}
 	}
 }
@@ -160,29 +196,74 @@ func TestRollReportsTwoOwners(t *testing.T) {
 func TestRollStepResult(t *testing.T) {
 	failed := errors.New("the command failed")
 	for name, tt := range map[string]struct {
-		out             chaos.Outcome
-		missing, failed error
-		want            chaos.Result
-		left            int
+		outcome                chaos.Outcome
+		incomplete, commandErr error
+		want                   chaos.Result
+		wantLeft               int
 	}{
-		"the node rebooted and recovered":                 {chaos.Outcome{Phase: chaos.Recovered, Result: chaos.ResultInconclusive}, nil, nil, chaos.ResultPass, 1},
-		"the node has not rebooted":                       {chaos.Outcome{Phase: chaos.Recovered}, errors.New("cp-1 has not rebooted"), nil, chaos.ResultStopped, 2},
-		"the node did not recover":                        {chaos.Outcome{Phase: chaos.NotRecovered, Result: chaos.ResultNotRecovered}, nil, nil, chaos.ResultNotRecovered, 2},
-		"the node's command failed":                       {chaos.Outcome{Phase: chaos.Recovered}, failed, failed, chaos.ResultStopped, 2},
-		"the command failed and the node did not recover": {chaos.Outcome{Phase: chaos.NotRecovered, Result: chaos.ResultNotRecovered}, failed, failed, chaos.ResultNotRecovered, 2},
-		"the command failed and two nodes owned the VIP": {chaos.Outcome{Phase: chaos.Recovered, Result: chaos.ResultSplitBrain, SplitBrain: true}, failed, failed,
-			chaos.ResultSplitBrain, 2},
-		"the command cannot start":    {chaos.Outcome{Phase: chaos.Refused, Result: chaos.ResultRefused, FaultAt: time.Second}, nil, nil, chaos.ResultStopped, 2},
-		"another node went down":      {chaos.Outcome{Phase: chaos.Refused, Result: chaos.ResultRefused}, nil, nil, chaos.ResultStopped, 2},
-		"Ctrl-C just before the step": {chaos.Outcome{Phase: chaos.Aborted, Result: chaos.ResultInterrupted}, nil, nil, chaos.ResultInterrupted, 2},
+		"the node rebooted and recovered": {
+			outcome:  chaos.Outcome{Phase: chaos.Recovered, Result: chaos.ResultInconclusive},
+			want:     chaos.ResultPass,
+			wantLeft: 1,
+		},
+		"the node has not rebooted": {
+			outcome:    chaos.Outcome{Phase: chaos.Recovered},
+			incomplete: errors.New("cp-1 has not rebooted"),
+			want:       chaos.ResultStopped,
+			wantLeft:   2,
+		},
+		"the node did not recover": {
+			outcome:  chaos.Outcome{Phase: chaos.NotRecovered, Result: chaos.ResultNotRecovered},
+			want:     chaos.ResultNotRecovered,
+			wantLeft: 2,
+		},
+		"the node's command failed": {
+			outcome:    chaos.Outcome{Phase: chaos.Recovered},
+			incomplete: failed,
+			commandErr: failed,
+			want:       chaos.ResultStopped,
+			wantLeft:   2,
+		},
+		"the command failed and the node did not recover": {
+			outcome:    chaos.Outcome{Phase: chaos.NotRecovered, Result: chaos.ResultNotRecovered},
+			incomplete: failed,
+			commandErr: failed,
+			want:       chaos.ResultNotRecovered,
+			wantLeft:   2,
+		},
+		"the command failed and two nodes owned the VIP": {
+			outcome:    chaos.Outcome{Phase: chaos.Recovered, Result: chaos.ResultSplitBrain, SplitBrain: true},
+			incomplete: failed,
+			commandErr: failed,
+			want:       chaos.ResultSplitBrain,
+			wantLeft:   2,
+		},
+		"the command cannot start": {
+			outcome:  chaos.Outcome{Phase: chaos.Refused, Result: chaos.ResultRefused, FaultAt: time.Second},
+			want:     chaos.ResultStopped,
+			wantLeft: 2,
+		},
+		"another node went down": {
+			outcome:  chaos.Outcome{Phase: chaos.Refused, Result: chaos.ResultRefused},
+			want:     chaos.ResultStopped,
+			wantLeft: 2,
+		},
+		"Ctrl-C just before the step": {
+			outcome:  chaos.Outcome{Phase: chaos.Aborted, Result: chaos.ResultInterrupted},
+			want:     chaos.ResultInterrupted,
+			wantLeft: 2,
+		},
 	} {
 		o := &rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining("cp-1", "cp-2"), Current: &cluster.Node{Name: "cp-1"}}}
-		out := (&rollStep{rollOptions: o, incomplete: tt.missing, commandErr: tt.failed}).finish(chaos.Drill{Round: 2, Target: "cp-1"}, tt.out)
-		if tt.failed != nil && !errors.Is(out.Err, tt.failed) {
+		step := &rollStep{rollOptions: o, incomplete: tt.incomplete, commandErr: tt.commandErr}
+		out := step.finish(chaos.Drill{Round: 2, Target: "cp-1"}, tt.outcome)
+		if tt.commandErr != nil && !errors.Is(out.Err, tt.commandErr) {
 			t.Errorf("%s: error = %v; want it to wrap the command's error", name, out.Err)
 		}
-		if isDone := tt.left == 1; out.Result != tt.want || len(o.Left) != tt.left || (o.Current == nil) != isDone {
-			t.Errorf("%s: %s, left %v, in progress %v; want %s and %d left", name, out.Result, o.Left, o.Current, tt.want, tt.left)
+		isDone := tt.wantLeft == 1
+		if out.Result != tt.want || len(o.Left) != tt.wantLeft || (o.Current == nil) != isDone {
+			t.Errorf("%s: %s, left %v, in progress %v; want %s and %d left",
+				name, out.Result, o.Left, o.Current, tt.want, tt.wantLeft)
 		}
 	}
 }
@@ -205,8 +286,15 @@ func TestRollRecordsCommandExitDuringRecovery(t *testing.T) {
 		exited <- exitErr
 		step := &rollStep{rollOptions: &rollOptions{}, env: w, commandDone: exited}
 		_, err := step.checkRecovered(t.Context(), chaos.State{Snapshot: assessment.Snapshot}, "cp-2", false)
-		if hasFailed := exitErr != nil; err == nil || (step.commandErr != nil) != hasFailed || (step.Current == nil) != hasFailed {
-			t.Errorf("command exited with %v: commandErr = %v, Current = %v, checkRecovered = %v; want an error, and Current cleared only if the command failed", exitErr, step.commandErr, step.Current, err)
+		if err == nil {
+			t.Errorf("command exited with %v: checkRecovered() = nil; want an error", exitErr)
+		}
+		hasFailed := exitErr != nil
+		if (step.commandErr != nil) != hasFailed {
+			t.Errorf("command exited with %v: commandErr = %v", exitErr, step.commandErr)
+		}
+		if (step.Current == nil) != hasFailed {
+			t.Errorf("command exited with %v: Current = %v; want nil only after a failure", exitErr, step.Current)
 		}
 	}
 }
@@ -388,8 +476,14 @@ func TestReleasedRoll(t *testing.T) {
 		h.F.Flags.Timeout = time.Second
 		o := &rollOptions{Continue: true, Options: drillenv.Options{DryRun: true}}
 		err := o.resume(t.Context(), h.F)
-		if err != nil || !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(o.Left, []string{"cp-2", "cp-3"}) || o.Current == nil || o.Current.Name != "cp-2" {
-			t.Errorf("%s: resume = %v, progress = %+v; want cp-1 done, cp-2 in progress and cp-3 remaining", release, err, o.Progress)
+		if err != nil {
+			t.Errorf("%s: resume() = %v", release, err)
+		}
+		if !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(o.Left, []string{"cp-2", "cp-3"}) {
+			t.Errorf("%s: done %v, left %v; want cp-1 done, and cp-2 and cp-3 left", release, o.Done, o.Left)
+		}
+		if o.Current == nil || o.Current.Name != "cp-2" {
+			t.Errorf("%s: Current = %+v; want cp-2", release, o.Current)
 		}
 	}
 }

@@ -63,8 +63,12 @@ func TestWarningAboutUnfinishedRoll(t *testing.T) {
 		}
 		h := newHarness(t)
 		WarnOfUnfinished(h.F.Streams, "")
-		if canContinue := strings.Contains(h.Err.String(), "vipctl roll --continue "+run.ID); canContinue != (len(left) > 0) || !strings.Contains(h.Err.String(), "vipctl recover "+run.ID) {
-			t.Errorf("with %q remaining, stderr = %s; want vipctl recover, and roll --continue only if nodes remain", left, h.Err)
+		canContinue := strings.Contains(h.Err.String(), "vipctl roll --continue "+run.ID)
+		if canContinue != (len(left) > 0) {
+			t.Errorf("with %q remaining, stderr = %s; want roll --continue only if nodes remain", left, h.Err)
+		}
+		if !strings.Contains(h.Err.String(), "vipctl recover "+run.ID) {
+			t.Errorf("with %q remaining, stderr = %s; want vipctl recover", left, h.Err)
 		}
 		if !strings.Contains(h.Err.String(), "(context prod)") { // the user may be working on another cluster
 			t.Errorf("stderr = %s; want the context of the run", h.Err)
@@ -114,14 +118,17 @@ func TestRecoverWhileDrillIsRunning(t *testing.T) {
 }
 
 func TestRecoverAPowerCycle(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a power restorer or a deadline")
+	}
 	for node, want := range map[string]struct {
 		code     cli.ExitCode
 		text     string
 		requests string
 		wait     string // a successful recovery returns before this timeout
 	}{
-		"cp-2": {0, "cp-2", "on cp-2", "1m"},
-		"cp-3": {cli.ExitNotRecovered, "error: cp-3 ", "", "2s"}, // its power controller is broken
+		"cp-2": {code: 0, text: "cp-2", requests: "on cp-2", wait: "1m"},
+		"cp-3": {code: cli.ExitNotRecovered, text: "error: cp-3 ", wait: "2s"}, // its power controller is broken
 	} {
 		_, _, requests := beginPowerCycle(t, node)
 		h := newHarness(t)
@@ -133,13 +140,16 @@ func TestRecoverAPowerCycle(t *testing.T) {
 
 // With two nodes off at once, etcd would lose quorum.
 func TestDrillWaitsForPendingPowerCut(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a power restorer or a deadline")
+	}
 	for node, want := range map[string]struct {
 		left     time.Duration // time until the deadline of the pending power cut
 		code     cli.ExitCode
 		requests string
 	}{
-		"cp-1": {3 * time.Second, 0, ""},
-		"cp-2": {time.Minute, cli.ExitRefused, "on cp-2"},
+		"cp-1": {left: 3 * time.Second, code: 0},
+		"cp-2": {left: time.Minute, code: cli.ExitRefused, requests: "on cp-2"},
 	} {
 		run, u, requests := beginPowerCycle(t, node)
 		u.CutRequested = u.CutRequested.Add(want.left - chaos.CutLimit)
@@ -159,6 +169,9 @@ func TestDrillWaitsForPendingPowerCut(t *testing.T) {
 
 // Another user's drill has ended, but its target may still lose power.
 func TestDrillWaitsForRestorersOfOtherUsers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a power restorer or a deadline")
+	}
 	run, u, _ := beginPowerCycle(t, "cp-1")
 	sw, err := u.Power.Switch()
 	if err != nil {
@@ -183,6 +196,9 @@ func TestDrillWaitsForRestorersOfOtherUsers(t *testing.T) {
 }
 
 func TestPowerOffStaysOff(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a power restorer or a deadline")
+	}
 	run, u, requests := beginPowerCycle(t, "cp-1")
 	sw, err := u.Power.Switch()
 	if err != nil {
@@ -223,6 +239,9 @@ func applyDelayedPowerCut(t *testing.T) {
 }
 
 func TestInterruptedPowerCycle(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a power restorer or a deadline")
+	}
 	run, _, requests := beginPowerCycle(t, "cp-1")
 	if err := run.Remove(); err != nil {
 		t.Fatal(err)

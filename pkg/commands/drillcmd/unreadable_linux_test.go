@@ -37,9 +37,9 @@ func TestRunsOfAnotherUser(t *testing.T) {
 		restricted string // the directory that only root may read, below the state directory
 		recover    string // in the hint
 	}{
-		{"one run", "vipctl/runs/RUN", `sudo vipctl recover DIR/vipctl/runs/RUN`},
-		{"all runs", "vipctl/runs", `sudo env XDG_STATE_HOME=DIR vipctl recover`},
-		{"the state directory", "", `sudo env XDG_STATE_HOME=DIR vipctl recover`},
+		{name: "one run", restricted: "vipctl/runs/RUN", recover: `sudo vipctl recover DIR/vipctl/runs/RUN`},
+		{name: "all runs", restricted: "vipctl/runs", recover: `sudo env XDG_STATE_HOME=DIR vipctl recover`},
+		{name: "the state directory", recover: `sudo env XDG_STATE_HOME=DIR vipctl recover`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			run, _, requests := beginPowerCycle(t, "cp-1")

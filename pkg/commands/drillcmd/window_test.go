@@ -20,15 +20,15 @@ func TestChangeWindow(t *testing.T) {
 		longest time.Duration
 		fits    bool
 	}{
-		{"", time.Hour, true},
-		{"04:00", 0, true},
-		{"23:45", 0, true},
-		{"23:35", 0, false},
-		{"23:35", 4 * time.Minute, true},
-		{"23:35", 6 * time.Minute, false},
-		{"17:00", 10 * time.Hour, true}, // tomorrow
-		{now.Add(time.Minute).Format(time.RFC3339), 2 * time.Minute, false},
-		{now.Add(-time.Minute).Format(time.RFC3339), time.Second, false},
+		{longest: time.Hour, fits: true},
+		{until: "04:00", fits: true},
+		{until: "23:45", fits: true},
+		{until: "23:35"},
+		{until: "23:35", longest: 4 * time.Minute, fits: true},
+		{until: "23:35", longest: 6 * time.Minute},
+		{until: "17:00", longest: 10 * time.Hour, fits: true}, // tomorrow
+		{until: now.Add(time.Minute).Format(time.RFC3339), longest: 2 * time.Minute},
+		{until: now.Add(-time.Minute).Format(time.RFC3339), longest: time.Second},
 	} {
 		until, err := parseUntil(tt.until, now)
 		if err != nil {

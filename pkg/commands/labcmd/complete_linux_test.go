@@ -36,23 +36,44 @@ func TestCompletionWithoutALab(t *testing.T) {
 		want  []string
 		files bool
 	}{
-		"every fault":                              {"fault inject ", faults, false},
-		"no node without a lab":                    {"fault inject freeze ", nil, false},
-		"no node for a network-wide fault":         {"fault inject foreign-host ", nil, false},
-		"nothing to undo":                          {"fault undo ", nil, false},
-		"a direction":                              {"fault inject loss cp-1 --direction ", []string{"both", "in", "out"}, false},
-		"a stage":                                  {"fault inject api-hang cp-1 --after ", []string{"accept", "handshake"}, false},
-		"no values for --delay":                    {"fault inject delay cp-1 --delay ", nil, false},
-		"a node of the new lab":                    {"up --control-planes 2 --workers 1 --vip-nodes cp-1,", []string{"cp-1,cp-2", "cp-1,worker-1"}, false},
-		"a style":                                  {"run --config-style ", []string{"legacy", "documents"}, false},
-		"a binary":                                 {"up --kube-apiserver ", nil, true},
-		"a VIP":                                    {"up --vip ", []string{"10.5.0.50", "fd10:5::50", "10.6.0.50"}, false},
-		"a second VIP in a list":                   {"up --vip 10.5.0.50,", []string{"10.5.0.50,fd10:5::50", "10.5.0.50,10.6.0.50"}, false},
-		"a second interface in a list":             {"run --control-planes 2 --vip-link cp-1=eth1,", []string{"cp-1=eth1,cp-1=eth0", "cp-1=eth1,cp-2=eth0", "cp-1=eth1,eth0"}, false},
-		"an output format for up":                  {"up -o ", []string{"table", "json", "yaml"}, false},
-		"no file for up":                           {"up ", nil, false},
-		"a command in the lab":                     {"exec -- ", nil, true},
-		"no argument after the fault and the node": {"fault inject freeze cp-1 ", nil, false},
+		"every fault":                      {words: "fault inject ", want: faults},
+		"no node without a lab":            {words: "fault inject freeze ", want: nil},
+		"no node for a network-wide fault": {words: "fault inject foreign-host ", want: nil},
+		"nothing to undo":                  {words: "fault undo ", want: nil},
+		"a direction": {
+			words: "fault inject loss cp-1 --direction ",
+			want:  []string{"both", "in", "out"},
+		},
+		"a stage": {
+			words: "fault inject api-hang cp-1 --after ",
+			want:  []string{"accept", "handshake"},
+		},
+		"no values for --delay": {words: "fault inject delay cp-1 --delay ", want: nil},
+		"a node of the new lab": {
+			words: "up --control-planes 2 --workers 1 --vip-nodes cp-1,",
+			want:  []string{"cp-1,cp-2", "cp-1,worker-1"},
+		},
+		"a style": {
+			words: "run --config-style ",
+			want:  []string{"legacy", "documents"},
+		},
+		"a binary": {words: "up --kube-apiserver ", want: nil, files: true},
+		"a VIP": {
+			words: "up --vip ",
+			want:  []string{"10.5.0.50", "fd10:5::50", "10.6.0.50"},
+		},
+		"a second VIP in a list": {
+			words: "up --vip 10.5.0.50,",
+			want:  []string{"10.5.0.50,fd10:5::50", "10.5.0.50,10.6.0.50"},
+		},
+		"a second interface in a list": {
+			words: "run --control-planes 2 --vip-link cp-1=eth1,",
+			want:  []string{"cp-1=eth1,cp-1=eth0", "cp-1=eth1,cp-2=eth0", "cp-1=eth1,eth0"},
+		},
+		"an output format for up":                  {words: "up -o ", want: []string{"table", "json", "yaml"}},
+		"no file for up":                           {words: "up ", want: nil},
+		"a command in the lab":                     {words: "exec -- ", want: nil, files: true},
+		"no argument after the fault and the node": {words: "fault inject freeze cp-1 ", want: nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			words := append([]string{"--name", none}, strings.Split(row.words, " ")...)

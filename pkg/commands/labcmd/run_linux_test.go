@@ -19,11 +19,18 @@ func TestRunUntilSignal(t *testing.T) {
 		code   cli.ExitCode
 		after  int // signals that are left
 	}{
-		"f returns without a signal":              {0, func(context.Context) error { return nil }, cli.ExitOK, 0},
-		"f fails without a signal":                {0, func(context.Context) error { return failed }, cli.ExitFailed, 0},
-		"a signal cancels f":                      {1, wait, cli.ExitInterrupted, 0},
-		"a signal arrives as f returns":           {1, func(ctx context.Context) error { <-ctx.Done(); return nil }, cli.ExitInterrupted, 0},
-		"a second signal remains for the command": {2, wait, cli.ExitInterrupted, 1},
+		"f returns without a signal": {f: func(context.Context) error { return nil }, code: cli.ExitOK},
+		"f fails without a signal": {
+			f:    func(context.Context) error { return failed },
+			code: cli.ExitFailed,
+		},
+		"a signal cancels f": {before: 1, f: wait, code: cli.ExitInterrupted},
+		"a signal arrives as f returns": {
+			before: 1,
+			f:      func(ctx context.Context) error { <-ctx.Done(); return nil },
+			code:   cli.ExitInterrupted,
+		},
+		"a second signal remains for the command": {before: 2, f: wait, code: cli.ExitInterrupted, after: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			signals := make(chan os.Signal, 8)

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli/factory"
@@ -47,28 +48,25 @@ func TestMonitorBehindAProxy(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		cancel()
 		<-ended
-		var got []string
-		for line := range strings.Lines(h.Out.String()) {
-			var e report.MonitorEvent
-			if err := json.Unmarshal([]byte(line), &e); err != nil {
-				t.Fatalf("%q: %v; want a JSON value on each line", line, err)
-			}
+		events := parseEvents(t, h.Out.String())
+		for _, e := range events {
 			if e.Context != "berlin" {
-				t.Errorf("event context = %q; want berlin: %s", e.Context, line)
+				t.Errorf("event context = %q; want berlin: %+v", e.Context, e)
 			}
-			text := fmt.Sprint(e.Type, " ", e.OldOwner, "->", e.NewOwner) // the fake nodes have no boot data, so the cause is not compared
-			if e.Seconds != nil {
-				text += fmt.Sprintf(" %.1fs", *e.Seconds)
-			}
-			got = append(got, text)
 		}
-		want := "watching ->cp-1, outage cp-1->cp-2 0.2s, down cp-2->, outage cp-2->cp-3 100.0s"
-		if strings.Join(got, ", ") != want {
-			t.Errorf("got events\n%s\nwant\n%s\n%s", strings.Join(got, ", "), want, h.Err)
+		want := []eventSummary{
+			{Type: "watching", NewOwner: "cp-1"},
+			{Type: "outage", OldOwner: "cp-1", NewOwner: "cp-2", Duration: new(200 * time.Millisecond)},
+			{Type: "down", OldOwner: "cp-2"},
+			{Type: "outage", OldOwner: "cp-2", NewOwner: "cp-3", Duration: new(100 * time.Second)},
+		}
+		if diff := cmp.Diff(want, summarizeEvents(events, 100*time.Millisecond)); diff != "" {
+			t.Errorf("events (-want +got):\n%s\n%s", diff, h.Err)
 		}
 	})
 	for range 2 {
-		if out, stderr, code := newHarness(t).RunLine("monitor report --since 20000d --state " + state); code != 0 || !strings.Contains(out, "unknown") || !strings.Contains(out, "cp-2  cp-3") {
+		out, stderr, code := newHarness(t).RunLine("monitor report --since 20000d --state " + state)
+		if code != 0 || !strings.Contains(out, "unknown") || !strings.Contains(out, "cp-2  cp-3") {
 			t.Errorf("monitor report = exit code %d, %s%s; want an unknown availability, and the moves", code, out, stderr)
 		}
 		_ = os.Remove(filepath.Join(state, "alive")) // the report must not depend on the liveness file
@@ -129,6 +127,38 @@ func TestMonitorSkipsCorruptedRecords(t *testing.T) {
 	}
 }
 
+// eventSummary holds the fields of a monitor event that the tests compare. The fake nodes have no boot data, so the
+// cause is omitted.
+type eventSummary struct {
+	Type, OldOwner, NewOwner string
+	Duration                 *time.Duration
+}
+
+// parseEvents parses the output of "vipctl monitor -o json".
+func parseEvents(t *testing.T, output string) (events []report.MonitorEvent) {
+	t.Helper()
+	for line := range strings.Lines(output) {
+		var e report.MonitorEvent
+		if err := json.Unmarshal([]byte(line), &e); err != nil {
+			t.Fatalf("%q: %v; want a JSON value on each line", line, err)
+		}
+		events = append(events, e)
+	}
+	return events
+}
+
+// summarizeEvents summarizes the events, and rounds their durations to the given precision.
+func summarizeEvents(events []report.MonitorEvent, precision time.Duration) (summaries []eventSummary) {
+	for _, e := range events {
+		summary := eventSummary{Type: string(e.Type), OldOwner: e.OldOwner, NewOwner: e.NewOwner}
+		if e.Seconds != nil {
+			summary.Duration = new(time.Duration(*e.Seconds * float64(time.Second)).Round(precision))
+		}
+		summaries = append(summaries, summary)
+	}
+	return summaries
+}
+
 // The outage is recorded once, however many monitors observe it.
 func TestMonitorRestartsDuringAnOutage(t *testing.T) {
 	if testing.Short() {
@@ -139,18 +169,33 @@ func TestMonitorRestartsDuringAnOutage(t *testing.T) {
 		during     func(nodes []*talostest.Node) // while the first monitor runs
 		between    func(nodes []*talostest.Node) // while no monitor runs
 		afterwards func(nodes []*talostest.Node) // while the second monitor runs
-		want       string
+		want       []eventSummary
 	}{
-		{"the outage outlasts the restart",
-			func(nodes []*talostest.Node) { nodes[0].ReleaseVIP(factorytest.TheVIP) },
-			func([]*talostest.Node) {},
-			func(nodes []*talostest.Node) { nodes[1].AcquireVIP(factorytest.TheVIP) },
-			"watching ->cp-1, down cp-1->, watching ->, down cp-1->, outage cp-1->cp-2 430s"},
-		{"the outage ends during the restart",
-			func(nodes []*talostest.Node) { nodes[0].ReleaseVIP(factorytest.TheVIP) },
-			func(nodes []*talostest.Node) { nodes[1].AcquireVIP(factorytest.TheVIP) },
-			func([]*talostest.Node) {},
-			"watching ->cp-1, down cp-1->, watching ->cp-2, outage cp-1->cp-2 310s"},
+		{
+			name:       "the outage outlasts the restart",
+			during:     func(nodes []*talostest.Node) { nodes[0].ReleaseVIP(factorytest.TheVIP) },
+			between:    func([]*talostest.Node) {},
+			afterwards: func(nodes []*talostest.Node) { nodes[1].AcquireVIP(factorytest.TheVIP) },
+			want: []eventSummary{
+				{Type: "watching", NewOwner: "cp-1"},
+				{Type: "down", OldOwner: "cp-1"},
+				{Type: "watching"},
+				{Type: "down", OldOwner: "cp-1"},
+				{Type: "outage", OldOwner: "cp-1", NewOwner: "cp-2", Duration: new(430 * time.Second)},
+			},
+		},
+		{
+			name:       "the outage ends during the restart",
+			during:     func(nodes []*talostest.Node) { nodes[0].ReleaseVIP(factorytest.TheVIP) },
+			between:    func(nodes []*talostest.Node) { nodes[1].AcquireVIP(factorytest.TheVIP) },
+			afterwards: func([]*talostest.Node) {},
+			want: []eventSummary{
+				{Type: "watching", NewOwner: "cp-1"},
+				{Type: "down", OldOwner: "cp-1"},
+				{Type: "watching", NewOwner: "cp-2"},
+				{Type: "outage", OldOwner: "cp-1", NewOwner: "cp-2", Duration: new(310 * time.Second)},
+			},
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			state := t.TempDir()
@@ -174,20 +219,9 @@ func TestMonitorRestartsDuringAnOutage(t *testing.T) {
 				tt.between(nodes)
 				time.Sleep(10 * time.Second)
 				watch(tt.afterwards)
-				var got []string
-				for line := range strings.Lines(h.Out.String()) {
-					var e report.MonitorEvent
-					if err := json.Unmarshal([]byte(line), &e); err != nil {
-						t.Fatalf("%q: %v; want a JSON value on each line", line, err)
-					}
-					text := fmt.Sprint(e.Type, " ", e.OldOwner, "->", e.NewOwner)
-					if e.Seconds != nil {
-						text += fmt.Sprintf(" %.0fs", *e.Seconds)
-					}
-					got = append(got, text)
-				}
-				if got := strings.Join(got, ", "); got != tt.want {
-					t.Errorf("got events\n%s\nwant\n%s\n%s", got, tt.want, h.Err)
+				got := summarizeEvents(parseEvents(t, h.Out.String()), time.Second)
+				if diff := cmp.Diff(tt.want, got); diff != "" {
+					t.Errorf("events (-want +got):\n%s\n%s", diff, h.Err)
 				}
 			})
 		})

@@ -1,6 +1,7 @@
 package monitorcmd
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -52,19 +53,39 @@ func TestRecorderNotifies(t *testing.T) {
 		t.Fatal(err)
 	}
 	rec.publish(monitor.Event{
-		ID: "1", Context: "berlin", Type: monitor.Outage, VIP: factorytest.TheVIP, StartedAt: new(time.Now()), Seconds: new(52.3), LowerSeconds: new(52.1), UpperSeconds: new(52.9),
-		Cause: monitor.Rebooted, Reason: "cp-1 rebooted", OldOwner: "cp-1", NewOwner: "cp-2",
+		ID:           "1",
+		Context:      "berlin",
+		Type:         monitor.Outage,
+		VIP:          factorytest.TheVIP,
+		StartedAt:    new(time.Now()),
+		Seconds:      new(52.3),
+		LowerSeconds: new(52.1),
+		UpperSeconds: new(52.9),
+		Cause:        monitor.Rebooted,
+		Reason:       "cp-1 rebooted",
+		OldOwner:     "cp-1",
+		NewOwner:     "cp-2",
 	})
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}
-	if got := <-messages; !strings.HasPrefix(got, "berlin  ") || !strings.Contains(got, "cp-2") || !strings.HasSuffix(got, "cp-1 rebooted") || !strings.Contains(h.Out.String(), "cp-1 rebooted") {
-		t.Errorf("the message is %q; want the cluster, the new owner and the reason, which is also printed: %s", got, h.Out)
+	got := <-messages
+	if !strings.HasPrefix(got, "berlin  ") || !strings.Contains(got, "cp-2") {
+		t.Errorf("message = %q; want the cluster and the new owner", got)
+	}
+	if !strings.HasSuffix(got, "cp-1 rebooted") {
+		t.Errorf("message = %q; want the reason at the end", got)
+	}
+	if !strings.Contains(h.Out.String(), "cp-1 rebooted") {
+		t.Errorf("stdout = %q; want the reason", h.Out)
 	}
 }
 
 // A VIP that recovers in time is not reported as down, however long it takes to determine the cause.
 func TestNoAlertWhileCauseIsPending(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for the notification delay")
+	}
 	url, messages := startWebhook(t)
 	services, err := notify.ParseServices(url)
 	if err != nil {
@@ -92,33 +113,50 @@ func TestNotifyTest(t *testing.T) {
 	url, messages := startWebhook(t)
 	file := factorytest.WriteTempFile(t, "urls", "\ufeff# for the team\r\n\r\n"+url+"/a\r\n  "+url+"/b")
 	for _, tt := range []struct {
-		args, env string
-		code      cli.ExitCode
-		messages  int
-		want      string
+		args, env    string
+		wantCode     cli.ExitCode
+		wantMessages int
+		wantOutput   string
 	}{
-		{"--notify " + url, "", 0, 1, ": delivered"},
-		{"--notify-file " + file, url, 0, 2, ": delivered"},
-		{"", url + "/a " + url + "/b\n", 0, 2, ": delivered"},
-		{"--notify " + url + " --notify " + url + "/refused-hunter2", "", 1, 1, ": failed: "},
-		{"--notify " + url + "/moved", "", 1, 0, "301 Moved Permanently"},
-		{"", "", 2, 0, "--notify URL"},
-		{"-o json --notify " + url, "", 2, 0, "--output"},
-		{"", url + "\nhunter2", 2, 0, "VIPCTL_NOTIFY, line 2: "},
-		{"--notify ntfy://hunter2", "", 2, 0, "ntfy://HOST/TOPIC"},
-		{"--notify=", "", 2, 0, "--notify has no value"},
-		{"--notify-file " + factorytest.WriteTempFile(t, "bad", "\n\nhunter2"), "", 2, 0, "bad, line 3: "},
-		{"--notify-file /no/such/file", "", 2, 0, "/no/such/file"},
-		{"--notify-after -1s", "", 2, 0, "--notify-after"},
-		{"--heartbeat hunter2", "", 2, 0, "--heartbeat: "},
-		{"--notify " + url + " ntfy://hunter2", "", 2, 0, "takes no argument"},
+		{args: "--notify " + url, wantCode: 0, wantMessages: 1, wantOutput: ": delivered"},
+		{args: "--notify-file " + file, env: url, wantCode: 0, wantMessages: 2, wantOutput: ": delivered"},
+		{args: "", env: url + "/a " + url + "/b\n", wantCode: 0, wantMessages: 2, wantOutput: ": delivered"},
+		{
+			args:         "--notify " + url + " --notify " + url + "/refused-hunter2",
+			wantCode:     1,
+			wantMessages: 1,
+			wantOutput:   ": failed: ",
+		},
+		{args: "--notify " + url + "/moved", wantCode: 1, wantOutput: "301 Moved Permanently"},
+		{args: "", wantCode: 2, wantOutput: "--notify URL"},
+		{args: "-o json --notify " + url, wantCode: 2, wantOutput: "--output"},
+		{args: "", env: url + "\nhunter2", wantCode: 2, wantOutput: "VIPCTL_NOTIFY, line 2: "},
+		{args: "--notify ntfy://hunter2", wantCode: 2, wantOutput: "ntfy://HOST/TOPIC"},
+		{args: "--notify=", wantCode: 2, wantOutput: "--notify has no value"},
+		{
+			args:       "--notify-file " + factorytest.WriteTempFile(t, "bad", "\n\nhunter2"),
+			wantCode:   2,
+			wantOutput: "bad, line 3: ",
+		},
+		{args: "--notify-file /no/such/file", wantCode: 2, wantOutput: "/no/such/file"},
+		{args: "--notify-after -1s", wantCode: 2, wantOutput: "--notify-after"},
+		{args: "--heartbeat hunter2", wantCode: 2, wantOutput: "--heartbeat: "},
+		{args: "--notify " + url + " ntfy://hunter2", wantCode: 2, wantOutput: "takes no argument"},
 	} {
 		t.Setenv("VIPCTL_NOTIFY", tt.env)
 		out, stderr, code := newHarness(t).RunLine(strings.TrimSpace("monitor --notify-test " + tt.args))
-		if code != tt.code || !strings.Contains(out+stderr, tt.want) || strings.Contains(out+stderr, "hunter2") || (code == 2 && !strings.Contains(stderr, "hint: ")) {
-			t.Errorf("vipctl monitor --notify-test %s, VIPCTL_NOTIFY=%q = %d\n%s%s\nwant %d, %q, and no secret", tt.args, tt.env, code, out, stderr, tt.code, tt.want)
+		name := fmt.Sprintf("VIPCTL_NOTIFY=%q vipctl monitor --notify-test %s", tt.env, tt.args)
+		output := out + stderr
+		if code != tt.wantCode || !strings.Contains(output, tt.wantOutput) {
+			t.Errorf("%s = %d\n%s\nwant %d and %q", name, code, output, tt.wantCode, tt.wantOutput)
 		}
-		for range tt.messages {
+		if strings.Contains(output, "hunter2") {
+			t.Errorf("%s printed a secret:\n%s", name, output)
+		}
+		if code == cli.ExitUsage && !strings.Contains(stderr, "hint: ") {
+			t.Errorf("%s printed no hint:\n%s", name, stderr)
+		}
+		for range tt.wantMessages {
 			if got := <-messages; !strings.Contains(got, "test") {
 				t.Errorf("the message is %q", got)
 			}
@@ -154,6 +192,9 @@ func TestExecNeedsAShell(t *testing.T) {
 }
 
 func TestHook(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for hooks to time out")
+	}
 	for command, want := range map[string]string{
 		"grep -q outage":              "",
 		"sleep 3 &":                   "", // a background process may outlive the hook

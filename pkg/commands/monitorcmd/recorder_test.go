@@ -72,7 +72,17 @@ func TestReportAfterClockWasBehind(t *testing.T) {
 	}
 	watching(now.Add(-20 * day))
 	began := now.Add(-10 * day)
-	rec.store(monitor.Event{ID: "old", Type: monitor.Outage, At: began, VIP: factorytest.TheVIP, StartedAt: &began, Seconds: new(1.0), LowerSeconds: new(1.0), OldOwner: "cp-1", NewOwner: "cp-2"})
+	rec.store(monitor.Event{
+		ID:           "old",
+		Type:         monitor.Outage,
+		At:           began,
+		VIP:          factorytest.TheVIP,
+		StartedAt:    &began,
+		Seconds:      new(1.0),
+		LowerSeconds: new(1.0),
+		OldOwner:     "cp-1",
+		NewOwner:     "cp-2",
+	})
 	behind := now.Add(-180 * day)
 	for range 5 {
 		watching(behind)
@@ -83,7 +93,8 @@ func TestReportAfterClockWasBehind(t *testing.T) {
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}
-	if out, stderr, code := newHarness(t).RunLine("monitor report --state " + dir); code != 0 || !strings.Contains(out, began.Local().Format(time.DateTime)+"  at least 1s") {
+	out, stderr, code := newHarness(t).RunLine("monitor report --state " + dir)
+	if code != 0 || !strings.Contains(out, began.Local().Format(time.DateTime)+"  at least 1s") {
 		t.Errorf("monitor report = exit code %d, %s%s; want the outage of %v", code, out, stderr, began)
 	}
 }
@@ -94,8 +105,27 @@ func TestMonitorStartsWithUnsetClock(t *testing.T) {
 	const day = 24 * time.Hour
 	dir, now := t.TempDir(), time.Now().Round(time.Millisecond)
 	began := now.Add(-10 * day)
-	outage := monitor.Event{ID: "old", Type: monitor.Outage, At: began.Add(70 * time.Second), VIP: factorytest.TheVIP, StartedAt: &began, Seconds: new(70.0), LowerSeconds: new(70.0), OldOwner: "cp-1", NewOwner: "cp-2", Cause: monitor.Crashed, Reason: "cp-1 crashed"}
-	down := monitor.Event{ID: "old", Type: monitor.Down, At: began.Add(5 * time.Second), VIP: factorytest.TheVIP, StartedAt: &began, OldOwner: "cp-1"}
+	outage := monitor.Event{
+		ID:           "old",
+		Type:         monitor.Outage,
+		At:           began.Add(70 * time.Second),
+		VIP:          factorytest.TheVIP,
+		StartedAt:    &began,
+		Seconds:      new(70.0),
+		LowerSeconds: new(70.0),
+		OldOwner:     "cp-1",
+		NewOwner:     "cp-2",
+		Cause:        monitor.Crashed,
+		Reason:       "cp-1 crashed",
+	}
+	down := monitor.Event{
+		ID:        "old",
+		Type:      monitor.Down,
+		At:        began.Add(5 * time.Second),
+		VIP:       factorytest.TheVIP,
+		StartedAt: &began,
+		OldOwner:  "cp-1",
+	}
 	unexplained := outage
 	unexplained.Cause, unexplained.Reason = "", ""
 	for name, last := range map[string][]monitor.Event{
@@ -125,7 +155,14 @@ func TestMonitorStartsWithUnsetClock(t *testing.T) {
 					left.At = time.Now()
 					rec.store(left)
 				}
-				noRoute := monitor.Event{ID: "gap", Type: monitor.Gap, At: time.Now(), VIP: factorytest.TheVIP, StartedAt: new(time.Now()), Reason: "this machine has no route to it"}
+				noRoute := monitor.Event{
+					ID:        "gap",
+					Type:      monitor.Gap,
+					At:        time.Now(),
+					VIP:       factorytest.TheVIP,
+					StartedAt: new(time.Now()),
+					Reason:    "this machine has no route to it",
+				}
 				rec.store(noRoute)
 				time.Sleep(time.Minute)
 				rec.ranAt = time.Now()
@@ -164,7 +201,16 @@ func TestMonitorWithClockYearsBehind(t *testing.T) {
 				time.Sleep(every)
 				rec.ranAt = time.Now()
 				n++
-				rec.store(monitor.Event{ID: fmt.Sprint(n), Type: monitor.Outage, At: time.Now(), VIP: factorytest.TheVIP, StartedAt: new(time.Now()), Seconds: new(1.0), LowerSeconds: new(1.0), Cause: monitor.Crashed})
+				rec.store(monitor.Event{
+					ID:           fmt.Sprint(n),
+					Type:         monitor.Outage,
+					At:           time.Now(),
+					VIP:          factorytest.TheVIP,
+					StartedAt:    new(time.Now()),
+					Seconds:      new(1.0),
+					LowerSeconds: new(1.0),
+					Cause:        monitor.Crashed,
+				})
 			}
 			rec.recordLiveness()
 			if err := rec.close(); err != nil {
@@ -197,7 +243,15 @@ func TestSleepIsRecordedAsGapBeforeOutage(t *testing.T) {
 	began := now.Add(-9 * time.Hour)
 	rec.store(monitor.Event{Type: monitor.Watching, At: began, VIP: factorytest.TheVIP, NewOwner: "cp-1"})
 	rec.ranAt = now.Add(-8 * time.Hour)
-	rec.store(monitor.Event{ID: "a", Type: monitor.Outage, At: now, VIP: factorytest.TheVIP, StartedAt: new(now.Add(-time.Second)), Seconds: new(1.0), LowerSeconds: new(1.0)})
+	rec.store(monitor.Event{
+		ID:           "a",
+		Type:         monitor.Outage,
+		At:           now,
+		VIP:          factorytest.TheVIP,
+		StartedAt:    new(now.Add(-time.Second)),
+		Seconds:      new(1.0),
+		LowerSeconds: new(1.0),
+	})
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}
@@ -219,17 +273,37 @@ func TestMonitorClosesEventsOfOtherClusters(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"berlin", "paris"} {
-		rec.store(monitor.Event{ID: name, Type: monitor.Gap, Context: name, VIP: factorytest.TheVIP, At: time.Now(), StartedAt: new(time.Now()), Reason: "no node of " + name + " could be reached"})
+		rec.store(monitor.Event{
+			ID:        name,
+			Type:      monitor.Gap,
+			Context:   name,
+			VIP:       factorytest.TheVIP,
+			At:        time.Now(),
+			StartedAt: new(time.Now()),
+			Reason:    "no node of " + name + " could be reached",
+		})
 	}
-	rec.store(monitor.Event{ID: "down", Type: monitor.Down, Context: "paris", VIP: "10.5.0.51", At: time.Now(), StartedAt: new(time.Now()), Reason: "cp-1 of paris does not answer"})
+	rec.store(monitor.Event{
+		ID:        "down",
+		Type:      monitor.Down,
+		Context:   "paris",
+		VIP:       "10.5.0.51",
+		At:        time.Now(),
+		StartedAt: new(time.Now()),
+		Reason:    "cp-1 of paris does not answer",
+	})
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}
 	if rec, err = openRecorder(h.F, &monitorOptions{State: dir, clusters: []string{"berlin"}}, "table", time.Hour); err == nil {
 		err = rec.close()
 	}
-	if output := h.Out.String(); err != nil || !strings.Contains(output, "berlin") || strings.Contains(output, "10.5.0.51") || strings.Contains(output, "paris") {
-		t.Errorf("the monitor of berlin printed %q, %v; want its own gap only", output, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	output := h.Out.String()
+	if !strings.Contains(output, "berlin") || strings.Contains(output, "10.5.0.51") || strings.Contains(output, "paris") {
+		t.Errorf("the monitor of berlin printed %q; want its own gap only", output)
 	}
 	if last := rec.events()[len(rec.events())-1]; last.ID != "down" || last.Type != monitor.Outage {
 		t.Errorf("the last event is %+v; want the end of the outage in paris", last)

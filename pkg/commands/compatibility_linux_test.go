@@ -40,7 +40,7 @@ var intentionalChanges = map[string]string{
 	"field snapshot.nodes[].peers.value[].remote": "the value was always a string, and the schema was wrong",
 	"doubtful":            "these members are indispensable if the unreachable member is confirmed to be down",
 	"vip-witnesses-agree": "apid's certificate contains its node's address, which identifies the responding node",
-	"97fb248/answers/doctor-one-node-off.owner.json": "apid's certificate identifies the node that has acquired the VIP",
+	"97fb248/output/doctor-one-node-off.owner.json": "apid's certificate identifies the node that has acquired the VIP",
 	"sightings":             "a node that responds on the VIP may have just acquired it from an unreachable owner, which is not a conflict",
 	"apiserver-certificate": "the check covers the certificate served on the VIP, not the certificate of a powered-off node",
 }
@@ -53,10 +53,10 @@ func TestPromise(t *testing.T) {
 		return
 	}
 	if *record != "" {
-		save(t, releases+*record+"/offers.txt", currentSurface(t, false).String())
+		save(t, releases+*record+"/surface.txt", currentSurface(t, false).String())
 	}
 	now, reported := currentSurface(t, true), []string{}
-	for _, file := range globReleases(t, "offers.txt") {
+	for _, file := range globReleases(t, "surface.txt") {
 		data, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -65,7 +65,11 @@ func TestPromise(t *testing.T) {
 			name, was, _ := strings.Cut(strings.TrimSpace(line), " = ")
 			is, exists := now[name]
 			isDescription := strings.HasPrefix(name, "exit code ") // scripts rely on the number, and TestExitCodes covers its meaning
-			if (exists && (isDescription || is == was || strings.HasPrefix(is, was+", "))) || intentionalChanges[name] != "" || isPartOf(name, reported) || acceptsValue(t, name) {
+			isCompatible := exists && (isDescription || is == was || strings.HasPrefix(is, was+", "))
+			if isCompatible || intentionalChanges[name] != "" {
+				continue
+			}
+			if isPartOf(name, reported) || acceptsValue(t, name) {
 				continue
 			}
 			reported = append(reported, name)
@@ -89,7 +93,7 @@ func TestPromiseOfAnswers(t *testing.T) {
 				continue // the snapshot lacks the data that the command needs
 			}
 			output, _, _ := vipctl(t, command+" -o json --from "+snapshot)
-			file := release + "/answers/" + name + "." + command + ".json"
+			file := release + "/output/" + name + "." + command + ".json"
 			if filepath.Base(release) == *record {
 				save(t, file, output)
 			}
