@@ -67,7 +67,7 @@ func TestFailover(t *testing.T) {
 
 	queue := lab.electionQueue("10.5.0.50")
 	lab.fault("inject", "apiserver-kill", queue[1])
-	assertCommand(4, "next candidate, "+queue[1], "vipctl failover --yes --vip 10.5.0.50")
+	assertCommand(4, "may move to "+queue[1], "vipctl failover --yes --vip 10.5.0.50")
 	restarted := truth.Now()
 	lab.fault("undo", "apiserver-kill", queue[1])
 	eventually(t, "the kube-apiserver to be ready", func() (string, bool) {
