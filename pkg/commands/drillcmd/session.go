@@ -127,7 +127,7 @@ func (d *session) confirmPlan(ctx context.Context, drills []chaos.Drill, plan []
 		d.streams.Errorf("warning: overriding %s: %s", b.ID, b.Reason)
 	}
 	if slices.ContainsFunc(accepted, func(b checks.Blocker) bool { return b.ID == checks.BlockerSuccessor }) {
-		d.streams.Errorf("warning: no other node can take over the VIP. The Kubernetes API may stay down until the disrupted node is back, regardless of the expected downtime.")
+		d.streams.Errorf("warning: the next VIP owner may not serve the Kubernetes API. The outage can last much longer than expected.")
 	}
 	for _, node := range d.UnverifiedNodes {
 		d.streams.Errorf("warning: the power controller for %s reports no machine identity. Check that the config file points to the correct machine.", node)
