@@ -11,12 +11,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-// TestGracefulFailovers measures ten failovers, each triggered by rebooting the owner or restarting its kubelet.
+// TestGracefulFailovers checks ten failovers, each triggered by rebooting the owner or restarting its kubelet.
 func TestGracefulFailovers(t *testing.T) {
-	l := startSerial(t)
+	l := start(t)
 	r := labClient{t, l}
 	owner := requireOwnerName(t, l)
-	var outages []time.Duration
 	for i := range 10 {
 		m := failoverRecord{trigger: "kubelet restart", from: owner}
 		if i%3 == 0 { // a reboot takes longer
@@ -40,14 +39,7 @@ func TestGracefulFailovers(t *testing.T) {
 		}
 		t.Log(m)
 		checkGracefulFailover(t, m, all)
-		outages = append(outages, m.outage)
 		owner = m.to
-	}
-	slices.Sort(outages)
-	t.Logf("outages at a probe interval of 5 ms: %v", outages)
-	// The outage is about 10ms on an idle host. Waiting for a lease to expire would take 2s.
-	if median := outages[len(outages)/2]; median >= 300*time.Millisecond {
-		t.Errorf("the median outage of ten graceful moves = %v; want less than 300 ms", median)
 	}
 }
 

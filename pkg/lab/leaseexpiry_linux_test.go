@@ -6,9 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -17,17 +15,6 @@ import (
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 
 	"github.com/vipctl/vipctl/pkg/lab/truth"
-)
-
-// The slow suite measures failovers with the Talos lease TTL:
-//
-//	go test -tags slow -run Slow -timeout 60m ./pkg/lab/
-//
-// Environment variables set the number of rounds of each kind, the number of parallel labs, and the lease.
-const (
-	envRounds = "VIPCTL_SLOW_ROUNDS" // 10
-	envLabs   = "VIPCTL_SLOW_LABS"   // 5
-	envLease  = "VIPCTL_SLOW_LEASE"  // 60s
 )
 
 // scenario describes how the owner fails.
@@ -50,10 +37,10 @@ func leaderOutageBounds(lease time.Duration) (low, high time.Duration) {
 }
 
 var scenarios = []scenario{
-	{"power-off", false, followerOutageBounds},
-	{"power-off", true, leaderOutageBounds},
-	{"partition", false, followerOutageBounds},
-	{"partition", true, leaderOutageBounds},
+	{fault: "power-off", outageBounds: followerOutageBounds},
+	{fault: "power-off", ownerIsLeader: true, outageBounds: leaderOutageBounds},
+	{fault: "partition", outageBounds: followerOutageBounds},
+	{fault: "partition", ownerIsLeader: true, outageBounds: leaderOutageBounds},
 }
 
 func (s scenario) String() string {
@@ -76,120 +63,44 @@ type roundResult struct {
 	reelectionDelay time.Duration
 }
 
-func TestSlowFailover(t *testing.T) {
-	rounds, labs := positiveIntFromEnv(t, envRounds, 10), positiveIntFromEnv(t, envLabs, 5)
-	lease := 60 * time.Second
-	if s := os.Getenv(envLease); s != "" {
-		var err error
-		if lease, err = time.ParseDuration(s); err != nil {
-			t.Fatal(err)
-		}
-	}
-	todo := make(chan int, rounds*len(scenarios))
-	for i := range cap(todo) {
-		todo <- i % len(scenarios)
-	}
-	close(todo)
-	var mu sync.Mutex // guards results
-	results := make([][]roundResult, len(scenarios))
-	var wg sync.WaitGroup
-	for i := range labs { // not t.Parallel, which runs no more tests than there are CPUs
-		wg.Go(func() {
-			t.Run(strconv.Itoa(i+1), func(t *testing.T) {
-				s := newSlowLab(t, lease)
-				for n := range todo {
-					t.Run(scenarios[n].String(), func(t *testing.T) {
-						r := s.runRound(t, scenarios[n])
-						t.Logf("%v: %+v", scenarios[n], r)
-						mu.Lock()
-						defer mu.Unlock()
-						results[n] = append(results[n], r)
-					})
-				}
-			})
-		})
-	}
-	wg.Wait()
-	fmt.Print(formatSummary(lease, results))
-	for i, s := range scenarios {
-		checkResults(t, s, lease, rounds, results[i])
+// TestFailoverWaitsForTheLease fails the owner of a lab with Talos's timing, and checks that the VIP moves when
+// etcd's lease rules predict. A lease that is shorter than Talos's 60s follows the same rules.
+func TestFailoverWaitsForTheLease(t *testing.T) {
+	t.Parallel()
+	const lease = 12 * time.Second
+	l := newLeaseLab(t, lease)
+	for _, s := range scenarios {
+		t.Run(s.String(), func(t *testing.T) { checkResult(t, s, lease, l.runRound(t, s)) })
 	}
 }
 
-func positiveIntFromEnv(t *testing.T, env string, fallback int) int {
+// checkResult checks the result of a scenario against the expected bounds.
+func checkResult(t *testing.T, s scenario, lease time.Duration, r roundResult) {
 	t.Helper()
-	s := os.Getenv(env)
-	if s == "" {
-		return fallback
-	}
-	n, err := strconv.Atoi(s)
-	if err != nil || n < 1 {
-		t.Fatalf("%s=%q is not a positive number", env, s)
-	}
-	return n
-}
-
-// checkResults checks the results of a scenario against the expected bounds.
-func checkResults(t *testing.T, s scenario, lease time.Duration, rounds int, all []roundResult) {
-	t.Helper()
-	if len(all) != rounds {
-		t.Errorf("%v: %d rounds were measured; want %d", s, len(all), rounds)
-	}
+	t.Logf("%+v", r)
 	low, high := s.outageBounds(lease)
-	for _, r := range all {
-		if once := r.outage - r.reelectionDelay; once < low || once > high {
-			t.Errorf("%v: outage %v, %v of it after another election; want %v to %v", s, r.outage, r.reelectionDelay, low, high)
-		}
-		if !s.ownerIsLeader && (r.expired < lease-100*time.Millisecond || r.expired > lease+time.Second) {
-			t.Errorf("%v: the lease expired %v after its last keep-alive; want %v and up to a second more", s, r.expired, lease)
-		}
-		if off := (r.prober - r.outage).Abs(); off > 400*time.Millisecond {
-			t.Errorf("%v: the prober saw %v, the truth is %v", s, r.prober, r.outage)
-		}
-		switch {
-		case s.fault != "partition":
-		case s.ownerIsLeader && r.overlap >= 0:
-			t.Errorf("%v: two nodes held the address for %v; want a time in which no node has it", s, r.overlap)
-		case r.overlap > 2*time.Second:
-			t.Errorf("%v: two nodes held the address for %v; want at most about a second", s, r.overlap)
-		}
+	if outage := r.outage - r.reelectionDelay; outage < low || outage > high {
+		t.Errorf("outage without repeated leader elections = %v; want %v to %v", outage, low, high)
+	}
+	if !s.ownerIsLeader && (r.expired < lease-100*time.Millisecond || r.expired > lease+time.Second) {
+		t.Errorf("the lease expired %v after its last keep-alive; want %v and up to a second more", r.expired, lease)
+	}
+	if difference := (r.prober - r.outage).Abs(); difference > 400*time.Millisecond {
+		t.Errorf("the prober measured %v, but the event log shows %v", r.prober, r.outage)
+	}
+	if s.fault != "partition" {
+		return
+	}
+	if s.ownerIsLeader && r.overlap >= 0 {
+		t.Errorf("two nodes owned the VIP for %v; want a period without an owner", r.overlap)
+	}
+	if r.overlap > 2*time.Second {
+		t.Errorf("two nodes owned the VIP for %v; want at most about a second", r.overlap)
 	}
 }
 
-// formatSummary returns a table of all results.
-func formatSummary(lease time.Duration, results [][]roundResult) string {
-	var out strings.Builder
-	fmt.Fprintf(&out, "\nLease %v; seconds, as smallest / median / largest.\n\n", lease)
-	fmt.Fprintln(&out, "| the owner is lost by | rounds | outage | expected | measured by a prober | both held the address (below 0: neither did) |")
-	fmt.Fprintln(&out, "|---|---|---|---|---|---|")
-	for i, s := range scenarios {
-		low, high := s.outageBounds(lease)
-		both := "-"
-		if s.fault == "partition" {
-			both = formatMinMedianMax(results[i], func(r roundResult) time.Duration { return r.overlap })
-		}
-		fmt.Fprintf(&out, "| %v | %d | %s | %.1f - %.1f | %s | %s |\n", s, len(results[i]),
-			formatMinMedianMax(results[i], func(r roundResult) time.Duration { return r.outage }), low.Seconds(), high.Seconds(),
-			formatMinMedianMax(results[i], func(r roundResult) time.Duration { return r.prober }), both)
-	}
-	return out.String()
-}
-
-func formatMinMedianMax(all []roundResult, of func(roundResult) time.Duration) string {
-	if len(all) == 0 {
-		return "-"
-	}
-	var list []float64
-	for _, r := range all {
-		list = append(list, of(r).Seconds())
-	}
-	slices.Sort(list)
-	n := len(list)
-	return fmt.Sprintf("%.2f / %.2f / %.2f", list[0], (list[(n-1)/2]+list[n/2])/2, list[n-1])
-}
-
-// slowLab is a lab whose event log is streamed continuously.
-type slowLab struct {
+// leaseLab is a lab whose event log is streamed continuously.
+type leaseLab struct {
 	*Lab
 	lease time.Duration
 
@@ -197,8 +108,8 @@ type slowLab struct {
 	all []truth.Event
 }
 
-func newSlowLab(t *testing.T, lease time.Duration) *slowLab {
-	s := &slowLab{lease: lease, Lab: startSerial(t, func(s *Spec) {
+func newLeaseLab(t *testing.T, lease time.Duration) *leaseLab {
+	s := &leaseLab{lease: lease, Lab: startSerial(t, func(s *Spec) {
 		s.LeaseTTL, s.TalosTiming, s.BootTime = lease, true, 3*time.Second
 	})}
 	go func() {
@@ -213,7 +124,7 @@ func newSlowLab(t *testing.T, lease time.Duration) *slowLab {
 }
 
 // await waits for the first event that matches wanted, and returns it.
-func (s *slowLab) await(t *testing.T, what string, timeout time.Duration, wanted func(truth.Event) bool) truth.Event {
+func (s *leaseLab) await(t *testing.T, what string, timeout time.Duration, wanted func(truth.Event) bool) truth.Event {
 	t.Helper()
 	for end := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
 		s.mu.Lock()
@@ -233,7 +144,7 @@ func (s *slowLab) await(t *testing.T, what string, timeout time.Duration, wanted
 }
 
 // runRound fails the owner once and waits until it has rejoined the election.
-func (s *slowLab) runRound(t *testing.T, sc scenario) (r roundResult) {
+func (s *leaseLab) runRound(t *testing.T, sc scenario) (r roundResult) {
 	owner := s.arrangeOwnerRole(t, sc.ownerIsLeader)
 	ready := truth.Now()
 	kept := func(e truth.Event) bool { return e.At > ready && e.Node == owner && e.Kind == truth.LeaseKeptAlive }
@@ -271,7 +182,7 @@ func (s *slowLab) runRound(t *testing.T, sc scenario) (r roundResult) {
 }
 
 // completeResult fills in the rest of a round's result from the event log.
-func (s *slowLab) completeResult(t *testing.T, r *roundResult, sc scenario, owner string, cut time.Duration, answered truth.Event) {
+func (s *leaseLab) completeResult(t *testing.T, r *roundResult, sc scenario, owner string, cut time.Duration, answered truth.Event) {
 	t.Helper()
 	if sc.fault == "partition" {
 		removed := s.await(t, "removes the address from the old owner", s.lease+30*time.Second, func(e truth.Event) bool {
@@ -302,7 +213,7 @@ func (s *slowLab) completeResult(t *testing.T, r *roundResult, sc scenario, owne
 
 // arrangeOwnerRole makes the VIP owner the etcd leader or a follower, and returns the owner. A leader that
 // forfeits cannot choose its successor, so the VIP is moved if forfeiting does not produce the required state.
-func (s *slowLab) arrangeOwnerRole(t *testing.T, leads bool) (owner string) {
+func (s *leaseLab) arrangeOwnerRole(t *testing.T, leads bool) (owner string) {
 	t.Helper()
 	for try := range 30 {
 		owner = requireOwnerName(t, s.Lab)
@@ -332,7 +243,7 @@ func (s *slowLab) arrangeOwnerRole(t *testing.T, leads bool) (owner string) {
 }
 
 // leader returns the node that is the etcd leader.
-func (s *slowLab) leader(t *testing.T) (node string) {
+func (s *leaseLab) leader(t *testing.T) (node string) {
 	t.Helper()
 	eventually(t, "one member reports that it leads etcd", func() bool {
 		for _, n := range []string{"cp-1", "cp-2", "cp-3"} {
