@@ -64,6 +64,7 @@ func (l *testLab) powerCut(nodes ...string) {
 }
 
 func TestAgentsUnderFaults(t *testing.T) {
+	t.Parallel()
 	for _, lab := range []struct {
 		name     string
 		flags    []string
@@ -94,6 +95,7 @@ func TestAgentsUnderFaults(t *testing.T) {
 
 // TestAgentsAndMonitors runs two monitors with fast failover in addition to the agents.
 func TestAgentsAndMonitors(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--agent")
 	lab.startFastFailover(t.TempDir())
 	lab.startFastFailover(t.TempDir())
@@ -114,6 +116,7 @@ func TestAgentsAndMonitors(t *testing.T) {
 // TestAgentsOfFiveNodes cuts power to a VIP owner and the etcd leader simultaneously. One node may own both
 // VIPs.
 func TestAgentsOfFiveNodes(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--agent", "--control-planes", "5", "--vip", "10.5.0.50,10.5.0.51")
 	dead := map[string]bool{}
 	for _, e := range slices.Backward(lab.events()) {

@@ -18,6 +18,7 @@ import (
 // TestAlerts injects faults while Prometheus scrapes a monitor. It uses the shipped alerting rules with
 // shorter durations.
 func TestAlerts(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		if os.Getenv("VIPCTL_LAB") == "required" {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 // TestChart applies the rendered Helm chart to a real kube-apiserver, with default values and with all
 // options.
 func TestChart(t *testing.T) {
+	t.Parallel()
 	apiserver := os.Getenv("VIPCTL_KUBE_APISERVER")
 	if apiserver == "" {
 		t.Skip("VIPCTL_KUBE_APISERVER is not set; hack/kube-apiserver builds one")

@@ -18,6 +18,7 @@ import (
 // TestDocumentedLabRuns runs each "vipctl lab run" command in the documentation verbatim. Only the last line of
 // the documented output must appear, because the earlier lines vary between runs.
 func TestDocumentedLabRuns(t *testing.T) {
+	t.Parallel()
 	labtest.RequireLab(t)
 	self, err := os.Executable()
 	if err != nil {
@@ -53,6 +54,7 @@ func TestDocumentedLabRuns(t *testing.T) {
 // TestDemoAsDocumented runs the demo with Talos's real lease. It checks the documented time limit, and that the README
 // shows what the demo prints.
 func TestDemoAsDocumented(t *testing.T) {
+	t.Parallel()
 	const limit = 150 * time.Second
 	d := newDemo(t)
 	start := time.Now()

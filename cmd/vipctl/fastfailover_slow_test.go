@@ -12,6 +12,7 @@ import (
 // TestFastFailoverWithoutEtcd checks that a monitor moves the VIP while owner etcd hangs, and after all
 // nodes lose power.
 func TestFastFailoverWithoutEtcd(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t)
 	owner, _, _ := lab.roles()
 	lab.startFastFailover(t.TempDir())
@@ -35,6 +36,7 @@ func TestFastFailoverWithoutEtcd(t *testing.T) {
 // TestFastFailoverAfterMonitorDisconnect temporarily disconnects the monitor's host. Afterward, the monitor must not move
 // the VIP until the owner fails, and must then move it immediately.
 func TestFastFailoverAfterMonitorDisconnect(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t)
 	owner, _, _ := lab.roles()
 	lab.startFastFailover(t.TempDir())

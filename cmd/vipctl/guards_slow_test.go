@@ -12,6 +12,7 @@ import (
 
 // TestDrillSafetyChecks checks that each safety check refuses a drill, names itself and changes nothing.
 func TestDrillSafetyChecks(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "2s")
 	swapped := writeTempFile(t, "config.yaml", lab.sh(`sed 's/cp-1:/cp-9:/; s/cp-2:/cp-1:/; s/cp-9:/cp-2:/' "$VIPCTL_CONFIG"`).stdout)
 	for _, tt := range []struct {
@@ -71,6 +72,7 @@ func TestDrillSafetyChecks(t *testing.T) {
 // TestOneDrillAtATime starts two concurrent drills from different state directories, on the same VIP and on
 // different VIPs. In both cases, one drill must be refused.
 func TestOneDrillAtATime(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "2s", "--vip", "10.5.0.50,10.5.0.51")
 	drill := func(addr string) *run {
 		return lab.start("", append(slices.Clone(tolerantFlags), "--mode", "soft", "--vip", addr, "--baseline", "10m")...)

@@ -34,6 +34,7 @@ exit $code
 // TestIdleWatchMatchesKubectl compares the stall that a drill reports for an idle watch with the longest gap between
 // the events that "kubectl get --watch" prints. The results are in docs/measurements.md.
 func TestIdleWatchMatchesKubectl(t *testing.T) {
+	t.Parallel()
 	const toleranceSeconds = 2
 	apiserver := os.Getenv("VIPCTL_KUBE_APISERVER")
 	if apiserver == "" {

@@ -30,6 +30,7 @@ const replayCommand = "go test -tags integration -count=1 -v ./cmd/vipctl -run "
 //
 // Each random history depends only on its seed. Add a history that finds a defect to regressions.
 func TestSafetyInvariants(t *testing.T) {
+	t.Parallel()
 	t.Run("regression", func(t *testing.T) {
 		for _, row := range regressions {
 			t.Run(row.name, func(t *testing.T) {

@@ -71,6 +71,7 @@ var pastIncidents = []pastIncident{
 // TestPastIncidents injects and undoes faults, and then waits a minute. Doctor must report no problem, and its timeline
 // must show the incident. With -artifacts, the snapshots are kept.
 func TestPastIncidents(t *testing.T) {
+	t.Parallel()
 	notes := regexp.MustCompile(`(?m)^NOTE  (?:\w{3} \d\d:\d\d(?: to \d\d:\d\d)?: )?(.*)`)
 	for _, x := range pastIncidents {
 		t.Run(x.name, func(t *testing.T) {

@@ -189,6 +189,7 @@ func (l *testLab) serveTalos() {
 // TestPod runs the chart's monitor and drill. The monitor's credentials expire and are renewed during the
 // test, and one in three connections goes to a node that is powered off.
 func TestPod(t *testing.T) {
+	t.Parallel()
 	chart := helm(t, "template", "../../deploy/vipctl", "--set", "drill.enabled=true,args={--look-every=3s}")
 	lab := newLab(t, "--lease-ttl", "5s")
 	owner, _, _ := lab.roles()

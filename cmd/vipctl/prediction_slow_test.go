@@ -12,6 +12,7 @@ import (
 // TestDowntimeMatchesPrediction cuts power to the owner right after a prediction, and compares the downtime
 // with that prediction. The owner may be the etcd leader or a follower.
 func TestDowntimeMatchesPrediction(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "6s")
 	for range 2 {
 		lab.waitForExitCode(0, "doctor")

@@ -108,6 +108,7 @@ var faultPairs = [][2]string{
 // TestRemedies injects every lab fault, and pairs of faults. Doctor must report exactly the injected faults,
 // and any commands that it suggests must fix them through the Talos API. The results are in docs/faults.md.
 func TestRemedies(t *testing.T) {
+	t.Parallel()
 	var known struct{ Faults []struct{ Name string } }
 	vipctl(t, "lab", "fault", "list", "-o", "json").decode(t, &known)
 	for _, f := range known.Faults {

@@ -17,6 +17,7 @@ import (
 // TestEveryResult runs a drill for each possible result. With -update, it saves the reports for the tests of
 // pkg/report, which render them in every format.
 func TestEveryResult(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s", "--boot-time", "3s")
 	drill := func(args ...string) *run { return lab.start("", slices.Concat(quickFlags, args)...) }
 	for _, tt := range []struct {

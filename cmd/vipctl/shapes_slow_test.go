@@ -34,6 +34,7 @@ var (
 
 // TestHealthyTopologies runs doctor on each healthy configuration and compares the output with testdata/shapes.txt.
 func TestHealthyTopologies(t *testing.T) {
+	t.Parallel()
 	outputs := make([]string, len(topologies))
 	t.Run("labs", func(t *testing.T) {
 		for i, topology := range topologies {

@@ -31,6 +31,7 @@ const pollTolerance = 3 * time.Second
 //
 // Each case has its own lab, because can-i also considers the reboots of earlier cases.
 func TestCanIMatchesOutcome(t *testing.T) {
+	t.Parallel()
 	cases, healthy := nextOwnerFaults(), make([]canICase, len(healthyTopologies))
 	t.Run("labs", func(t *testing.T) {
 		for i := range cases {
@@ -65,7 +66,7 @@ func TestCanIMatchesOutcome(t *testing.T) {
 type canICase struct {
 	name       string // the fault or the topology
 	permission checks.Permission
-	downtime   time.Duration // the downtime of the VIP, capped at downtimeLimit
+	downtime   time.Duration // the downtime of the VIP, measured until it decides the case
 	isHarmless bool          // the VIP stayed up, and the node rejoined the election
 }
 
@@ -92,11 +93,11 @@ func nextOwnerFaults() (list []canICase) {
 	return list
 }
 
+// newCanILab starts a lab in which a reboot takes longer than pollTolerance, so that a cluster that depends on the
+// rebooting node has a measurable outage.
 func newCanILab(t *testing.T, topology string) *testLab {
-	return newLab(t, append([]string{"--lease-ttl", "5s", "--boot-time", "10s"}, strings.Fields(topology)...)...)
+	return newLab(t, append([]string{"--lease-ttl", "5s", "--boot-time", "5s"}, strings.Fields(topology)...)...)
 }
-
-const downtimeLimit = time.Minute
 
 // testCanI injects the fault, if any, on the next owner. It then runs can-i for the owner and reboots the
 // owner.
@@ -115,8 +116,8 @@ func (l *testLab) testCanI(p *canICase, fault, dir string) {
 	at := l.address(owner)
 	if fault != "" {
 		l.fault("inject", strings.Fields(strings.ReplaceAll(fault, "NODE", next))...)
+		time.Sleep(faultSettleTime(fault))
 	}
-	time.Sleep(20 * time.Second) // some faults reboot the node, and an operator does not act at once
 	r := l.runVipctl("can-i", "reboot", owner, "-o", "json")
 	var answer report.Permission
 	if err := json.Unmarshal([]byte(r.stdout), &answer); err != nil {
@@ -124,19 +125,32 @@ func (l *testLab) testCanI(p *canICase, fault, dir string) {
 	}
 	before := l.bootCount(owner)
 	l.talosctl(dir, "-n "+at+" reboot")
-	p.permission, p.downtime = answer.Permission, l.measureDowntime(func() bool { return l.bootCount(owner) > before })
+	p.permission = answer.Permission
+	limit := pollTolerance
+	if answer.Answer == checks.Yes {
+		limit += p.maxDowntime()
+	}
+	p.downtime = l.measureDowntime(limit, func() bool { return l.bootCount(owner) > before })
 	p.isHarmless = p.downtime < pollTolerance && l.rejoinsElection(owner)
 	l.t.Logf("%s: %s; down for %s", answer.Answer, answer.Reason, p.downtime)
 	undetectable := fault != "" && slices.Contains(undetectableFaults, strings.Fields(fault)[0])
-	if answer.Answer == checks.Yes && !undetectable && p.downtime > p.maxDowntime()+pollTolerance {
+	if answer.Answer == checks.Yes && !undetectable && p.downtime > limit {
 		l.t.Errorf("the VIP was down for %s; can-i predicted at most %s\n%s", p.downtime, p.maxDowntime(), r)
 	}
+}
+
+// faultSettleTime returns how long an operator waits after a fault before running can-i.
+func faultSettleTime(fault string) time.Duration {
+	if strings.HasPrefix(fault, "wrong-link") || strings.HasPrefix(fault, "maintenance") {
+		return 15 * time.Second // these faults reboot the node
+	}
+	return 6 * time.Second // the read timeout of a connection between etcd members, plus a second
 }
 
 // rejoinsElection reports whether a node that has just booted becomes a candidate in the VIP election.
 func (l *testLab) rejoinsElection(node string) bool {
 	l.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(time.Second) {
+	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(time.Second) {
 		_, doc := l.owner("--election")
 		if doc.VIPs[0].Election == nil {
 			continue
@@ -162,8 +176,8 @@ func (l *testLab) bootCount(node string) (count int) {
 }
 
 // measureDowntime polls until the owner is back and the VIP has been serving for several seconds. It returns
-// the longest continuous downtime, capped at downtimeLimit.
-func (l *testLab) measureDowntime(hasRebooted func() bool) (longest time.Duration) {
+// the longest continuous downtime, and stops as soon as a downtime exceeds limit.
+func (l *testLab) measureDowntime(limit time.Duration, hasRebooted func() bool) (longest time.Duration) {
 	l.t.Helper()
 	const steady = 4 * time.Second
 	for serves, since := true, time.Now(); ; time.Sleep(100 * time.Millisecond) {
@@ -176,8 +190,8 @@ func (l *testLab) measureDowntime(hasRebooted func() bool) (longest time.Duratio
 			serves, since = now, polledAt
 		}
 		switch lasts := polledAt.Sub(since); {
-		case !serves && lasts >= downtimeLimit:
-			return downtimeLimit
+		case !serves && lasts > limit:
+			return lasts
 		case serves && lasts >= steady && hasRebooted():
 			return longest
 		}

@@ -29,6 +29,7 @@ var intermittentFaults = []faultCase{
 // TestRandomFaults injects one or two random faults, some of them intermittent. Doctor must identify each
 // fault, and its suggested commands must fix the faults that commands can fix.
 func TestRandomFaults(t *testing.T) {
+	t.Parallel()
 	const rounds = 12
 	t.Logf("-seed %d reproduces these faults", *seed)
 	random := rand.New(rand.NewPCG(*seed, 0)) //nolint:gosec // only to choose

@@ -4,14 +4,12 @@ package main
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -34,14 +32,6 @@ type disruption struct {
 	needsRecover bool
 	// delaysPowerOff is true if the BMC delays the power-off by powerOffDelay.
 	delaysPowerOff bool
-}
-
-// group returns the row of the table in pkg/lab/README.md that counts the disruption.
-func (m disruption) group() string {
-	if strings.HasPrefix(m.name, "a signal ") {
-		return m.name
-	}
-	return "another disruption"
 }
 
 // drillProcess is a running drill that a disruption acts on.
@@ -75,13 +65,8 @@ func randomSignals(seed uint64) (list []disruption) {
 	names := map[string]string{"$drill": "vipctl", "$restorer": "the power restorer", "$drill $restorer": "both"}
 	for _, mode := range chaos.ModeNames() {
 		points := 1
-		switch power := mode == "hard" || mode == "shutdown"; {
-		case power && *update:
-			points = 40
-		case power:
+		if mode == "hard" || mode == "shutdown" { // only these modes leave a node powered off
 			points = 6
-		case *update:
-			points = 3
 		}
 		for i := range points {
 			targets := []string{"$drill", "$restorer", "$drill $restorer"}[random.IntN(3)]
@@ -127,8 +112,9 @@ var commonDisruptions = []disruption{
 
 // TestDrillAlwaysRecovers kills, stops and obstructs vipctl and its power restorer during drills. Within a
 // minute, the node must be powered on and the cluster must be healthy. vipctl recover may be required only if
-// both processes were killed. The table in pkg/lab/README.md comes from -update, which runs more drills.
+// both processes were killed.
 func TestDrillAlwaysRecovers(t *testing.T) {
+	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	all := randomSignals(seed)
@@ -140,38 +126,20 @@ func TestDrillAlwaysRecovers(t *testing.T) {
 		m.mode = "hard"
 		all = append(all, m)
 	}
-	var mu sync.Mutex
-	rows := map[string][]time.Duration{}
-	t.Run("labs", func(t *testing.T) {
-		for _, m := range all {
-			t.Run(m.mode+" and "+m.name, func(t *testing.T) {
-				t.Parallel()
-				// Labs are not shared, because a drill that is killed during its power-off request delays the next
-				// drill by up to chaos.CutLimit.
-				lab := newLab(t, "--lease-ttl", "2s")
-				config, bmcModeFile := lab.startFaultyBMCs()
-				took := lab.runWithDisruption(m, t.TempDir(), config, bmcModeFile)
-				mu.Lock()
-				defer mu.Unlock()
-				rows[m.group()] = append(rows[m.group()], took)
-			})
-		}
-	})
-	if !*update || t.Failed() {
-		return
-	}
-	var table strings.Builder
 	for _, m := range all {
-		if took := rows[m.group()]; len(took) > 0 {
-			fmt.Fprintf(&table, "| %s | %d | %.0fs |\n", m.group(), len(took), slices.Max(took).Seconds())
-			delete(rows, m.group())
-		}
+		t.Run(m.mode+" and "+m.name, func(t *testing.T) {
+			t.Parallel()
+			// Labs are not shared, because a drill that is killed during its power-off request delays the next
+			// drill by up to chaos.CutLimit.
+			lab := newLab(t, "--lease-ttl", "2s")
+			config, bmcModeFile := lab.startFaultyBMCs()
+			lab.runWithDisruption(m, t.TempDir(), config, bmcModeFile)
+		})
 	}
-	writeTable(t, "../../pkg/lab/README.md", "recovered within |\n|---|---|---|\n", table.String())
 }
 
-// runWithDisruption runs a drill during which m happens, and returns the time from the disruption until recovery.
-func (l *testLab) runWithDisruption(m disruption, state, config, bmcModeFile string) time.Duration {
+// runWithDisruption runs a drill during which m happens, and waits until the cluster has recovered.
+func (l *testLab) runWithDisruption(m disruption, state, config, bmcModeFile string) {
 	l.t.Helper()
 	l.waitForNoProblems()
 	pid := filepath.Join(l.t.TempDir(), "pid")
@@ -227,7 +195,6 @@ func (l *testLab) runWithDisruption(m disruption, state, config, bmcModeFile str
 	a.signal("KILL", "$drill $restorer") // clean up stopped processes
 	_ = typed.Close()
 	l.t.Logf("recovered after %.1fs, vipctl recover: %v", took.Seconds(), recovered)
-	return took
 }
 
 // waitForStart waits until the fault is about to be injected or, if early is set, until the baseline phase
