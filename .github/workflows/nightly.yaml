@@ -1,0 +1,48 @@
+# Runs the tests that take too long for every change, and the randomized tests with new seeds.
+name: nightly
+on:
+  schedule:
+    - cron: "41 1 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+
+jobs:
+  slow:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # "go install" fetches the commit from this clone
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version-file: go.mod
+      - name: Allow unprivileged user namespaces for the lab
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - name: Install talosctl
+        run: |
+          sudo curl -fsSL -o /usr/local/bin/talosctl https://github.com/siderolabs/talos/releases/download/v1.12.6/talosctl-linux-amd64
+          sudo chmod +x /usr/local/bin/talosctl
+      - name: Run all tests
+        run: sudo env PATH="$PATH" .ci/run --slow # installing the release packages requires root
+
+  histories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version-file: go.mod
+      - name: Allow unprivileged user namespaces for the lab
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - name: Run 400 random histories
+        env:
+          VIPCTL_LAB: required
+        run: |
+          go test -tags integration -count=1 -v -parallel 2 -timeout 170m ./cmd/vipctl \
+            -run '^TestSafetyInvariants$/^seed$' -first-seed "$((GITHUB_RUN_NUMBER * 1000))" -histories 400
