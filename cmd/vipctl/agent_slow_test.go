@@ -75,6 +75,7 @@ func TestAgentsUnderFaults(t *testing.T) {
 		{"two interfaces", []string{"--agent", "--network-cards", "2"}, false},
 	} {
 		t.Run(lab.name, func(t *testing.T) {
+			t.Parallel()
 			l := newLab(t, lab.flags...)
 			for _, tt := range agentScenarios {
 				t.Run(tt.name, func(t *testing.T) {
