@@ -26,6 +26,7 @@ const monitorHelpers = `
 // TestMonitorIdentifiesCauses reproduces incidents that operators have reported, and checks the causes that a
 // monitor records.
 func TestMonitorIdentifiesCauses(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s")
 	for _, tt := range []struct {
 		name, script string
@@ -110,6 +111,7 @@ func TestMonitorIdentifiesCauses(t *testing.T) {
 
 // A cluster that was never bootstrapped has no outage.
 func TestMonitorBeforeBootstrap(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--no-bootstrap")
 	monitorRun := start(t, "", "lab", "exec", "--name", lab.Name, "--", "sh", "-c", "exec vipctl monitor --look-every 2s >&2")
 	if r := lab.sh("sleep 12; PATH=" + withTalosctl(t) + ":$PATH talosctl -n 10.5.0.2 bootstrap"); r.code != 0 {

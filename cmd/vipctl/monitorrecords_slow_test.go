@@ -18,6 +18,7 @@ import (
 // crashes repeatedly. No record may be lost or invented, and time without a monitor must not count as
 // monitored.
 func TestMonitorIsKilled(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s")
 	owner, _, _ := lab.roles()
 	state, began := t.TempDir(), time.Now()
@@ -64,6 +65,7 @@ func TestMonitorIsKilled(t *testing.T) {
 
 // TestMonitorOnAFullDisk causes repeated outages while the disk is full.
 func TestMonitorOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, "--lease-ttl", "5s")
 	owner, _, _ := lab.roles()
 	dir := t.TempDir()
