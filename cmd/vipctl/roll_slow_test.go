@@ -3,6 +3,7 @@
 package main
 
 import (
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -85,6 +86,17 @@ func (l *testLab) runRoll(shell string, nodes int, code int, want string, disrup
 	}
 }
 
+// killableRoll runs a roll until killRoll is called, and then exits with code 9.
+const killableRoll = "vipctl roll --all --yes & until test -e $XDG_STATE_HOME/x; do sleep 0.1; done; kill -9 $!; exit 9"
+
+// killRoll makes killableRoll send SIGKILL to its roll.
+func killRoll(r *run) {
+	r.t.Helper()
+	if err := os.WriteFile(filepath.Join(r.state, "x"), nil, 0o600); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
 func TestRoll(t *testing.T) {
 	t.Parallel()
 	lab, path := newLab(t, "--lease-ttl", "5s"), "PATH="+withTalosctl(t)+":$PATH "
@@ -105,17 +117,22 @@ func TestRoll(t *testing.T) {
 			r.waitForStderr("Rebooting ")
 			lab.fault("inject", "power-off", lab.waitForReboot(since))
 		}},
-		{"roll is killed and its node rejoins etcd",
-			"vipctl roll --all --yes & until test -e $XDG_STATE_HOME/x; do sleep 0.1; done; kill -9 $!; exit 9",
+		{"roll is killed and its node rejoins etcd", killableRoll,
 			9, "", func(lab *testLab, r *run) {
 				_, since := lab.rebootOrder(0)
 				r.waitForStderr("Rebooting ")
 				node := lab.waitForReboot(since)
-				if err := os.WriteFile(filepath.Join(r.state, "x"), nil, 0o600); err != nil {
-					r.t.Fatal(err)
-				}
+				killRoll(r)
 				lab.waitForNoProblems()
 				lab.fault("inject", "member-removed", node)
+			}},
+		{"roll is killed at a random time", killableRoll,
+			9, "", func(_ *testLab, r *run) {
+				r.waitForStderr("Rebooting ")
+				delay := rand.N(15 * time.Second) // covers every phase of one node, and ends before the roll does
+				r.t.Logf("killing the roll %v after the first reboot request", delay)
+				time.Sleep(delay)
+				killRoll(r)
 			}},
 		{"a command fails", path + `vipctl roll --all --yes -- sh -c 'echo no room
 			test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exit 9'`,

@@ -26,10 +26,7 @@ const userHZ = 100
 type Process struct {
 	PID    int
 	Parent int
-	State  byte          // as in proc_pid_stat(5); Z is a zombie
 	CPU    time.Duration // user and system time, excluding children
-	// Started is the start time in clock ticks since boot. It distinguishes processes that reuse a PID.
-	Started uint64
 }
 
 // Descendants returns all descendants of the process with the given PID.
@@ -63,18 +60,16 @@ func parseStat(stat string) (p Process, err error) {
 	end := strings.LastIndexByte(stat, ')')
 	pid, _, _ := strings.Cut(stat, " ")
 	fields := strings.Fields(stat[end+1:])
-	if end < 0 || len(fields) < 20 {
+	if end < 0 || len(fields) < 13 {
 		return p, fmt.Errorf("invalid process stat line %q", stat)
 	}
-	// Fields 3, 4, 14, 15 and 22 of proc_pid_stat(5).
+	// Fields 4, 14 and 15 of proc_pid_stat(5).
 	var user, system uint64
-	var errs [5]error
-	p.State = fields[0][0]
+	var errs [4]error
 	p.PID, errs[0] = strconv.Atoi(pid)
 	p.Parent, errs[1] = strconv.Atoi(fields[1])
 	user, errs[2] = strconv.ParseUint(fields[11], 10, 64)
 	system, errs[3] = strconv.ParseUint(fields[12], 10, 64)
-	p.Started, errs[4] = strconv.ParseUint(fields[19], 10, 64)
 	p.CPU = time.Duration(user+system) * (time.Second / userHZ)
 	return p, errors.Join(errs[:]...)
 }

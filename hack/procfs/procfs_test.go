@@ -46,9 +46,9 @@ func TestDescendantsIncludesGrandchildren(t *testing.T) {
 	}
 }
 
-func TestParseStates(t *testing.T) {
+func TestParseStat(t *testing.T) {
 	const line = "17 (a) b (c) Z 4 17 17 0 -1 4194560 1 0 0 0 150 50 9 9 20 0 1 0 4711 0 0"
-	want := Process{PID: 17, Parent: 4, State: 'Z', CPU: 2 * time.Second, Started: 4711}
+	want := Process{PID: 17, Parent: 4, CPU: 2 * time.Second}
 	if got, err := parseStat(line); err != nil || got != want {
 		t.Errorf("parse(%q) = %+v, %v; want %+v", line, got, err, want)
 	}
