@@ -17,9 +17,7 @@ import (
 	"strconv"
 
 	"github.com/vipctl/vipctl/hack/failover"
-	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/lab"
-	vipreport "github.com/vipctl/vipctl/pkg/report"
 )
 
 // drillSeries is a row of the table of failover times.
@@ -29,18 +27,30 @@ type drillSeries struct {
 }
 
 var allDrillSeries = []drillSeries{
-	{mode: "hard", leader: chaos.LeaderOwner},
-	{mode: "hard", leader: chaos.LeaderOther},
-	{mode: "force", leader: chaos.LeaderOwner},
-	{mode: "force", leader: chaos.LeaderOther},
-	{mode: "graceful", leader: chaos.LeaderOwner},
-	{mode: "graceful", leader: chaos.LeaderOther},
-	{mode: "soft", leader: chaos.LeaderOwner},
-	{mode: "soft", leader: chaos.LeaderOther},
+	{mode: "hard", leader: "owner"},
+	{mode: "hard", leader: "other"},
+	{mode: "force", leader: "owner"},
+	{mode: "force", leader: "other"},
+	{mode: "graceful", leader: "owner"},
+	{mode: "graceful", leader: "other"},
+	{mode: "soft", leader: "owner"},
+	{mode: "soft", leader: "other"},
 	{mode: "powercycle"},
 	{mode: "shutdown"},
 	{mode: "forfeit"},
 }
+
+// drillResult is the part of a drill's JSON report that the table shows.
+type drillResult struct {
+	Predicted struct{ LowerSeconds, UpperSeconds float64 }
+	Outage    *measuredOutage
+	Probes    []struct {
+		Name   string
+		Outage *measuredOutage
+	}
+}
+
+type measuredOutage struct{ Seconds, UpperSeconds *float64 }
 
 // benchDrills runs every drill mode with the default Talos lease, and prints the downtimes as Markdown.
 func benchDrills(ctx context.Context, args []string, out io.Writer) error {
@@ -50,8 +60,9 @@ func benchDrills(ctx context.Context, args []string, out io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if *rounds < 1 || (*mode != "" && !slices.Contains(chaos.ModeNames(), *mode)) {
-		return fmt.Errorf("-rounds must be positive, and -mode must be one of %v", chaos.ModeNames())
+	selected := slices.DeleteFunc(slices.Clone(allDrillSeries), func(s drillSeries) bool { return *mode != "" && *mode != s.mode })
+	if *rounds < 1 || len(selected) == 0 {
+		return errors.New("-rounds must be positive, and -mode must be a mode of failover-test")
 	}
 	dir, err := os.MkdirTemp("", "vipctl-bench-")
 	if err != nil {
@@ -65,10 +76,7 @@ func benchDrills(ctx context.Context, args []string, out io.Writer) error {
 	fmt.Fprintf(out, "%s\n\n", readMachineInfo())
 	fmt.Fprintln(out, "| Mode | Owner's etcd role | Expected | Median | Min, max (s) | Busy connection stall (median) |")
 	fmt.Fprintln(out, "|---|---|---|---|---|---|")
-	for _, series := range allDrillSeries {
-		if *mode != "" && *mode != series.mode {
-			continue
-		}
+	for _, series := range selected {
 		err := withLab(ctx, vipctl, dir, "", func(l *failover.Lab) error {
 			drills, err := series.run(ctx, l, *rounds)
 			if err == nil {
@@ -84,8 +92,8 @@ func benchDrills(ctx context.Context, args []string, out io.Writer) error {
 }
 
 // run runs the drills of a series. It returns an error unless all of them pass.
-func (s drillSeries) run(ctx context.Context, l *failover.Lab, rounds int) ([]vipreport.Drill, error) {
-	if _, err := l.EnsureOwnerEtcdRole(ctx, s.leader == chaos.LeaderOwner); err != nil {
+func (s drillSeries) run(ctx context.Context, l *failover.Lab, rounds int) ([]drillResult, error) {
+	if _, err := l.EnsureOwnerEtcdRole(ctx, s.leader == "owner"); err != nil {
 		return nil, err
 	}
 	args := []string{l.Program, "failover-test", "--yes", "-o", "json", "--mode", s.mode}
@@ -119,25 +127,25 @@ func (s drillSeries) run(ctx context.Context, l *failover.Lab, rounds int) ([]vi
 	if err != nil {
 		return nil, err
 	}
-	var doc vipreport.DrillReport
+	var doc struct{ Drills []drillResult }
 	err = json.Unmarshal(data, &doc)
 	return doc.Drills, err
 }
 
 // renderRow summarizes the drills of a series as a row of the Markdown table.
-func (s drillSeries) renderRow(drills []vipreport.Drill) string {
+func (s drillSeries) renderRow(drills []drillResult) string {
 	var outages, stalls []downtime
 	lower, upper := math.Inf(1), 0.0
 	for _, d := range drills {
 		lower, upper = min(lower, d.Predicted.LowerSeconds), max(upper, d.Predicted.UpperSeconds)
 		outages = append(outages, downtimeOf(d.Outage))
 		for _, p := range d.Probes {
-			if p.Name == chaos.Reused && p.Outage != nil && p.Outage.Seconds != nil {
+			if p.Name == "reused" && p.Outage != nil && p.Outage.Seconds != nil {
 				stalls = append(stalls, downtimeOf(p.Outage))
 			}
 		}
 	}
-	roles := map[string]string{chaos.LeaderOwner: "leads", chaos.LeaderOther: "follows", "": "either"}
+	roles := map[string]string{"owner": "leads", "other": "follows", "": "either"}
 	return fmt.Sprintf("| %s | %s | %s | %s | %s, %s | %s |",
 		s.mode, roles[s.leader], formatExpected(lower, upper), formatMedian(outages),
 		slices.MinFunc(outages, compareDowntimes), slices.MaxFunc(outages, compareDowntimes), formatMedian(stalls))
@@ -159,7 +167,7 @@ type downtime struct {
 	isUpperBound bool
 }
 
-func downtimeOf(o *vipreport.Outage) downtime {
+func downtimeOf(o *measuredOutage) downtime {
 	if *o.Seconds == 0 {
 		return downtime{seconds: *o.UpperSeconds, isUpperBound: true}
 	}
