@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
 // TestChart applies the rendered Helm chart to a real kube-apiserver, with default values and with all
@@ -123,6 +126,33 @@ func TestChart(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestDrillWithTheChartsServiceAccount runs a drill with a token that has only the permissions of the chart's Roles.
+func TestDrillWithTheChartsServiceAccount(t *testing.T) {
+	t.Parallel()
+	apiserver := os.Getenv("VIPCTL_KUBE_APISERVER")
+	if apiserver == "" {
+		t.Skip("VIPCTL_KUBE_APISERVER is not set; hack/kube-apiserver builds one")
+	}
+	lab := newLab(t, "--kube-apiserver", apiserver, "--talos-version", withoutAnonymousAuth)
+	lab.waitForExitCode(0, "doctor")
+	lab.apply(writeTempFile(t, "roles.yaml", helm(t, "template", "vipctl", "../../deploy/vipctl", "--namespace", "kube-system",
+		"--set", "drill.enabled=true", "--show-only", "templates/drill-lease.yaml")))
+	token := lab.sh("kubectl -n kube-system create token vipctl-drill")
+	if token.code != 0 {
+		t.Fatal(token)
+	}
+	kubeconfig := lab.readKubeconfig()
+	for name := range kubeconfig.AuthInfos {
+		kubeconfig.AuthInfos[name] = &clientcmdapi.AuthInfo{TokenFile: writeTempFile(t, "token", token.stdout)}
+	}
+	path := filepath.Join(t.TempDir(), "kubeconfig")
+	if err := clientcmd.WriteToFile(*kubeconfig, path); err != nil {
+		t.Fatal(err)
+	}
+	lab.runVipctl("doctor", "--kubeconfig", path).assertOutput(t, 0, "3/3 API servers ready")
+	lab.assertAuthenticatedDrill(lab.runVipctl(append(quickFlags, "--mode", "soft", "--kubeconfig", path)...))
 }
 
 // apply fails the test unless the cluster accepts every object in the file without unknown fields or

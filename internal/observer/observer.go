@@ -3,6 +3,7 @@
 package observer
 
 import (
+	"net/http"
 	"net/netip"
 	"slices"
 
@@ -64,6 +65,23 @@ func (o *Observer) Etcd() *etcd.Client {
 func HasRole(cfg *talos.Config, role string) bool {
 	roles := cfg.Roles()
 	return len(roles) == 0 || slices.Contains(roles, role)
+}
+
+// IsAuthenticated reports whether probes have credentials that a kube-apiserver accepted. Only then is a 401 or 403
+// response an outage, because credentials can expire.
+func (o *Observer) IsAuthenticated(nodes []cluster.Node) bool {
+	isReady := func(n cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK }
+	return o.Kube.HasCredentials() && slices.ContainsFunc(nodes, isReady)
+}
+
+// KubeconfigHint returns a hint with the command that provides Kubernetes credentials for the given purpose. It returns
+// no lines if there already is a kubeconfig, or if no node could provide one.
+func (o *Observer) KubeconfigHint(snap *cluster.Snapshot, purpose string) []string {
+	i := slices.IndexFunc(snap.Nodes, func(n cluster.Node) bool { return n.Reachable.Known() && n.Via == "" })
+	if i < 0 || o.Kube.HasKubeconfig() {
+		return nil
+	}
+	return []string{"hint: to " + purpose + ", fetch a kubeconfig:", "  $ talosctl -n " + snap.Nodes[i].Addr.String() + " kubeconfig"}
 }
 
 // ReachableAPIServers returns the addresses of the nodes whose kube-apiserver accepted a connection from this machine. Clients try

@@ -144,6 +144,7 @@ func (r *run) compactSamples() {
 		if moved > 0 && p.Node == "" { // Thin retains all samples up to cfg.Fault, so this also retains the failover
 			cfg.Fault = latestFailoverOutageStart(cfg)
 		}
-		p.Thin(r.recentWindowStart(), cfg)
+		allCompleted := r.elapsed() - cfg.Timeout - cfg.Interval
+		p.Thin(min(r.recentWindowStart(), allCompleted), cfg)
 	}
 }

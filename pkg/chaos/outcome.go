@@ -160,9 +160,21 @@ func Pace(name, node, target string, interval time.Duration) time.Duration {
 	}
 }
 
+// RequestTimeout is how long a probe waits for the response of a kube-apiserver. A small or busy node often takes
+// longer than the timeout of a TCP probe, and clients do not notice that.
+const RequestTimeout = 3 * time.Second
+
+// ProbeTimeout returns the timeout of the named prober, given the timeout of a TCP probe.
+func ProbeTimeout(name string, timeout time.Duration) time.Duration {
+	if name == HTTPS || name == Reused {
+		return max(timeout, RequestTimeout)
+	}
+	return timeout
+}
+
 // proberConfig adapts cfg to the prober with the given name and node.
 func proberConfig(name, node, target string, cfg outage.Config) outage.Config {
-	cfg.Interval = Pace(name, node, target, cfg.Interval)
+	cfg.Interval, cfg.Timeout = Pace(name, node, target, cfg.Interval), ProbeTimeout(name, cfg.Timeout)
 	switch {
 	case name == Reused: // a single successful response ends the outage
 		cfg.Settle = 0
@@ -183,6 +195,7 @@ var Changes = []string{
 	"if there are several outages, the failover is the one in which the VIP moved, not the first",
 	"the downtime is inconclusive if the other nodes were also unreachable for most of the outage",
 	"a failed VIP probe is ignored only if all other nodes were also unreachable, and outages after the VIP is up on its new owner are reported separately",
+	"a request to the kube-apiserver fails only after 3s",
 }
 
 // Measure evaluates the samples of each probe for a fault on target, and stores the results in probes.

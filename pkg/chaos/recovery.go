@@ -28,6 +28,7 @@ func (r *run) recoverAndVerify(undoCtx context.Context) {
 		_ = r.enterPhase(Verifying, "Waiting for the cluster to recover")
 	}
 	var lastErr error
+	stageStarts, lastProgress := map[string]time.Duration{}, ""
 	for recoveryCtx.Err() == nil {
 		r.ensurePoweredOn(recoveryCtx)
 		mustHaveBooted := r.Mode.Reboots && r.out.AckAt > 0 // a failed Inject may not have caused a reboot
@@ -45,10 +46,13 @@ func (r *run) recoverAndVerify(undoCtx context.Context) {
 			_ = r.enterPhase(Recovered, "Cluster recovered"+r.pendingCutWarning())
 			return
 		}
-		if changed := lastErr == nil || err.Error() != lastErr.Error(); changed && recoveryCtx.Err() == nil {
+		if recoveryCtx.Err() == nil {
 			lastErr = err
 			r.out.SplitBrain = r.out.SplitBrain || errors.Is(err, ErrSplitBrain)
-			_ = r.record(KindWaiting, "Waiting for recovery: "+err.Error())
+			if progress := describeProgress(err, r.elapsed(), stageStarts); progress != lastProgress {
+				lastProgress = progress
+				_ = r.record(KindWaiting, progress)
+			}
 		}
 		r.compactSamples()
 		r.pause(recoveryCtx, recoveryPollInterval)
@@ -62,6 +66,35 @@ func (r *run) recoverAndVerify(undoCtx context.Context) {
 	}
 	r.recordFailure(why)
 	_ = r.enterPhase(NotRecovered, "")
+}
+
+// RebootLimit is how long a planned reboot may take before its symptoms are diagnosed.
+const RebootLimit = bootTimeout
+
+// StageError is an error of World.Whole that is expected while the cluster recovers from a planned fault.
+type StageError struct {
+	// Stage is the progress message, such as "etcd is starting on cp-1". It replaces Err until the stage has lasted
+	// for Limit.
+	Stage string
+	Limit time.Duration
+	Err   error
+}
+
+func (e *StageError) Error() string { return e.Err.Error() }
+func (e *StageError) Unwrap() error { return e.Err }
+
+// describeProgress returns the progress message for the reason why the cluster has not recovered yet. It records the
+// start of each new stage in stageStarts.
+func describeProgress(err error, now time.Duration, stageStarts map[string]time.Duration) string {
+	if expected, ok := errors.AsType[*StageError](err); ok {
+		if _, hasStarted := stageStarts[expected.Stage]; !hasStarted {
+			stageStarts[expected.Stage] = now
+		}
+		if now-stageStarts[expected.Stage] < expected.Limit {
+			return expected.Stage
+		}
+	}
+	return "Waiting for recovery: " + err.Error()
 }
 
 // undoAfterPanic undoes the fault if inject or awaitFailover has panicked.

@@ -106,6 +106,8 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 		writeErr := f.WriteDocument(doc)
 		if running != nil {
 			f.Streams.Errorf("hint: %s", cli.HintOf(running))
+		} else if action.Name == "upgrade" && live != nil {
+			f.Streams.WriteLines(live.KubeconfigHint(assessment.Snapshot, "check PodDisruptionBudgets"))
 		}
 		return cmp.Or(writeErr, saveErr, cli.Exit(cli.WorstExitCode(codes...)))
 	}

@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -62,7 +64,7 @@ expiry date.`,
   vipctl doctor --only vip-one-owner,etcd-quorum
   vipctl doctor -o json --save snapshot.json
   vipctl doctor --from snapshot.json`,
-		SuggestFor: []string{"health"},
+		SuggestFor: []string{"check", "health"},
 		Args:       cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := opts.parse(cmd); err != nil {
@@ -131,7 +133,7 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 				if i > 0 {
 					fmt.Fprintln(f.Streams.Out)
 				}
-				if err := writeMarkdownAsText(f.Streams.Out, f.Streams.Width(), docs.CheckSection(id)); err != nil {
+				if err := writeMarkdownAsText(f.Streams.Out, f.Streams.Width(), "The check `"+id+"` passes if this statement is true: "+docs.CheckSection(id)); err != nil {
 					return err
 				}
 			}
@@ -150,7 +152,7 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 	query := observer.CollectOptions{Facts: talos.Past, AllowUnreachable: true, VIPHistory: opts.period > 0 || opts.Save != ""}
 	lastReason := ""
 	for deadline := time.Now().Add(opts.Wait); ; {
-		assessment, _, err := opts.collectOrLoad(ctx, f, query)
+		assessment, live, err := opts.collectOrLoad(ctx, f, query)
 		if assessment == nil {
 			return nil, 0, err
 		}
@@ -171,9 +173,17 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 			reason = doc.Problems[0].What
 		}
 		if code == cli.ExitOK || err != nil || !waitForRetry(ctx, f.Streams, deadline, reason, &lastReason) {
+			if live != nil && f.IsTableOutput() && slices.ContainsFunc(assessment.Snapshot.Nodes, requiresCredentials) {
+				f.Streams.WriteLines(live.KubeconfigHint(assessment.Snapshot, "verify that the kube-apiservers are ready"))
+			}
 			return doc, code, err // err is set if --save failed or every Talos node is unreachable
 		}
 	}
+}
+
+// requiresCredentials reports whether a node's kube-apiserver rejected the request for /readyz.
+func requiresCredentials(n cluster.Node) bool {
+	return n.APIServer.Value.Status == http.StatusUnauthorized
 }
 
 // waitForRetry sleeps for one poll interval and prints reason if it differs from *lastReason. It returns

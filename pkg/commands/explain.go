@@ -39,12 +39,14 @@ func writeMarkdownAsText(out io.Writer, width int, markdown string) error {
 				}
 				all = append(all, "  "+strings.ReplaceAll(line, " ", noBreak))
 			}
-		case len(lines) > 1 && strings.HasPrefix(strings.TrimLeft(lines[1], "| "), "---"):
-			for j, row := range lines[2:] {
-				if j > 0 {
-					all = append(all, "")
-				}
-				all = append(all, renderPlainRow(row)...)
+		case strings.HasPrefix(block, "|"): // a table with two columns
+			for _, row := range lines[2:] {
+				all = append(all, "- "+stripMarkdown(strings.Replace(strings.Trim(row, "| "), " | ", ": ", 1)))
+			}
+		case strings.HasPrefix(block, "*Problem* |"):
+			all = append(all, "The following are examples, not results from your cluster.")
+			for _, row := range lines[2:] {
+				all = append(append(all, ""), renderPlainRow(row)...)
 			}
 		default:
 			text := strings.ReplaceAll(markdownListItem.ReplaceAllString(block, "\r$1 "), "\n", " ")
@@ -81,7 +83,7 @@ var (
 // fix.
 func renderPlainRow(row string) (lines []string) {
 	for i, cell := range strings.SplitN(row, " | ", 3) {
-		label := []string{"", "  Impact    ", "  Fix       "}[i]
+		label := []string{"Example: ", "  Impact    ", "  Fix       "}[i]
 		for line := range strings.SplitSeq(cell, "<br>") {
 			line = strings.TrimPrefix(line, "- ")
 			if code := markdownCode.FindStringSubmatch(line); code != nil && code[0] == line && commandPrefix.MatchString(code[1]) {

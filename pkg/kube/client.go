@@ -12,8 +12,10 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/util/clientcert"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -32,7 +34,10 @@ type Client struct {
 	// LeaseDuration is how long the Lease of a crashed drill blocks other drills. The minimum is one minute.
 	LeaseDuration time.Duration
 
-	cfg       *Config
+	cfg      *Config
+	accepted *sync.Map               // the candidate (*Config) that the server at each address (netip.Addr) accepted
+	adopted  *atomic.Pointer[Config] // the candidate that belongs to this cluster
+
 	timeout   time.Duration
 	port      uint16    // the default for addresses that are not in ports
 	ports     *sync.Map // the detected kube-apiserver port (uint16) of each address (netip.Addr)
@@ -53,11 +58,19 @@ func New(cfg *Config, timeout time.Duration) (*Client, error) {
 	if timeout <= 0 {
 		return nil, fmt.Errorf("timeout must be positive, got %s", timeout)
 	}
-	return &Client{cfg: cfg, timeout: timeout, port: Port, ports: &sync.Map{}, talosPort: TalosPort}, nil
+	return &Client{
+		cfg:       cfg,
+		accepted:  &sync.Map{},
+		adopted:   &atomic.Pointer[Config]{},
+		timeout:   timeout,
+		port:      Port,
+		ports:     &sync.Map{},
+		talosPort: TalosPort,
+	}, nil
 }
 
-// Server returns the server in the kubeconfig with its resolved addresses. It returns nil if no kubeconfig is
-// used or the kubeconfig specifies a proxy.
+// Server returns the server in the kubeconfig with its resolved addresses. It returns nil if no kubeconfig was
+// specified or the kubeconfig specifies a proxy. The default kubeconfig is not reported, because it must never cause a finding.
 func (c *Client) Server(ctx context.Context) *cluster.Endpoint {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -115,8 +128,19 @@ func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, nam
 // probe fills in the certificate and /readyz status of a server. It dials the connection itself, because an
 // http.Transport would keep connecting after the timeout.
 func (c *Client) probe(ctx context.Context, at netip.AddrPort, name string, server *cluster.APIServer) error {
-	config, _ := c.ProbeTLS()
-	config.ServerName = name // SNI is omitted for an IP address
+	var credentials *Config
+	config := &tls.Config{
+		InsecureSkipVerify: true, //nolint:gosec // the certificate is inspected, not trusted
+		MinVersion:         tls.VersionTLS12,
+		ServerName:         name, // SNI is omitted for an IP address
+		VerifyConnection: func(state tls.ConnectionState) error {
+			credentials = c.credentialsFor(state)
+			return nil
+		},
+		GetClientCertificate: func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return clientcert.Select(request, credentials.certificates), nil
+		},
+	}
 	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", at.String())
 	if err != nil {
 		return err
@@ -132,6 +156,9 @@ func (c *Client) probe(ctx context.Context, at netip.AddrPort, name string, serv
 	if err != nil {
 		return err
 	}
+	if token := credentials.token(); token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
 	sent := time.Now()
 	resp, err := transport.RoundTrip(req) // an http.Client would follow redirects
 	if err != nil {
@@ -139,6 +166,9 @@ func (c *Client) probe(ctx context.Context, at netip.AddrPort, name string, serv
 	}
 	server.Answered, server.Status, server.Clock = true, resp.StatusCode, clockOffset(resp, sent, time.Since(sent))
 	_ = resp.Body.Close() // only the status matters
+	if credentials.isDiscovered && resp.StatusCode != http.StatusUnauthorized {
+		c.accepted.Store(at.Addr(), credentials)
+	}
 	return nil
 }
 
@@ -152,20 +182,6 @@ func clockOffset(resp *http.Response, sent time.Time, took time.Duration) cluste
 	}
 	const half = time.Second / 2
 	return cluster.Clock{Ahead: date.Add(half).Sub(sent.Add(took / 2)).Seconds(), Error: (half + took/2).Seconds()}
-}
-
-// ProbeTLS returns the TLS configuration for probing a kube-apiserver. It accepts any server certificate,
-// because the caller wants to inspect it. It presents the kubeconfig's client certificate, which is safe with
-// any server. Probes never send a token, because any host that claims the VIP could steal it.
-//
-// The authenticated result reports whether there is a client certificate. Without one, /readyz may return
-// 401.
-func (c *Client) ProbeTLS() (config *tls.Config, authenticated bool) {
-	return &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // the certificate is inspected, not trusted
-		Certificates:       c.cfg.certificates,
-		MinVersion:         tls.VersionTLS12,
-	}, len(c.cfg.certificates) > 0
 }
 
 // Source returns a collect.Source that records the certificate on the kube-apiserver port of an address. If
@@ -203,6 +219,9 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 			for i := range snap.Nodes {
 				if n := &snap.Nodes[i]; n.Addr == about.Addr && !about.VIP {
 					n.APIServer, n.Apid = cluster.Got(server), apid
+					if n.Reachable.Known() && n.Via == "" {
+						c.adoptContextOf(n.Addr)
+					}
 				}
 			}
 		}

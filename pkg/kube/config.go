@@ -1,10 +1,11 @@
 // Package kube probes the kube-apiservers of a control plane for their readiness and serving certificates.
-// Probes do not verify the certificate, but use it to identify the responding node. With credentials, the
+// Probes accept any certificate, and use it to identify the responding node. With credentials, the
 // package also finds what would block a drain, and manages the Lease that prevents concurrent drills.
 package kube
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/userfile"
@@ -30,7 +32,11 @@ type Config struct {
 	Server string
 
 	certificates []tls.Certificate
-	full         *rest.Config // nil if no kubeconfig is used
+	roots        *x509.CertPool // nil if the context has no CA
+	full         *rest.Config   // nil if no kubeconfig is used
+
+	candidates   []*Config // the contexts of the default kubeconfig that a Client can adopt, best first
+	isDiscovered bool      // this Config is such a candidate
 }
 
 // ConfigError is returned when a kubeconfig is unreadable or invalid.
@@ -48,7 +54,7 @@ func (e *ConfigError) Hint() string {
 }
 
 // Load reads the kubeconfig at the path in flag, or the files in $KUBECONFIG. If both are empty, it returns
-// an anonymous Config. It never falls back to ~/.kube/config, which may belong to another cluster.
+// an anonymous Config. LoadDefault reads ~/.kube/config.
 func Load(flag string) (*Config, error) {
 	path, files := flag, []string{flag}
 	if flag == "" {
@@ -61,23 +67,44 @@ func Load(flag string) (*Config, error) {
 	if err := checkReadable(files); err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
-	rules := &clientcmd.ClientConfigLoadingRules{Precedence: files}
-	loader := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil)
-	if err := checkCredentialFiles(loader); err != nil {
+	merged, err := (&clientcmd.ClientConfigLoadingRules{Precedence: files}).Load()
+	if err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
-	kubeconfig, err := loader.ClientConfig()
+	cfg, err := loadContext(path, merged, merged.CurrentContext)
+	if err != nil {
+		return nil, &ConfigError{Path: path, Err: err}
+	}
+	return cfg, nil
+}
+
+// loadContext reads the server, CA and credentials of a context. It never runs an exec plugin, because a probe must
+// not open a browser.
+func loadContext(path string, file *clientcmdapi.Config, name string) (*Config, error) {
+	if err := checkCredentialFiles(file, name); err != nil {
+		return nil, err
+	}
+	full, err := clientcmd.NewNonInteractiveClientConfig(*file, name, &clientcmd.ConfigOverrides{}, nil).ClientConfig()
 	if err != nil && strings.Contains(err.Error(), "proxy-url") { // the URL may contain a password
-		err = errors.New("invalid proxy-url")
+		return nil, errors.New("invalid proxy-url")
 	}
 	if err != nil {
-		return nil, &ConfigError{Path: path, Err: err}
+		return nil, err
 	}
-	cfg, err := loadClientCertificate(kubeconfig)
-	if err != nil {
-		return nil, &ConfigError{Path: path, Err: err}
+	if err := rest.LoadTLSFiles(full); err != nil {
+		return nil, err
 	}
-	cfg.Path, cfg.Server, cfg.full = path, kubeconfig.Host, kubeconfig
+	cfg := &Config{Path: path, Server: full.Host, full: full}
+	if roots := x509.NewCertPool(); !full.Insecure && roots.AppendCertsFromPEM(full.CAData) {
+		cfg.roots = roots
+	}
+	if len(full.CertData) > 0 {
+		pair, err := tls.X509KeyPair(full.CertData, full.KeyData)
+		if err != nil {
+			return nil, fmt.Errorf("client certificate: %w", err)
+		}
+		cfg.certificates = []tls.Certificate{pair}
+	}
 	return cfg, nil
 }
 
@@ -100,14 +127,10 @@ const (
 	maxCredentialSize = 1 << 20 // a certificate, key or token file
 )
 
-// checkCredentialFiles checks the files that the current context refers to, because client-go reads them
+// checkCredentialFiles checks the files that a context refers to, because client-go reads them
 // without a limit. It leaves missing files and contexts to client-go.
-func checkCredentialFiles(loader clientcmd.ClientConfig) error {
-	merged, err := loader.RawConfig()
-	if err != nil {
-		return err
-	}
-	current := merged.Contexts[merged.CurrentContext]
+func checkCredentialFiles(merged *clientcmdapi.Config, name string) error {
+	current := merged.Contexts[name]
 	if current == nil {
 		return nil
 	}
@@ -183,20 +206,4 @@ func sanitizeLoadError(err error) error {
 		return errors.New(invalidKubeconfig)
 	}
 	return fmt.Errorf(invalidKubeconfig+": %s", text.OneLine(text.StripQuotedValues(message)))
-}
-
-// loadClientCertificate reads the client certificate from a kubeconfig. It ignores tokens and exec plugins,
-// because a probe must not open a browser.
-func loadClientCertificate(k *rest.Config) (*Config, error) {
-	if err := rest.LoadTLSFiles(k); err != nil {
-		return nil, err
-	}
-	if len(k.CertData) == 0 {
-		return &Config{}, nil
-	}
-	pair, err := tls.X509KeyPair(k.CertData, k.KeyData)
-	if err != nil {
-		return nil, fmt.Errorf("client certificate: %w", err)
-	}
-	return &Config{certificates: []tls.Certificate{pair}}, nil
 }

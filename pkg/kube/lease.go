@@ -52,8 +52,8 @@ func (e *HeldError) HintCommand() string {
 	return fmt.Sprintf("kubectl -n %s delete lease %s", leaseNamespace, leaseName)
 }
 
-// errNoCredentials is returned when a request requires credentials and no kubeconfig was specified.
-var errNoCredentials = errors.New("no kubeconfig with a client certificate or token specified")
+// errNoCredentials is returned when a request requires credentials and there is no kubeconfig.
+var errNoCredentials = errors.New("no kubeconfig for this cluster was found")
 
 // Lease is the cluster-wide lock for a drill, stored as a Kubernetes Lease. HoldLease acquires it.
 type Lease struct {
@@ -294,16 +294,17 @@ func (c *serverClock) RoundTrip(req *http.Request) (*http.Response, error) {
 // nodeConfigs returns a client configuration for each node's kube-apiserver, with the kubeconfig's
 // credentials. Like probes, these clients bypass any proxy.
 func (c *Client) nodeConfigs(nodes []netip.Addr) (configs []*rest.Config, err error) {
-	full := c.cfg.full
+	cfg := c.config()
+	full := cfg.full
 	switch {
-	case full == nil && c.cfg.Unused != "":
-		return nil, errors.New(c.cfg.Unused)
+	case full == nil && cfg.Unused != "":
+		return nil, errors.New(cfg.Unused)
 	case full == nil:
 		return nil, errNoCredentials
 	case full.ExecProvider != nil: // the plugin could prompt for a login during a drill
-		return nil, fmt.Errorf("%s uses the exec plugin %s, but vipctl requires a kubeconfig with a client certificate or token", c.cfg.Path, full.ExecProvider.Command)
+		return nil, fmt.Errorf("%s uses the exec plugin %s, but vipctl requires a kubeconfig with a client certificate or token", cfg.Path, full.ExecProvider.Command)
 	case full.AuthProvider != nil:
-		return nil, fmt.Errorf("%s uses the auth provider %s, but vipctl requires a kubeconfig with a client certificate or token", c.cfg.Path, full.AuthProvider.Name)
+		return nil, fmt.Errorf("%s uses the auth provider %s, but vipctl requires a kubeconfig with a client certificate or token", cfg.Path, full.AuthProvider.Name)
 	case len(nodes) == 0:
 		return nil, errors.New("no kube-apiserver is reachable from this host")
 	}

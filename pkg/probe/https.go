@@ -7,14 +7,23 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/hex"
-	"fmt"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"sync"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/util/clientcert"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
+
+// TokenSource supplies a bearer token. A prober sends the token only to a server that the VerifyConnection function
+// of its TLS configuration has accepted.
+type TokenSource interface {
+	// Token returns the current token, or "" if there is none.
+	Token() string
+}
 
 // HTTPS probes the /readyz endpoint of a kube-apiserver and identifies the node that responds.
 //
@@ -30,9 +39,12 @@ type HTTPS struct {
 	// certificate is recorded in Hosts under this name.
 	Node string
 	// TLS holds the client certificate, if any; nil means none. Settings that affect the measurement
-	// (version, key exchange, resumption, verification) are overridden.
+	// (version, key exchange, resumption, verification) are overridden. A server that its VerifyConnection
+	// function rejects is still probed, but without credentials.
 	TLS *tls.Config
-	// Authenticated indicates that /readyz accepts the credentials in TLS, so status 401 and 403 are
+	// Token supplies a bearer token. It may be nil.
+	Token TokenSource
+	// Authenticated indicates that /readyz accepts the credentials, so status 401 and 403 are
 	// failures. Otherwise both count as success: Talos disables anonymous requests, and either status proves
 	// that a kube-apiserver responded.
 	Authenticated bool
@@ -50,11 +62,11 @@ func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
 	if p.Node != "" {
 		p.Hosts.Store(conn.certificate, p.Node)
 	}
-	name, known := p.Hosts.Load(conn.certificate)
+	name, known := p.Hosts.await(ctx, conn.certificate)
 	if !known {
 		return outage.WrongHost, ""
 	}
-	return conn.checkReadyz(p.Authenticated), name.(string)
+	return conn.checkReadyz(p.Token, p.Authenticated), name
 }
 
 // API probes a kube-apiserver like HTTPS, but leaves identifying the node to the caller. Instead of a node
@@ -62,8 +74,9 @@ func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
 // handshake failed.
 type API struct {
 	Addr netip.AddrPort
-	// TLS and Authenticated have the same meaning as in HTTPS.
+	// TLS, Token and Authenticated have the same meaning as in HTTPS.
 	TLS           *tls.Config
+	Token         TokenSource
 	Authenticated bool
 }
 
@@ -73,7 +86,7 @@ func (p API) Probe(ctx context.Context) (result outage.Result, certificate strin
 	conn, err := dialTLS(ctx, p.Addr, p.TLS)
 	if err == nil {
 		defer conn.close()
-		result, certificate = conn.checkReadyz(p.Authenticated), hex.EncodeToString(conn.certificate[:])
+		result, certificate = conn.checkReadyz(p.Token, p.Authenticated), hex.EncodeToString(conn.certificate[:])
 	} else {
 		result = classifyProbeError(err)
 	}
@@ -87,6 +100,7 @@ func (p API) Probe(ctx context.Context) (result outage.Result, certificate strin
 type tlsConn struct {
 	*tls.Conn
 	certificate [sha256.Size]byte // SHA-256 of the certificate; zero if the handshake failed
+	isVerified  bool              // the VerifyConnection function accepted the server
 	close       func()
 }
 
@@ -98,10 +112,11 @@ func dialTLS(ctx context.Context, at netip.AddrPort, config *tls.Config) (*tlsCo
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
-	c := &tlsConn{Conn: tls.Client(raw, probeTLSConfig(config)), close: func() {
+	c := &tlsConn{close: func() {
 		stop()
 		_ = raw.Close() // close the TCP connection without sending a TLS close_notify
 	}}
+	c.Conn = tls.Client(raw, c.withholdCredentialsUnlessVerified(probeTLSConfig(config)))
 	if err := c.Handshake(); err != nil {
 		c.close()
 		return c, err
@@ -110,9 +125,38 @@ func dialTLS(ctx context.Context, at netip.AddrPort, config *tls.Config) (*tlsCo
 	return c, nil
 }
 
+// withholdCredentialsUnlessVerified changes config so that the handshake with a rejected server continues without a
+// client certificate. The probe can then identify that server.
+func (c *tlsConn) withholdCredentialsUnlessVerified(config *tls.Config) *tls.Config {
+	verify := config.VerifyConnection
+	if verify == nil {
+		return config
+	}
+	config.VerifyConnection = func(server tls.ConnectionState) error {
+		c.isVerified = verify(server) == nil
+		return nil
+	}
+	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if !c.isVerified {
+			return &tls.Certificate{}, nil
+		}
+		return clientcert.Select(request, config.Certificates), nil
+	}
+	return config
+}
+
 // checkReadyz requests /readyz and classifies the response.
-func (c *tlsConn) checkReadyz(authenticated bool) outage.Result {
-	if _, err := fmt.Fprintf(c, "GET /readyz HTTP/1.1\r\nHost: %s\r\nUser-Agent: vipctl\r\nConnection: close\r\n\r\n", c.RemoteAddr()); err != nil {
+func (c *tlsConn) checkReadyz(tokens TokenSource, authenticated bool) outage.Result {
+	request := &http.Request{
+		Method: http.MethodGet,
+		URL:    &url.URL{Host: c.RemoteAddr().String(), Path: "/readyz"},
+		Header: http.Header{"User-Agent": {"vipctl"}},
+		Close:  true,
+	}
+	if c.isVerified {
+		authorize(request, tokens)
+	}
+	if err := request.Write(c); err != nil {
 		return classifyProbeError(err)
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
@@ -125,6 +169,16 @@ func (c *tlsConn) checkReadyz(authenticated bool) outage.Result {
 		return outage.OK
 	}
 	return outage.BadStatus
+}
+
+// authorize adds the bearer token to a request, if there is one.
+func authorize(request *http.Request, tokens TokenSource) {
+	if tokens == nil {
+		return
+	}
+	if token := tokens.Token(); token != "" {
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
 }
 
 // probeTLSConfig returns a copy of config with the settings that probing requires. config may be nil.
@@ -146,3 +200,19 @@ func probeTLSConfig(config *tls.Config) *tls.Config {
 // when a node boots and when the node first acquires the VIP, so each node must be probed regularly at its
 // own address. A node's earlier certificates remain in the map.
 type Hosts struct{ sync.Map }
+
+// await returns the name of the node that has a certificate. A new certificate can appear on the VIP before its node is
+// probed, so await waits for up to 2s, or until ctx is done.
+func (h *Hosts) await(ctx context.Context, certificate [sha256.Size]byte) (node string, known bool) {
+	const limit, interval = 2 * time.Second, 20 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		if name, ok := h.Load(certificate); ok {
+			return name.(string), true
+		}
+		if pause.For(ctx, interval) != nil {
+			return "", false
+		}
+	}
+}

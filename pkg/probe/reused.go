@@ -30,17 +30,26 @@ const watchPath = "/api/v1/namespaces/default/services?watch=true&fieldSelector=
 // controllers, it keeps the connection until the connection breaks or a ping times out. Its outage can
 // therefore last longer than the outage of new connections.
 type Reused struct {
-	addr   netip.AddrPort
-	client *http.Client
+	addr      netip.AddrPort
+	transport *http.Transport
+	tokens    TokenSource // nil if no token is sent
 }
 
 // NewReused returns a prober that has not connected yet. config holds the client certificate, if any.
 func NewReused(addr netip.AddrPort, config *tls.Config) *Reused {
-	return &Reused{addr, &http.Client{Transport: &http.Transport{
+	return NewReusedWithToken(addr, config, nil)
+}
+
+// NewReusedWithToken is like NewReused, but also sends a bearer token if config has a VerifyConnection function.
+func NewReusedWithToken(addr netip.AddrPort, config *tls.Config, tokens TokenSource) *Reused {
+	if config == nil || config.VerifyConnection == nil {
+		tokens = nil
+	}
+	return &Reused{addr: addr, tokens: tokens, transport: &http.Transport{
 		TLSClientConfig: config.Clone(), ForceAttemptHTTP2: true, MaxConnsPerHost: 1,
 		DialContext: (&net.Dialer{Timeout: dialTimeout, KeepAlive: dialTimeout}).DialContext,
 		HTTP2:       &http.HTTP2Config{SendPingTimeout: readIdleTimeout, PingTimeout: pingTimeout},
-	}}}
+	}}
 }
 
 // Probe sends a GET request. Any response counts as a success, because only the connection is being tested.
@@ -86,8 +95,9 @@ func (p *Reused) get(ctx context.Context, path string) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.client.Do(req)
+	authorize(req, p.tokens)
+	return p.transport.RoundTrip(req) // an http.Client would follow redirects
 }
 
 // Close closes the connection.
-func (p *Reused) Close() { p.client.CloseIdleConnections() }
+func (p *Reused) Close() { p.transport.CloseIdleConnections() }

@@ -367,7 +367,7 @@ func TestAPIRequiresHTTPResponse(t *testing.T) {
 		},
 		{
 			name:    "credentials lack permission",
-			API:     API{startAPIServer(t, cert, status(403)), client, true},
+			API:     API{Addr: startAPIServer(t, cert, status(403)), TLS: client, Authenticated: true},
 			timeout: 5 * time.Second,
 			want:    outage.BadStatus,
 			by:      sum,

@@ -103,7 +103,7 @@ func NewSeries(r *DrillReport, drill int) *Series {
 	d := r.Drills[drill-1]
 	for _, p := range d.Probes {
 		cfg := r.outageConfig(d)
-		cfg.Interval = chaos.Pace(p.Name, p.Node, d.Target, cfg.Interval)
+		cfg.Interval, cfg.Timeout = chaos.Pace(p.Name, p.Node, d.Target, cfg.Interval), chaos.ProbeTimeout(p.Name, cfg.Timeout)
 		s.probers[p.Name] = &probeSeries{Config: cfg, compactAt: compactThreshold}
 	}
 	return s

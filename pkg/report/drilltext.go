@@ -49,24 +49,14 @@ func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 // Grids returns the result table, followed by remarks. When wide, the details of each drill come first.
 func (r *DrillReport) Grids(wide bool) []Grid {
 	var grids []Grid
-	var remarks []string
-	for i, d := range r.Drills {
-		prefix := ""
-		if r.Roll != nil {
-			prefix = d.Target + ": "
-		} else if len(r.Drills) > 1 {
-			prefix = fmt.Sprintf("Drill %d: ", i+1)
-		}
-		if wide {
+	results := r.resultGrid()
+	results.Footer = r.closingLines()
+	if wide {
+		for i, d := range r.Drills {
 			grids = append(grids, d.detailGrids(r.drillHeading(i))...)
 		}
-		remarks = append(remarks, d.failureAndNoteLines(prefix)...)
+		results.Footer = r.wideClosingLines()
 	}
-	if r.Roll != nil && !r.DryRun {
-		remarks = append(remarks, r.rollSummary()...)
-	}
-	results := r.resultGrid()
-	results.Footer = slices.Concat(remarks, r.summaryLines(), r.closingLines(wide))
 	if len(results.Rows) > 0 && len(results.Footer) > 0 {
 		results.Footer = slices.Insert(results.Footer, 0, "")
 	}
@@ -82,7 +72,7 @@ func (r *DrillReport) resultGrid() Grid {
 	for i, d := range r.Drills {
 		failover, downtime := "-", "-"
 		if d.faultInjected() {
-			failover, downtime = d.OldOwner+" -> "+cmp.Or(d.NewOwner, "?"), d.Outage.String()
+			failover, downtime = d.OldOwner+" -> "+cmp.Or(d.NewOwner, "?"), d.formatDowntime()
 		}
 		if d.faultInjected() && d.NewOwner == d.OldOwner {
 			failover = "none (" + d.OldOwner + ")"
@@ -117,30 +107,6 @@ func (r *DrillReport) drillHeading(i int) string {
 		unit = "Step"
 	}
 	return fmt.Sprintf("%s %d: %s", unit, i+1, r.Drills[i].describeAction())
-}
-
-// closingLines returns the last lines of the output: whether this was a dry run, why the run ended early, and
-// where to find details.
-func (r *DrillReport) closingLines(wide bool) (lines []string) {
-	if r.DryRun {
-		lines = []string{"Dry run: no changes were made."}
-		if r.Roll != nil && r.Result == chaos.ResultPass {
-			lines[0] += " Node order: " + strings.Join(r.Roll.Left, ", ") + "."
-		}
-	}
-	if r.Error != "" {
-		lines = append(lines, "error: "+r.Error)
-	}
-	if r.Hint != "" {
-		lines = append(lines, "hint: "+r.Hint)
-	}
-	if wide && r.Directory != "" {
-		return append(lines, "Journal and samples: "+r.Directory)
-	}
-	if !wide && r.RunID != "" && !r.DryRun {
-		return append(lines, "Full report:", "$ vipctl runs show "+text.ShellQuote(r.RunID)+" -o html > report.html")
-	}
-	return lines
 }
 
 // summaryLines returns the statistics of each mode that has several rounds, and a hint if a stall was not measured
@@ -220,7 +186,23 @@ func (d Drill) describeFailover() string {
 	if d.Outage == nil || (d.Outage.Seconds == nil && d.Outage.State != string(outage.Open)) {
 		return move + "Downtime is unknown."
 	}
+	if d.isUndisrupted() {
+		return move + "No probe failed."
+	}
 	return fmt.Sprintf("%sDowntime was %s (expected %s).", move, d.Outage, formatPrediction(d.Predicted))
+}
+
+// isUndisrupted reports whether the VIP stayed on its owner and no probe failed.
+func (d Drill) isUndisrupted() bool {
+	return d.NewOwner == d.OldOwner && d.Outage != nil && d.Outage.State == string(outage.None) && len(d.Outage.Interruptions) == 0
+}
+
+// formatDowntime formats the downtime of the VIP for every table and sentence.
+func (d Drill) formatDowntime() string {
+	if d.isUndisrupted() {
+		return "none"
+	}
+	return d.Outage.String()
 }
 
 // faultInjected reports whether the fault was injected, or may have been.
@@ -240,32 +222,6 @@ func (d Drill) findProbe(name string) *Probe {
 		return &d.Probes[i]
 	}
 	return nil
-}
-
-// describeAPIOutages reports the periods in which /readyz failed on the VIP, except those that a VIP outage accounts for.
-func (d Drill) describeAPIOutages() (lines []string) {
-	const (
-		slack     = 1.0 // seconds; /readyz is probed less often than TCP, so its windows are less exact
-		maxListed = 3
-	)
-	p := d.findProbe(chaos.HTTPS)
-	if p == nil || p.Outage == nil || d.Outage == nil {
-		return nil
-	}
-	total := 0.0
-	for _, w := range p.Outage.Windows {
-		covers := func(down Window) bool {
-			return down.FromAtSeconds-slack <= w.FromAtSeconds && w.end() <= down.end()+slack
-		}
-		if !slices.ContainsFunc(d.Outage.Windows, covers) {
-			lines = append(lines, "The Kubernetes API was also unavailable "+w.formatPeriod()+".")
-			total += w.end() - w.FromAtSeconds
-		}
-	}
-	if len(lines) > maxListed {
-		return []string{fmt.Sprintf("The Kubernetes API was also unavailable %d times, for %s in total.", len(lines), formatSeconds(total))}
-	}
-	return lines
 }
 
 // formatPeriod returns the duration and start of a window, as in "for 2s at +68s".
@@ -312,9 +268,15 @@ func (d Drill) clusterGrid() Grid {
 
 // clientGrid renders the downtime for each kind of client.
 func (d Drill) clientGrid() Grid {
-	g := Grid{Header: []string{"CLIENT", "DOWNTIME"}, Rows: [][]string{{"kubectl and other new connections", d.Outage.formatWithInterruptions()}}}
+	g := Grid{Header: []string{"CLIENT", "DOWNTIME"}, Rows: [][]string{
+		{"kubectl and other new connections", d.formatDowntime() + d.Outage.formatInterruptions()},
+	}}
+	g.Footer = []string{
+		"A busy connection sends a request every second, like a controller.",
+		"An idle watch only receives events, like kubectl get --watch.",
+	}
 	if p := d.findProbe(chaos.Reused); p != nil {
-		g.Rows = append(g.Rows, []string{"busy connections", p.Outage.formatWithInterruptions()})
+		g.Rows = append(g.Rows, []string{"busy connections", p.Outage.String() + p.Outage.formatInterruptions()})
 		wasWatched := !slices.ContainsFunc(d.Unwatched, func(u Unwatched) bool { return u.Name == chaos.WatchOpen })
 		if d.IdleWatch == nil && wasWatched {
 			g.Rows = append(g.Rows, []string{"watches on a busy connection", d.describeBusyWatch()})
@@ -351,16 +313,6 @@ func (d Drill) describeBusyWatch() string {
 	return "not reopened (disconnect detected after " + text.TimeoutDuration(toDuration(noticed)) + ")"
 }
 
-// failureAndNoteLines returns the failures and notes of a drill, most severe first. Each line starts with
-// prefix.
-func (d Drill) failureAndNoteLines(prefix string) []string {
-	lines := append(d.failureMessages(), d.notes()...)
-	for i := range lines {
-		lines[i] = prefix + lines[i]
-	}
-	return lines
-}
-
 // failureMessages explains why the drill did not pass or did not meet its objective.
 func (d Drill) failureMessages() (lines []string) {
 	switch {
@@ -386,28 +338,6 @@ func (d Drill) failureMessages() (lines []string) {
 		lines = append(lines, "inconclusive: the downtime measurement is too imprecise to compare with the limit of "+formatSeconds(d.ObjectiveSeconds))
 	}
 	return lines
-}
-
-// notes returns the hint, the explanation of an unexpected downtime, and any additional outages.
-func (d Drill) notes() (lines []string) {
-	if d.Hint != "" {
-		lines = append(lines, "hint: "+d.Hint)
-	}
-	if d.Length == chaos.Longer {
-		lines = append(lines, "Downtime was longer than expected.")
-	}
-	for _, note := range []string{d.Cause, d.describeStalls()} {
-		if note != "" {
-			lines = append(lines, note)
-		}
-	}
-	if d.Outage == nil {
-		return lines
-	}
-	for _, w := range d.Outage.Interruptions {
-		lines = append(lines, "The VIP was also down "+w.formatPeriod()+".")
-	}
-	return append(lines, d.describeAPIOutages()...)
 }
 
 func (d Drill) detailGrids(title string) []Grid {
@@ -489,16 +419,15 @@ func (o *Outage) formatShort() string {
 	}
 }
 
-// formatWithInterruptions returns the duration of the outage followed by those of any later interruptions.
-func (o *Outage) formatWithInterruptions() string {
-	length := o.String()
+// formatInterruptions lists the later interruptions, as in ", and for 2s at +68s".
+func (o *Outage) formatInterruptions() (list string) {
 	if o == nil {
-		return length
+		return ""
 	}
 	for _, w := range o.Interruptions {
-		length += ", and " + w.formatPeriod()
+		list += ", and " + w.formatPeriod()
 	}
-	return length
+	return list
 }
 
 // formatBounds formats a range, rounded outward.

@@ -135,6 +135,8 @@ func (d *drawing) Ticks() (ticks []float64) {
 type roundsDrawing struct {
 	Drills  []Drill
 	Longest float64
+	// HasLimit is true if a drill has a --max-outage limit.
+	HasLimit bool
 }
 
 func newRoundsDrawing(r *DrillReport) *roundsDrawing {
@@ -142,10 +144,11 @@ func newRoundsDrawing(r *DrillReport) *roundsDrawing {
 	for _, drill := range r.Drills {
 		if drill.Outage.isMeasured() {
 			d.Drills = append(d.Drills, drill)
+			d.HasLimit = d.HasLimit || drill.ObjectiveSeconds > 0
 			d.Longest = max(d.Longest, *drill.Outage.UpperSeconds, drill.Predicted.UpperSeconds, drill.ObjectiveSeconds)
 		}
 	}
-	if len(d.Drills) < 2 {
+	if len(d.Drills) < 2 || r.Roll != nil { // the steps of a roll are not rounds of the same drill
 		return nil
 	}
 	return d

@@ -101,7 +101,8 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 	suite.SetTimestamp(r.StartedAt)
 	downtime := 0.0
 	for _, d := range r.Drills {
-		t := junit.Testcase{Name: fmt.Sprintf("%s, round %d", d.Mode, d.Round), Classname: class, SystemOut: &junit.Output{Data: text.PrintableLines(append([]string{d.describeFailover()}, d.failureAndNoteLines("")...))}}
+		output := slices.Concat([]string{d.describeFailover()}, d.failureAndNoteLines(), describeStalls([]Drill{d}))
+		t := junit.Testcase{Name: fmt.Sprintf("%s, round %d", d.Mode, d.Round), Classname: class, SystemOut: &junit.Output{Data: text.PrintableLines(output)}}
 		if r.Roll != nil {
 			t.Name = d.Target
 		}
@@ -109,7 +110,7 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 			t.Time = fmt.Sprintf("%.3f", *d.Outage.Seconds)
 			downtime += *d.Outage.Seconds
 		}
-		found := &junit.Result{Message: strings.Join(d.failureAndNoteLines(""), "; "), Type: string(d.Result)}
+		found := &junit.Result{Message: strings.Join(d.failureAndNoteLines(), "; "), Type: string(d.Result)}
 		switch {
 		case d.Result == chaos.ResultPass && d.FaultAt == nil:
 			t.Skipped = &junit.Result{Message: "dry run"}

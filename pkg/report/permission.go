@@ -8,6 +8,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/vip"
 )
 
 // Permission reports whether an action on one node is currently safe.
@@ -38,12 +39,18 @@ type Permissions struct {
 	header     Look
 	singleNode bool
 	causes     []checks.Problem // etcd problems, if the action is not allowed
+	outages    []string         // a note for each VIP that is down
 }
 
 // NewPermissions evaluates the action for one node, or for all nodes if none is given. If the node does not
 // exist, the error is a *checks.UnknownNameError.
 func NewPermissions(a *checks.Assessment, action checks.Action, node ...string) (*Permissions, error) {
 	doc := &Permissions{header: newSnapshotHeader(KindPermission, a), singleNode: len(node) > 0}
+	for _, v := range a.VIPs {
+		if v.IsDown() || v.Verdict == vip.Unowned {
+			doc.outages = append(doc.outages, fmt.Sprintf(`NOTE  The Kubernetes API is currently unavailable at %s. Run "vipctl doctor".`, v.Addr))
+		}
+	}
 	var err error
 	if doc.singleNode {
 		doc.Items = make([]checks.Permission, 1)
@@ -83,10 +90,10 @@ func (p *Permissions) Grids(bool) []Grid {
 	var g, advice Grid
 	if p.singleNode {
 		g = singleNodePermissionGrid(p.Items[0])
-		g.Footer = append(g.Footer, p.blockedDrainNotes()...)
+		g.Footer = slices.Concat(g.Footer, p.outages, p.blockedDrainNotes())
 	} else {
 		g = multiNodePermissionGrid(p.Items)
-		advice.Footer = append(p.blockedDrainNotes(), p.multiNodeAdvice()...)
+		advice.Footer = slices.Concat(p.outages, p.blockedDrainNotes(), p.multiNodeAdvice())
 	}
 	return append([]Grid{g, advice}, problemGrids(p.causes)...)
 }

@@ -49,8 +49,8 @@ func (r *DrillReport) Back() string {
 		node = last.Target + " is back after " + back + "."
 	}
 	vip := fmt.Sprintf("%s stayed on %s.", r.VIP, owner)
-	if downtime := last.formatDowntime(); downtime != "" {
-		vip = fmt.Sprintf("%s is on %s (downtime %s).", r.VIP, owner, downtime)
+	if !last.isUndisrupted() {
+		vip = fmt.Sprintf("%s is on %s (downtime %s).", r.VIP, owner, last.formatDowntime())
 	}
 	return strings.Join(slices.Concat([]string{node, vip}, last.describeAPIOutages(), describeOtherVIPs([]Drill{last})), " ")
 }
@@ -113,7 +113,7 @@ func (r *DrillReport) rollResultGrid() Grid {
 				cmp.Or(r.Roll.formatVersions(d.Target), "-"),
 				cmp.Or(d.formatRecoveryTime(), "-"),
 				cmp.Or(d.NewOwner, "?"),
-				cmp.Or(d.formatDowntime(), "none"),
+				d.formatDowntime(),
 				result,
 			})
 		} else if d.Result != chaos.ResultPass {
@@ -134,38 +134,7 @@ func (d Drill) formatRecoveryTime() (back string) {
 	return back
 }
 
-// formatDowntime formats the downtime of the VIP. It returns "" if the VIP did not move and no probe failed.
-func (d Drill) formatDowntime() string {
-	if d.NewOwner == d.OldOwner && (d.Outage == nil || d.Outage.Lost == 0) {
-		return ""
-	}
-	return d.Outage.formatShort()
-}
-
 // rollProgress reports how many nodes are done.
 func (r *DrillReport) rollProgress() string {
 	return fmt.Sprintf("%d of %s done.", len(r.Roll.Done), text.Count(len(r.Roll.Done)+len(r.Roll.Left), "node", "nodes"))
-}
-
-// rollSummary reports the progress of a roll, its total downtime, and how to resume it.
-func (r *DrillReport) rollSummary() []string {
-	lines := []string{r.rollProgress()}
-	downtime := 0.0
-	for _, d := range r.Drills {
-		if !d.faultInjected() {
-			continue
-		}
-		// The upper bound is infinite if d.Outage is nil.
-		if upper := d.Outage.maxDowntime(); math.IsInf(upper, 1) || d.NewOwner != d.OldOwner || d.Outage.Lost > 0 {
-			downtime += upper
-		}
-	}
-	if downtime > 0 {
-		lines[0] += " " + describeTotalDowntime(r.VIP, downtime)
-	}
-	lines = append(lines, describeOtherVIPs(r.Drills)...)
-	if len(r.Roll.Left) > 0 {
-		lines = append(lines, "To resume with "+text.List(r.Roll.Left)+":", "$ vipctl roll --continue")
-	}
-	return lines
 }

@@ -80,7 +80,7 @@ func TestRollReport(t *testing.T) {
 	for format, want := range map[string][]string{
 		JUnit:    {`name="cp-3" classname="vipctl.roll"`, `<failure message="stopped: cp-1 does not answer`},
 		HTML:     {"<h1>STOPPED: 2 of 3"},
-		Markdown: {"| cp-1 | v1.13.9 -", "v1.14.1 | 72s |", "\n    $ vipctl roll --continue\n"},
+		Markdown: {"| cp-1 | v1.13.9 -", "v1.14.1 | 72s |", "vipctl roll"},
 		JSON:     {`"left": [`, `"result": "stopped"`},
 		Wide:     {"reboot cp-1"},
 	} {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -88,28 +87,6 @@ func (d Drill) busyConnectionStall() (stall, bool) {
 	}
 }
 
-// describeStalls reports how long busy connections and idle watches stalled. It returns "" if the drill disrupted
-// neither the VIP nor a connection.
-func (d Drill) describeStalls() string {
-	if !d.faultInjected() {
-		return ""
-	}
-	var sentences []string
-	busy, isBusyKnown := d.busyConnectionStall()
-	idle, isIdleKnown := d.idleWatchStall()
-	wasVIPDisrupted := d.formatDowntime() != ""
-	if isBusyKnown && (wasVIPDisrupted || busy.seconds > 0) {
-		sentences = append(sentences, "Busy connections stalled for "+busy.text+".")
-	}
-	if isIdleKnown && !d.IdleWatch.hasState(outage.None) {
-		sentences = append(sentences, "Idle watches stalled for "+idle.text+".")
-	}
-	if wasVIPDisrupted && d.IdleWatch.hasState(outage.Inconclusive) {
-		sentences = append(sentences, "The stall of idle watches is unknown: "+d.IdleWatch.Reason+".")
-	}
-	return strings.Join(sentences, " ")
-}
-
 // formatIdleWatch returns the downtime of idle watches for the table of clients.
 func (d Drill) formatIdleWatch() string {
 	idle, isKnown := d.idleWatchStall()
@@ -148,12 +125,9 @@ func (r *DrillReport) formatStallStatistics(mode string) (lines []string) {
 		if len(stalls) < 2 {
 			continue
 		}
-		slices.SortStableFunc(stalls, func(a, b stall) int { return cmp.Compare(a.seconds, b.seconds) })
-		shortest, longest := stalls[0], stalls[len(stalls)-1]
-		if slices.ContainsFunc(stalls, func(s stall) bool { return s.isLowerBound }) { // any unfinished stall may be the longest
-			longest = stallOfAtLeast(longest.seconds)
-		}
-		lines = append(lines, fmt.Sprintf("%s, %s: %d rounds, min %s, max %s", mode, client.name, len(stalls), shortest.text, longest.text))
+		shortest := slices.MinFunc(stalls, func(a, b stall) int { return cmp.Compare(a.seconds, b.seconds) })
+		longest := longestStall(stalls)
+		lines = append(lines, fmt.Sprintf("%s, %s: %d rounds, the shortest stall was %s, the longest %s", mode, client.name, len(stalls), shortest.text, longest.text))
 	}
 	return lines
 }

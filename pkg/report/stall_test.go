@@ -31,25 +31,33 @@ func watchStall(state outage.State, duration time.Duration) chaos.WatchStall {
 }
 
 func TestEveryFormatReportsStalls(t *testing.T) {
-	for want, watch := range map[string]chaos.WatchStall{
-		"Idle watches stalled for 30.2s.":                watchStall(outage.Closed, 30200*time.Millisecond),
-		"Idle watches stalled for at least 6s.":          watchStall(outage.Open, 6290*time.Millisecond),
-		"The stall of idle watches is unknown: refused.": {State: outage.Inconclusive, Reason: "refused"},
+	for _, tt := range []struct {
+		watch           chaos.WatchStall
+		summary, detail string
+	}{
+		{watch: watchStall(outage.Closed, 30200*time.Millisecond), summary: "stalled for 30.2s.", detail: "30.2s"},
+		{watch: watchStall(outage.Open, 6290*time.Millisecond), summary: "stalled for at least 6s.", detail: "--settle 50s"},
+		{watch: chaos.WatchStall{State: outage.Inconclusive, Reason: "refused"}, detail: "unknown (refused)"},
 	} {
-		r := runWithStalls(watch)
+		r := runWithStalls(tt.watch)
 		if err := validateSchema(t, "drillreport", r); err != nil {
 			t.Error(err)
 		}
-		if hasDuration := r.Drills[0].IdleWatch.Seconds != nil; hasDuration != (watch.State == outage.Closed) {
-			t.Errorf("state %s: seconds is set: %t", watch.State, hasDuration)
+		if hasDuration := r.Drills[0].IdleWatch.Seconds != nil; hasDuration != (tt.watch.State == outage.Closed) {
+			t.Errorf("state %s: seconds is set: %t", tt.watch.State, hasDuration)
 		}
-		for _, format := range []string{Table, Wide, Markdown, JUnit, HTML} {
+		for format, want := range map[string][]string{
+			Table:    {tt.summary},
+			Markdown: {tt.detail},
+			JUnit:    {tt.summary},
+			Wide:     {tt.detail, "A busy connection", "An idle watch"},
+			HTML:     {tt.detail, "A busy connection", "An idle watch"},
+		} {
 			got := unescape(render(t, Style{}, format, r))
-			if !strings.Contains(got, "Busy connections stalled for 1s. "+want) {
-				t.Errorf("%s lacks the busy connection or %q:\n%s", format, want, got)
-			}
-			if hasHint := strings.Contains(got, "--settle 50s"); format != JUnit && hasHint != (watch.State == outage.Open) {
-				t.Errorf("%s, state %s: suggests --settle: %t", format, watch.State, hasHint)
+			for _, text := range want {
+				if !strings.Contains(got, text) {
+					t.Errorf("%s lacks %q:\n%s", format, text, got)
+				}
 			}
 		}
 	}
@@ -59,11 +67,11 @@ func TestStallStatisticsKeepLowerBounds(t *testing.T) {
 	finished, unfinished := watchStall(outage.Closed, 30*time.Second), watchStall(outage.Open, 6220*time.Millisecond)
 	quick, unknown := watchStall(outage.Closed, 2*time.Second), chaos.WatchStall{State: outage.Inconclusive}
 	for want, r := range map[string]*DrillReport{
-		"2 rounds, min 2s, max 30s":                   runWithStalls(finished, unknown, quick),
-		"2 rounds, min at least 6s, max at least 30s": runWithStalls(finished, unfinished),
-		"3 rounds, min 2s, max at least 30s":          runWithStalls(finished, unfinished, quick),
+		"2 rounds, the shortest stall was 2s, the longest 30s":                   runWithStalls(finished, unknown, quick),
+		"2 rounds, the shortest stall was at least 6s, the longest at least 30s": runWithStalls(finished, unfinished),
+		"3 rounds, the shortest stall was 2s, the longest at least 30s":          runWithStalls(finished, unfinished, quick),
 	} {
-		for _, format := range []string{Table, HTML} {
+		for _, format := range []string{Wide, HTML} {
 			got := render(t, Style{}, format, r)
 			if !strings.Contains(got, "graceful, idle watches: "+want) || !strings.Contains(got, "graceful, busy connections: ") {
 				t.Errorf("%s lacks the busy connections or %q:\n%s", format, want, got)

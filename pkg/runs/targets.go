@@ -16,12 +16,27 @@ const bootAttributionWindow = 30 * time.Minute
 func Disturbed(cluster, node string, booted time.Time) bool {
 	const maxClockSkew = time.Minute
 	for e := range injectionEvents(booted.Add(-bootAttributionWindow)) {
-		sameCluster := e.Cluster == cluster || e.Cluster == "" || cluster == ""
-		if sameCluster && e.Target == node && e.at.Before(booted.Add(maxClockSkew)) {
+		if e.targets(cluster, node) && e.at.Before(booted.Add(maxClockSkew)) {
 			return true
 		}
 	}
 	return false
+}
+
+// LastFault returns when a drill or roll started on this host last disrupted the node. It returns the zero time if no
+// recent run did. The cluster ID is matched as in Disturbed.
+func LastFault(cluster, node string) (last time.Time) {
+	for e := range injectionEvents(time.Now().Add(-bootAttributionWindow)) {
+		if e.targets(cluster, node) && e.at.After(last) {
+			last = e.at
+		}
+	}
+	return last
+}
+
+func (e event) targets(cluster, node string) bool {
+	sameCluster := e.Cluster == cluster || e.Cluster == "" || cluster == ""
+	return sameCluster && e.Target == node
 }
 
 // injectionEvents yields the fault injection events of all runs that were still active at or after the given

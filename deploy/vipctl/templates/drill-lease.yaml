@@ -1,6 +1,6 @@
 {{- if .Values.drill.enabled }}
-# A failover test holds a Lease to prevent concurrent tests. This Role allows creating Leases, and reading, updating
-# and deleting only that Lease.
+# A failover test holds a Lease to prevent concurrent tests, and watches the Service "kubernetes" to measure how long
+# watches stall. The Roles allow creating Leases, and otherwise cover only these two objects.
 {{- $name := printf "%s-drill" .Release.Name }}
 apiVersion: v1
 kind: ServiceAccount
@@ -26,6 +26,24 @@ metadata:
   namespace: kube-system
   labels: {{- include "vipctl.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-watch
+  namespace: default
+  labels: {{- include "vipctl.labels" . | nindent 4 }}
+rules:
+  - {apiGroups: [""], resources: [services], resourceNames: [kubernetes], verbs: [watch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-watch
+  namespace: default
+  labels: {{- include "vipctl.labels" . | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-watch}
 subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}]
 ---
 apiVersion: v1

@@ -2,6 +2,7 @@ package factory
 
 import (
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -37,7 +38,8 @@ func (f *Factory) Contexts() (names []string, open func(name string) *Factory, e
 		return nil, nil, err
 	}
 	sharedConfig := *cfg
-	sharedConfig.VIPs = nil // configured VIPs apply to one cluster, so each cluster's VIPs are discovered instead
+	sharedConfig.VIPs = nil                        // configured VIPs apply to one cluster, so each cluster's VIPs are discovered instead
+	kubeconfig := sync.OnceValue(kube.LoadDefault) // the current context of $KUBECONFIG belongs to only one cluster
 	return names, func(name string) *Factory {
 		one := *f
 		one.Streams = &cli.Streams{
@@ -52,7 +54,7 @@ func (f *Factory) Contexts() (names []string, open func(name string) *Factory, e
 			}
 			return cfg, nil
 		}
-		one.Kube = func() (*kube.Client, error) { return kube.New(&kube.Config{}, one.Flags.Timeout) } // a kubeconfig belongs to one cluster
+		one.Kube = func() (*kube.Client, error) { return kube.New(kubeconfig(), one.Flags.Timeout) }
 		one.Config = func() (*config.Config, error) { return &sharedConfig, nil }
 		return &one
 	}, nil

@@ -59,7 +59,7 @@ func New(streams *cli.Streams, interrupts *Interrupts) *Factory {
 		return cfg, nil
 	}
 	f.Kube = func() (*kube.Client, error) {
-		cfg, err := RunInterruptibly(interrupts.First, func() (*kube.Config, error) { return kube.Load(f.Flags.Kubeconfig) })
+		cfg, err := RunInterruptibly(interrupts.First, func() (*kube.Config, error) { return loadKubeconfig(f.Flags.Kubeconfig) })
 		switch {
 		case errors.Is(err, context.Canceled):
 			return nil, err
@@ -75,6 +75,15 @@ func New(streams *cli.Streams, interrupts *Interrupts) *Factory {
 		return RunInterruptibly(interrupts.First, func() (*config.Config, error) { return loadConfig(f.Flags.Config) })
 	}
 	return f
+}
+
+// loadKubeconfig reads the kubeconfig specified by the flag, $KUBECONFIG or the default path, in that order.
+func loadKubeconfig(flag string) (*kube.Config, error) {
+	cfg, err := kube.Load(flag)
+	if err == nil && cfg.Path == "" {
+		return kube.LoadDefault(), nil
+	}
+	return cfg, err
 }
 
 // RunInterruptibly calls do, but returns context.Canceled as soon as stop is closed. It is meant for I/O on

@@ -74,7 +74,7 @@ func (g *Flags) bindCluster(fs *pflag.FlagSet) {
 	fs.StringSliceVarP(&g.Endpoints, "endpoints", "e", nil, "override the Talos API endpoints in the talosconfig")
 	fs.StringVarP(&g.Cluster, "cluster", "c", "", "cluster to connect to through a proxy such as Omni")
 	fs.StringVar(&g.KeysDir, "siderov1-keys-dir", "", "path to the SideroV1 keys directory (default $SIDEROV1_KEYS_DIR, then ~/.talos/keys)")
-	fs.StringVar(&g.Kubeconfig, "kubeconfig", "", "path to a kubeconfig, used only if Kubernetes credentials are needed (default $KUBECONFIG)")
+	fs.StringVar(&g.Kubeconfig, "kubeconfig", "", "path to the kubeconfig (default $KUBECONFIG, then the matching context in ~/.kube/config)")
 	g.BindConfig(fs)
 	fs.DurationVar(&g.Timeout, "timeout", talos.DefaultTimeout, "timeout for requests to each node")
 	fs.StringSliceVar(&g.VIPs, "vip", nil, "virtual IPs to use (default: all VIPs configured on the nodes)")

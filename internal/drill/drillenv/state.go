@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -48,8 +50,23 @@ func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target str
 	for _, addr := range e.allVIPs() {
 		aim := checks.Aim{VIP: addr, Target: target, Accept: e.Accept, MayChangeMembers: e.MayChangeMembers}
 		if err := assessment.Recovered(cmp.Or(before.Snapshot, now.Snapshot), aim, rebooted); err != nil {
-			return now, err
+			return now, withStage(err, assessment, before.Snapshot, target, rebooted)
 		}
 	}
 	return now, nil
 }
+
+// withStage labels err with the stage of the target's reboot. The checks would diagnose a booting node as a faulty one.
+func withStage(err error, now *checks.Assessment, before *cluster.Snapshot, target string, rebooted bool) error {
+	isOtherUnreachable := func(n cluster.Node) bool { return n.Name != target && !n.Reachable.Known() }
+	if before == nil || slices.ContainsFunc(now.Snapshot.Nodes, isOtherUnreachable) {
+		return err
+	}
+	if stage := now.RebootStage(target, before.TakenAt); rebooted && stage != "" {
+		return &chaos.StageError{Stage: stage, Limit: chaos.RebootLimit, Err: err}
+	}
+	return &chaos.StageError{Stage: "Waiting for the health checks to pass", Limit: statusDelay, Err: err}
+}
+
+// statusDelay is how long the status of a service or pod can lag behind. Talos checks etcd every 20s.
+const statusDelay = 30 * time.Second

@@ -42,7 +42,7 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 		hosts   probe.Hosts
 	)
 	startProber := func(name, node string, at netip.AddrPort, prober probe.Prober) {
-		pacer := probe.Pacer{Interval: chaos.Pace(name, node, w.target, w.Interval), Timeout: w.Timeout}
+		pacer := probe.Pacer{Interval: chaos.Pace(name, node, w.target, w.Interval), Timeout: chaos.ProbeTimeout(name, w.Timeout)}
 		var samples probe.Recorder
 		probers = append(probers, chaos.Prober{Name: name, Target: at.String(), Node: node, Samples: samples.Samples, Thin: samples.Thin})
 		w.running.Go(func() {
@@ -50,10 +50,10 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 		})
 	}
 	at := w.Kube.At(w.VIP)
-	config, authenticated := w.Kube.ProbeTLS()
-	busy, idle := probe.NewReused(at, config), probe.NewReused(at, config)
+	config, _ := w.Kube.ProbeTLS()
+	busy, idle := probe.NewReusedWithToken(at, config, w.Kube), probe.NewReusedWithToken(at, config, w.Kube)
 	startProber("tcp", "", at, probe.TCP{Addr: at}) // chaos.Observation requires this order
-	startProber(chaos.HTTPS, "", at, probe.HTTPS{Addr: at, Hosts: &hosts, TLS: config, Authenticated: authenticated})
+	startProber(chaos.HTTPS, "", at, probe.HTTPS{Addr: at, Hosts: &hosts, TLS: config, Token: w.Kube, Authenticated: w.IsAuthenticated(w.nodes)})
 	startProber(chaos.Reused, "", at, busy)
 	for _, other := range w.OtherVIPs {
 		at := w.Kube.At(other)
@@ -64,7 +64,7 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 		at := w.Kube.At(n.Addr)
 		startProber("tcp "+n.Name, n.Name, at, probe.TCP{Addr: at})
 		w.running.Go(func() { // identifies the certificate that this node serves
-			pacer := probe.Pacer{Interval: time.Second, Timeout: w.Timeout}
+			pacer := probe.Pacer{Interval: time.Second, Timeout: chaos.ProbeTimeout(chaos.HTTPS, w.Timeout)}
 			probe.Run(ctx, w.Clock, pacer, probe.HTTPS{Addr: at, Hosts: &hosts, Node: n.Name}, func(outage.Sample) {})
 		})
 		w.running.Go(func() { w.watchAddress(ctx, n) })

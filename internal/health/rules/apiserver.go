@@ -26,7 +26,7 @@ var apiServerReadyCheck = Check{
 	Rules:    []Rule{checkAPIServers},
 	Details: []string{
 		"Only a 200 from `/readyz` proves readiness. Where Talos disables anonymous authentication, that " +
-			"requires a kubeconfig with a client certificate (`--kubeconfig` or `KUBECONFIG`). Without one, a " +
+			"requires a kubeconfig, which `talosctl kubeconfig` provides. Without one, a " +
 			"kube-apiserver returns 401 whether or not it is ready. Its pod then has no readiness probe either.",
 		"| Observation | Result |\n" +
 			"|---|---|\n" +

@@ -72,7 +72,7 @@ func (p *Policy) checkAPIServersSeenServing(reported []string) []Blocker {
 			continue
 		}
 		b := uncertainBlocker(rules.APIServerReady, "the kube-apiserver on %s has not reported that it is ready", n.Name)
-		blockers = append(blockers, b.causedBy(n.Name).withFix("retry in 30s, or pass a --kubeconfig with a client certificate so that vipctl can query /readyz"))
+		blockers = append(blockers, b.causedBy(n.Name).withFix(`retry in 30s, or run "talosctl kubeconfig" so that vipctl can query /readyz`))
 	}
 	return blockers
 }

@@ -38,6 +38,9 @@ func (m *model) renderCluster(s watch.State, now time.Time) []string {
 			continue
 		}
 		shown[e.ID] = true
+		if e.Type == monitor.CauseUpdate { // the update replaces the outage in this list
+			e.Type = monitor.Outage
+		}
 		at := time.TimeOnly
 		if now.Sub(e.At) > 12*time.Hour {
 			at = time.DateTime
@@ -203,6 +206,9 @@ func (m *model) renderProblems(s watch.State) (lines []string) {
 		return []string{"Checking the cluster..."}
 	case s.IsOutOfDate():
 		return m.wrap(s.RecheckMessage(), "")
+	}
+	if stage := m.rebootStage(s); stage != "" && !slices.ContainsFunc(s.VIPs, watch.VIP.IsDown) {
+		return m.wrapWithLabel(m.paint.warn("WAIT")+"  ", "Planned reboot: "+stage)
 	}
 	for _, p := range s.Problems {
 		if p.Severity != string(checks.Note) {

@@ -25,6 +25,8 @@ import (
 type Source struct {
 	Clusters func() []watch.State
 	Events   func() []monitor.Event // in the order in which they were recorded
+	// LastFault returns when a drill or roll on this machine last disrupted a node, or the zero time. It may be nil.
+	LastFault func(cluster, node string) time.Time
 }
 
 // refreshInterval is how often the screen is redrawn. Only changed lines are written to the terminal.
@@ -62,6 +64,7 @@ type model struct {
 	// where "" means the first row.
 	open, selected string
 	showsHelp      bool
+	reboots        map[string]*plannedReboots // by context
 }
 
 type redraw struct{}

@@ -54,7 +54,7 @@ func loadState(t testing.TB, snapshot, context string, vip watch.VIP) (watch.Sta
 func newTestModel(width, height int, states []watch.State, events ...monitor.Event) *model {
 	plain := lipgloss.NewRenderer(io.Discard)
 	plain.SetColorProfile(termenv.Ascii)
-	source := Source{func() []watch.State { return states }, func() []monitor.Event { return events }}
+	source := Source{Clusters: func() []watch.State { return states }, Events: func() []monitor.Event { return events }}
 	return &model{Source: source, paint: painter{plain}, width: width, height: height}
 }
 
@@ -258,5 +258,17 @@ func TestNamesCannotForgeLines(t *testing.T) {
 	screen := newTestModel(120, 24, []watch.State{state}).render(now)
 	if strings.Count(screen, `\nforged`) != 2 {
 		t.Errorf("the context and the owner are not on one line each:\n%s", screen)
+	}
+}
+
+func TestEventListShowsTheOutageOfACauseUpdate(t *testing.T) {
+	state, now := loadState(t, "healthy", "lab", watch.VIP{Reachability: watch.Up})
+	update := monitor.Event{
+		Type: monitor.CauseUpdate, ID: "1", Context: "lab", VIP: "10.5.0.50", At: now, StartedAt: &now,
+		Seconds: new(7.0), LowerSeconds: new(7.0), UpperSeconds: new(7.0), OldOwner: "cp-1", NewOwner: "cp-2",
+	}
+	screen := strings.Join(newTestModel(80, 40, nil, update).renderCluster(state, now), "\n")
+	if !strings.Contains(screen, "was down for 7s and moved to cp-2") {
+		t.Errorf("the event list lacks the downtime and the new owner:\n%s", screen)
 	}
 }

@@ -5,7 +5,6 @@ package watch
 import (
 	"context"
 	"crypto/tls"
-	"net/http"
 	"net/netip"
 	"slices"
 	"sync"
@@ -16,7 +15,6 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/probe"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -62,8 +60,9 @@ type Observation struct {
 	Nodes       *talos.Client
 	Credentials string
 	Expires     time.Time // when the credentials expire, or zero
-	// TLS configures requests to kube-apiservers. Authenticated is true if it has the credentials to query readiness.
+	// TLS, Token and Authenticated configure the requests to kube-apiservers, as in probe.API.
 	TLS           *tls.Config
+	Token         probe.TokenSource
 	Authenticated bool
 }
 
@@ -159,8 +158,7 @@ func (h handler) Handle(ctx context.Context, input any) error {
 
 // reconfigure applies the nodes and credentials of a successful poll to the probes, the node watches and fast failover.
 func (w *Watch) reconfigure(ctx context.Context, l pollResult) {
-	acceptsCredentials := func(n cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK } // credentials can expire
-	w.request.Store(&probe.API{TLS: l.TLS, Authenticated: l.Authenticated && slices.ContainsFunc(l.Snapshot.Nodes, acceptsCredentials)})
+	w.request.Store(&probe.API{TLS: l.TLS, Token: l.Token, Authenticated: l.Authenticated})
 	w.loop.RetainNodes(func(name string) bool { return l.Snapshot.Node(name) != nil })
 	for _, n := range l.Snapshot.Nodes {
 		w.loop.WatchNode(ctx, l.Nodes, n, l.Credentials)

@@ -47,8 +47,9 @@ func newFailoverTestCommand(f *factory.Factory, runF func(context.Context, *fail
 		fmt.Fprintf(&modes, "  %-10s  %s\n", m.Name, wrap.Text(m.Does, 80, 14))
 	}
 	cmd := &cobra.Command{
-		Use:   "failover-test --mode MODE[,MODE...]",
-		Short: "Trigger a failover and measure the downtime",
+		Use:        "failover-test --mode MODE[,MODE...]",
+		Short:      "Trigger a failover and measure the downtime",
+		SuggestFor: []string{"drill"},
 		Long: `failover-test runs a drill: it disrupts the VIP owner, measures how long the
 VIP is down, and waits for the cluster to recover.
 
@@ -87,7 +88,7 @@ See docs/drills.md for the other safeguards.`,
 	fs.StringSliceVarP(&opts.ModeNames, "mode", "m", nil, "modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", "))
 	fs.IntVar(&opts.Rounds, "rounds", 1, "number of times to run each mode")
 	fs.DurationVar(&opts.Interval, "interval", 20*time.Millisecond, "interval between probes")
-	fs.DurationVar(&opts.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each probe")
+	fs.DurationVar(&opts.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each TCP probe")
 	fs.DurationVar(&opts.Baseline, "baseline", 5*time.Second, "how long the VIP must be reachable before the fault")
 	fs.DurationVar(&opts.Settle, "settle", 15*time.Second, "how long the VIP must stay reachable after the last outage. Use 50s to wait until idle watches recover")
 	fs.DurationVar(&opts.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again")

@@ -34,8 +34,9 @@ func newRollCommand(f *factory.Factory) *cobra.Command {
 		Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond, Baseline: 5 * time.Second, Settle: 15 * time.Second, Outage: 150 * time.Second,
 	}}}
 	cmd := &cobra.Command{
-		Use:   "roll NODE...|--all|--continue [-- COMMAND...]",
-		Short: "Reboot, upgrade or reconfigure control plane nodes one at a time",
+		Use:        "roll NODE...|--all|--continue [-- COMMAND...]",
+		Short:      "Reboot, upgrade or reconfigure control plane nodes one at a time",
+		SuggestFor: []string{"upgrade"},
 		Long: `roll reboots control plane nodes one at a time, ending with the VIP owner.
 After each node, roll waits for the node to boot and the cluster to recover. If
 either fails, roll stops and lists the remaining nodes. Resume with --continue.

@@ -42,7 +42,7 @@ func TestRuns(t *testing.T) {
 		{line: "list", out: "hard  "},
 		{line: "-o name", out: now + "\n" + soft + "\n" + hard + "\n"},
 		{line: "show " + soft, out: "PASS"},
-		{line: "show last", out: " 8.1s"},
+		{line: "show last -o wide", out: " 8.1s"},
 		{line: "show " + hard + " -o markdown", out: "| PASS |"},
 		{line: "show " + hard + " -o html", out: "<h1>PASS"},
 		{line: "show " + hard + " -o junit", out: `<testcase name="hard, round 1" classname="vipctl.failover-test" time="`},

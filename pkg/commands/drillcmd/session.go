@@ -91,7 +91,9 @@ func (d *session) withClusterLock(ctx context.Context, do func(context.Context, 
 	}
 	defer unlock()
 	d.doc.Locked = report.LockedCluster
-	if d.leaseFailure != "" {
+	if hint := d.KubeconfigHint(d.initial.Snapshot, "block concurrent drills and measure watches"); hint != nil {
+		d.streams.WriteLines(hint)
+	} else if d.leaseFailure != "" {
 		d.doc.Locked = report.LockedMachine
 	}
 	stop()

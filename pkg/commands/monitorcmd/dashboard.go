@@ -19,6 +19,7 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/dashboard"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
+	"github.com/vipctl/vipctl/pkg/runs"
 )
 
 func newDashboardCommand(f *factory.Factory, status func(context.Context, *factory.Factory) error) *cobra.Command {
@@ -121,7 +122,8 @@ func runDashboard(ctx context.Context, f *factory.Factory) error {
 		running.Go(func() { w.Run(watching) })
 	}
 	return dashboard.Run(ctx, dashboard.Source{
-		Clusters: func() []watch.State { return watch.States(watches) },
+		Clusters:  func() []watch.State { return watch.States(watches) },
+		LastFault: runs.LastFault,
 		Events: func() []monitor.Event {
 			mu.Lock()
 			defer mu.Unlock()

@@ -302,9 +302,9 @@ func pollCluster(ctx context.Context, f *factory.Factory, facts talos.Facts) (wa
 		return watch.Observation{}, err
 	}
 	mayReboot, err := assessment.InOrder(checks.Reboot)
-	config, authenticated := o.Kube.ProbeTLS()
+	config, _ := o.Kube.ProbeTLS()
 	return watch.Observation{
-		TLS: config, Authenticated: authenticated,
+		TLS: config, Token: o.Kube, Authenticated: o.IsAuthenticated(assessment.Snapshot.Nodes),
 		Assessment: assessment, Nodes: o.Talos, Credentials: o.Talosconfig.Fingerprint(), Expires: o.Talosconfig.Expires(),
 		Results: factory.ApplySuppressions(o.Settings, assessment.Run(checks.All())), MayReboot: mayReboot,
 	}, err

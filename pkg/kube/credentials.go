@@ -1,0 +1,124 @@
+package kube
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net/netip"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/vipctl/vipctl/internal/util/userfile"
+)
+
+// serviceName is in the certificate of every kube-apiserver. The cluster's CA also signs the certificates of other
+// servers, such as kubelets, which must not receive credentials.
+const serviceName = "kubernetes.default.svc"
+
+// config returns the context in use: the adopted context of the default kubeconfig, or else the initial Config.
+func (c *Client) config() *Config {
+	if adopted := c.adopted.Load(); adopted != nil {
+		return adopted
+	}
+	return c.cfg
+}
+
+// adoptContextOf adopts the context that the kube-apiserver at a node's address accepted, if there is one. Another
+// cluster can respond on a VIP or on the address of a missing node, so the node must have responded to the Talos API.
+func (c *Client) adoptContextOf(node netip.Addr) {
+	if accepted, ok := c.accepted.Load(node); ok {
+		c.adopted.CompareAndSwap(nil, accepted.(*Config))
+	}
+}
+
+// credentialsFor returns the context whose credentials a server may receive, or an anonymous Config.
+func (c *Client) credentialsFor(server tls.ConnectionState) *Config {
+	cfg := c.config()
+	for _, candidate := range cfg.candidates {
+		if candidate.verifyServer(server) == nil {
+			return candidate
+		}
+	}
+	if cfg.requiresVerifiedServer() && cfg.verifyServer(server) != nil {
+		return &Config{}
+	}
+	return cfg
+}
+
+// HasCredentials reports whether probes authenticate, with a client certificate or a token.
+func (c *Client) HasCredentials() bool {
+	return len(c.config().certificates) > 0 || c.Token() != ""
+}
+
+// HasKubeconfig reports whether a kubeconfig was specified, or a context of the default kubeconfig was adopted.
+func (c *Client) HasKubeconfig() bool {
+	cfg := c.config()
+	return cfg.full != nil || cfg.Unused != ""
+}
+
+// ProbeTLS returns the TLS configuration for probing a kube-apiserver. If its VerifyConnection function is set, only
+// a server that passes that function may receive the client certificate or the Token. Otherwise the configuration
+// accepts any server.
+//
+// The authenticated result reports whether there is a client certificate. Without credentials, /readyz may return
+// 401.
+func (c *Client) ProbeTLS() (config *tls.Config, authenticated bool) {
+	cfg := c.config()
+	config = &tls.Config{
+		InsecureSkipVerify: true, //nolint:gosec // probes inspect the certificate of any server
+		Certificates:       cfg.certificates,
+		MinVersion:         tls.VersionTLS12,
+	}
+	if cfg.requiresVerifiedServer() {
+		config.VerifyConnection = cfg.verifyServer
+	}
+	return config, len(cfg.certificates) > 0
+}
+
+// Token returns the bearer token for probes, or "" if there is none. See ProbeTLS for the servers that may receive it.
+func (c *Client) Token() string { return c.config().token() }
+
+// usesToken reports whether probes authenticate with a token. Any host that claims the VIP could steal a token, so
+// it requires a CA.
+func (c *Config) usesToken() bool {
+	return c.roots != nil && len(c.certificates) == 0 && c.full.BearerToken != ""
+}
+
+func (c *Config) token() string {
+	if !c.usesToken() {
+		return ""
+	}
+	token := c.full.BearerToken
+	if c.full.BearerTokenFile != "" { // the kubelet rotates the token of a pod
+		if data, err := userfile.Read(c.full.BearerTokenFile, maxCredentialSize); err == nil {
+			token = string(data)
+		}
+	}
+	token = strings.TrimSpace(token)
+	if strings.ContainsFunc(token, unicode.IsControl) {
+		return ""
+	}
+	return token
+}
+
+// requiresVerifiedServer reports whether only a server that the CA verifies may receive the credentials. The client
+// certificate of a specified kubeconfig is exempt, because a server cannot reuse it.
+func (c *Config) requiresVerifiedServer() bool { return c.isDiscovered || c.usesToken() }
+
+// verifyServer returns an error unless the context's CA verifies the server as a kube-apiserver.
+func (c *Config) verifyServer(server tls.ConnectionState) error {
+	if c.roots == nil || len(server.PeerCertificates) == 0 {
+		return errors.New("cannot verify the server")
+	}
+	leaf := server.PeerCertificates[0]
+	options := x509.VerifyOptions{Roots: c.roots, Intermediates: x509.NewCertPool(), DNSName: serviceName}
+	for _, intermediate := range server.PeerCertificates[1:] {
+		options.Intermediates.AddCert(intermediate)
+	}
+	if time.Now().Before(leaf.NotBefore) { // Talos issues a certificate during a failover, by the node's clock
+		options.CurrentTime = leaf.NotBefore
+	}
+	_, err := leaf.Verify(options)
+	return err
+}

@@ -1,0 +1,223 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/chaos"
+)
+
+// maxClosingLines is the number of lines below the table of a drill or roll, except with -o wide.
+const maxClosingLines = 3
+
+// closingLines returns the lines below the result table. The last line points to the full report, unless failures
+// need all the lines.
+func (r *DrillReport) closingLines() []string {
+	lines := slices.Concat(r.errorLines(), r.remarks(Drill.failureLines))
+	if resume := r.resumeLine(); resume != "" {
+		lines = append(lines[:min(len(lines), maxClosingLines-1)], resume)
+	}
+	if len(lines) >= maxClosingLines {
+		return lines[:maxClosingLines]
+	}
+	lines = slices.Concat(lines, r.dryRunLines(), r.remarks(Drill.surprises), r.rollLines(), describeStalls(r.Drills))
+	if r.RunID == "" || r.DryRun {
+		return lines[:min(len(lines), maxClosingLines)]
+	}
+	fullReport := "Full report: vipctl runs show " + text.ShellQuote(r.RunID) + " -o html > report.html"
+	return append(lines[:min(len(lines), maxClosingLines-1)], fullReport)
+}
+
+// wideClosingLines returns all remarks and statistics.
+func (r *DrillReport) wideClosingLines() []string {
+	lines := slices.Concat(r.remarks(Drill.failureAndNoteLines), r.rollLines(), r.summaryLines(), r.dryRunLines(), r.errorLines())
+	if resume := r.resumeLine(); resume != "" {
+		lines = append(lines, resume)
+	}
+	if r.Directory != "" {
+		lines = append(lines, "Journal and samples: "+r.Directory)
+	}
+	return lines
+}
+
+// remarks returns the distinct lines of all drills, each labeled with the drills that it applies to. The last drill
+// comes first, because a failure that requires action ends the run.
+func (r *DrillReport) remarks(linesOf func(Drill) []string) []string {
+	var lines []string
+	subjects := map[string][]string{}
+	for i, d := range slices.Backward(r.Drills) {
+		subject := strconv.Itoa(i + 1)
+		if r.Roll != nil {
+			subject = d.Target
+		}
+		for _, line := range linesOf(d) {
+			lines = text.AppendUnique(lines, line)
+			subjects[line] = slices.Insert(subjects[line], 0, subject)
+		}
+	}
+	for i, line := range lines {
+		if r.Roll != nil {
+			lines[i] = text.List(subjects[line]) + ": " + line
+		} else if len(subjects[line]) < len(r.Drills) {
+			lines[i] = text.SingularOrPlural(subjects[line], "Drill ", "Drills ") + text.List(subjects[line]) + ": " + line
+		}
+	}
+	return lines
+}
+
+// errorLines reports why the run ended early.
+func (r *DrillReport) errorLines() (lines []string) {
+	if r.Error != "" {
+		lines = append(lines, "error: "+r.Error)
+	}
+	if r.Hint != "" {
+		lines = append(lines, "hint: "+r.Hint)
+	}
+	return lines
+}
+
+func (r *DrillReport) dryRunLines() []string {
+	if !r.DryRun {
+		return nil
+	}
+	line := "Dry run: no changes were made."
+	if r.Roll != nil && r.Result == chaos.ResultPass {
+		line += " Node order: " + strings.Join(r.Roll.Left, ", ") + "."
+	}
+	return []string{line}
+}
+
+// rollLines reports the progress of a roll, and the downtime of the VIPs that its table does not show.
+func (r *DrillReport) rollLines() []string {
+	if r.Roll == nil || r.DryRun {
+		return nil
+	}
+	return []string{strings.Join(append([]string{r.rollProgress()}, describeOtherVIPs(r.Drills)...), " ")}
+}
+
+// resumeLine returns the command that resumes a roll, or "" if no node is left.
+func (r *DrillReport) resumeLine() string {
+	if r.Roll == nil || r.DryRun || len(r.Roll.Left) == 0 {
+		return ""
+	}
+	return "To resume with " + text.List(r.Roll.Left) + ", run: vipctl roll --continue"
+}
+
+// failureAndNoteLines returns everything to report about a drill, most severe first.
+func (d Drill) failureAndNoteLines() []string { return append(d.failureMessages(), d.notes()...) }
+
+// failureLines returns the failures of a drill, and the next step.
+func (d Drill) failureLines() []string { return append(d.failureMessages(), d.hintLines()...) }
+
+func (d Drill) hintLines() []string {
+	if d.Hint == "" {
+		return nil
+	}
+	return []string{"hint: " + d.Hint}
+}
+
+// notes returns everything to report about a drill except its failures.
+func (d Drill) notes() []string {
+	lines := append(d.hintLines(), d.surprises()...)
+	if d.MovedByAgent != nil && d.Cause != "" {
+		lines = text.AppendUnique(lines, d.Cause)
+	}
+	return lines
+}
+
+// surprises explains an unexpected downtime, and reports any additional outages.
+func (d Drill) surprises() (lines []string) {
+	if explanation := d.explainDowntime(); explanation != "" {
+		lines = append(lines, explanation)
+	}
+	if d.Outage == nil {
+		return lines
+	}
+	return slices.Concat(lines, describeOutages("The VIP was also down", d.Outage.Interruptions), d.describeAPIOutages())
+}
+
+// explainDowntime returns "" if the downtime needs no explanation.
+func (d Drill) explainDowntime() string {
+	if d.Length == chaos.Longer {
+		return strings.TrimSpace("Downtime was longer than expected. " + d.Cause)
+	}
+	if d.MovedByAgent != nil {
+		return "The vipctl agent moved the VIP before the owner's etcd lease expired."
+	}
+	wasReleased := slices.ContainsFunc(d.Phases, func(p Phase) bool { return p.Name == chaos.AddressGone && p.Node == d.OldOwner })
+	hasMoved := d.NewOwner != "" && d.NewOwner != d.OldOwner
+	if d.Length == chaos.Shorter && hasMoved && !wasReleased { // a monitor's log is not readable from here
+		return "Downtime was shorter than expected. Likely cause: a monitor's fast failover."
+	}
+	return d.Cause
+}
+
+// describeAPIOutages reports the periods in which /readyz failed on the VIP, except those that a VIP outage or a move
+// of the VIP accounts for.
+func (d Drill) describeAPIOutages() []string {
+	p := d.findProbe(chaos.HTTPS)
+	if p == nil || p.Outage == nil || d.Outage == nil {
+		return nil
+	}
+	explained := slices.Clone(d.Outage.Windows)
+	for _, phase := range d.Phases {
+		if phase.Name == chaos.AddressAdded { // a move breaks the requests in flight
+			explained = append(explained, Window{FromAtSeconds: phase.AtSeconds, ToAtSeconds: &phase.AtSeconds})
+		}
+	}
+	// The first failed request can predate the outage, and the first successful response can follow it, by the timeout.
+	slack := chaos.RequestTimeout.Seconds()
+	isExplained := func(w Window) bool {
+		return slices.ContainsFunc(explained, func(down Window) bool {
+			return down.FromAtSeconds-slack <= w.FromAtSeconds && w.end() <= down.end()+slack
+		})
+	}
+	return describeOutages("The Kubernetes API was also unavailable", slices.DeleteFunc(slices.Clone(p.Outage.Windows), isExplained))
+}
+
+// describeOutages returns one sentence about the windows, or nothing if there are none.
+func describeOutages(statement string, windows []Window) []string {
+	if len(windows) == 0 {
+		return nil
+	}
+	if len(windows) == 1 {
+		return []string{statement + " " + windows[0].formatPeriod() + "."}
+	}
+	total := 0.0
+	for _, w := range windows {
+		total += w.end() - w.FromAtSeconds
+	}
+	return []string{fmt.Sprintf("%s %d times, for %s in total.", statement, len(windows), formatSeconds(total))}
+}
+
+// describeStalls reports the longest stall of an idle watch. A short downtime alone would suggest that no client
+// noticed the failover.
+func describeStalls(drills []Drill) []string {
+	var stalls []stall
+	for _, d := range drills {
+		if idle, isKnown := d.idleWatchStall(); isKnown && idle.seconds > 0 {
+			stalls = append(stalls, idle)
+		}
+	}
+	if len(stalls) == 0 {
+		return nil
+	}
+	longest := longestStall(stalls)
+	if len(stalls) > 1 && !longest.isLowerBound {
+		longest.text = "up to " + longest.text
+	}
+	return []string{"Open watches, such as kubectl get --watch, stalled for " + longest.text + "."}
+}
+
+// longestStall returns the longest of at least one stall. Any unfinished stall may be the longest.
+func longestStall(stalls []stall) stall {
+	longest := slices.MaxFunc(stalls, func(a, b stall) int { return cmp.Compare(a.seconds, b.seconds) })
+	if slices.ContainsFunc(stalls, func(s stall) bool { return s.isLowerBound }) {
+		return stallOfAtLeast(longest.seconds)
+	}
+	return longest
+}
