@@ -118,14 +118,15 @@ func (c *collector) canStopWaitingForNodes() bool {
 	missing := slices.ContainsFunc(c.nodes, func(n *node) bool { return !n.responded() })
 
 	// All nodes are queried for the etcd member list in parallel, and one list is enough to discover the
-	// nodes. Wait for the other lists only if they will be compared (talos.Everything or above) or a node is
-	// missing.
-	awaitAllLists := !listed || missing || c.opts.Facts >= talos.Everything
+	// nodes. Wait for the slow queries of the other nodes only if a node is missing, or if the selected facts
+	// are compared across nodes: the member lists from talos.Everything on, and the agents.
+	comparesNodes := c.opts.Facts >= talos.Everything || c.opts.Facts == talos.Forecast
+	awaitSlowQueries := !listed || missing || comparesNodes
 	for _, n := range c.nodes {
 		switch n.state() {
 		case done, unreachable:
-		case described: // only the queries to etcd and the time servers are pending
-			if awaitAllLists {
+		case described: // only the queries to etcd, containerd and the time servers are pending
+			if awaitSlowQueries {
 				return false
 			}
 		default:

@@ -1061,3 +1061,25 @@ func TestSourcesAreQueriedForUnreachableNodes(t *testing.T) {
 		}
 	})
 }
+
+// A prediction assumes fast failover only if every node is known to run an agent.
+func TestForecastWaitsForEveryAgentStatus(t *testing.T) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
+		l.opts.Facts = talos.Forecast
+		l.nodes[2].SetResponseHook(func(_ context.Context, request string) error {
+			if request == "Containers" {
+				time.Sleep(time.Second)
+			}
+			return nil
+		})
+		snap, err := l.collect(t.Context(), "10.5.0.2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range snap.Nodes {
+			if !n.Agent.Known() {
+				t.Errorf("the agent status of %s is unknown: %s", n.Name, n.Agent.Why())
+			}
+		}
+	})
+}
