@@ -82,8 +82,8 @@ func TestHistory(t *testing.T) {
 				nodes[2].SetLog("controller-runtime", begin)
 				tt.arrange(nodes)
 				code := h.Run(append([]string{"owner", "--history"}, strings.Fields(tt.args)...)...)
-				if code != tt.wantCode || h.Err.String() != "" {
-					t.Errorf("exit code %d, stderr %q; want %d and no stderr", code, h.Err, tt.wantCode)
+				if code != tt.wantCode || !strings.HasPrefix(h.Err.String(), "warning: the list may be incomplete") {
+					t.Errorf("exit code %d, stderr %q; want %d and a warning about the os:reader role", code, h.Err, tt.wantCode)
 				}
 				screens.WriteString("# " + tt.name + "\n" + h.Out.String() + "\n")
 			})

@@ -143,6 +143,9 @@ func queryOwnerHistory(ctx context.Context, f *factory.Factory) (*report.Ownersh
 	if assessment, err = filterVIPs(&f.Flags, assessment); err != nil {
 		return nil, 0, err
 	}
+	if !observer.HasRole(o.Talosconfig, "os:admin") {
+		f.Streams.Errorf("warning: the list may be incomplete. Logs from before a node's last reboot require the os:admin role.")
+	}
 	doc := report.NewHistory(assessment, logs)
 	doc.Nodes = filterNodes(&f.Flags, doc.Nodes)
 	if !slices.ContainsFunc(logs, func(l vip.Log) bool { return l.Error == "" }) {
