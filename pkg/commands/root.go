@@ -89,7 +89,7 @@ func groupCommands(root *cobra.Command) {
 
 func allCommands(f *factory.Factory) []*cobra.Command {
 	canI := newCanICommand(f)
-	canI.SuggestFor = append(canI.SuggestFor, "reboot", "upgrade")
+	canI.SuggestFor = append(canI.SuggestFor, "reboot")
 	all := slices.Concat([]*cobra.Command{
 		f.WithOutputFormats(&report.StatusReport{}, f.WithMultiClusterFlags(newStatusCommand(f))),
 		f.WithMultiClusterFlags(newOwnerCommand(f)),

@@ -83,6 +83,17 @@ func TestHelpListsCoreCommandsFirst(t *testing.T) {
 	}
 }
 
+func TestHelpListsBooleanFlagsWithoutAValue(t *testing.T) {
+	walk(newRootCommand(newHarness(t).F), func(cmd *cobra.Command) {
+		var page strings.Builder
+		cmd.InitDefaultHelpFlag()
+		cmd.SetOut(&page)
+		if err := cmd.Help(); err != nil || strings.Contains(page.String(), "true|false") {
+			t.Errorf("%s: %v\n%s", cmd.CommandPath(), err, page.String())
+		}
+	})
+}
+
 // typosOf returns the prefixes of a command's name, the name with each letter dropped or replaced, and its SuggestFor words.
 func typosOf(cmd *cobra.Command) []string {
 	name := cmd.Name()
@@ -106,7 +117,8 @@ func TestTyposNeverSuggestDisruptiveCommands(t *testing.T) {
 		for _, typo := range typosOf(cmd) {
 			err := cmd.Parent().ValidateArgs([]string{typo})
 			suggested := strings.Fields(strings.TrimSuffix(cli.HintOf(err), "?"))
-			if cli.CodeOf(err) != cli.ExitUsage || slices.Contains(suggested, cmd.Name()) {
+			pointsToHelp := strings.HasSuffix(cli.HintOf(err), ` --help"`)
+			if cli.CodeOf(err) != cli.ExitUsage || (slices.Contains(suggested, cmd.Name()) && !pointsToHelp) {
 				t.Errorf("%s %s: error %v, hint %q; want a usage error that does not suggest %s",
 					cmd.Parent().CommandPath(), typo, err, cli.HintOf(err), cmd.Name())
 			}
@@ -132,9 +144,12 @@ func TestBadInput(t *testing.T) {
 		wantError, wantHint string
 	}{
 		{args: "ownr", wantCode: 2, wantError: `unknown command "ownr"`, wantHint: "did you mean owner or power?"},
+		{args: "drill", wantCode: 2, wantError: `unknown command "drill"`, wantHint: "vipctl failover-test --help"},
+		{args: "check", wantCode: 2, wantError: `unknown command "check"`, wantHint: "vipctl doctor --help"},
+		{args: "upgrade", wantCode: 2, wantError: `unknown command "upgrade"`, wantHint: "vipctl roll --help"},
 		{args: "frobnicate", wantCode: 2, wantError: `unknown command "frobnicate"`, wantHint: "vipctl --help"},
 		{args: "reboot cp-2", wantCode: 2, wantError: `unknown command "reboot"`, wantHint: "can-i"},
-		{args: "health", wantCode: 2, wantError: `unknown command "health"`, wantHint: "did you mean doctor?"},
+		{args: "health", wantCode: 2, wantError: `unknown command "health"`, wantHint: "vipctl doctor --help"},
 		{args: "help ownr", wantCode: 2, wantError: `unknown command "ownr"`, wantHint: "did you mean owner or power?"},
 		{args: "help lab falt", wantCode: 2, wantError: `unknown command "falt"`, wantHint: "did you mean fault?"},
 		{args: "owner cp-1", wantCode: 2, wantError: `"cp-1"`, wantHint: "vipctl owner --help"},

@@ -36,12 +36,18 @@ func RangeArgs(minArgs, maxArgs int, expected, example string) cobra.PositionalA
 }
 
 // RejectUnknownCommand rejects an unknown subcommand and suggests similar ones. If a similar command is disruptive, it suggests
-// none: the disruptive command must not be run by mistake, and the others are unlikely to be what the user meant.
+// none: the disruptive command must not be run by mistake, and the others are unlikely to be what the user meant. A synonym
+// in SuggestFor points to the help of its command, which is always safe to run.
 func RejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	err := cli.Usagef("unknown command %q", args[0])
+	for _, sub := range cmd.Commands() {
+		if slices.Contains(sub.SuggestFor, args[0]) {
+			return cli.WithHint(err, `see "%s --help"`, sub.CommandPath())
+		}
+	}
 	similar := slices.Compact(cmd.SuggestionsFor(args[0]))
 	anyDisruptive := slices.ContainsFunc(cmd.Commands(), func(sub *cobra.Command) bool {
 		return slices.Contains(similar, sub.Name()) && isDisruptive(sub)

@@ -20,6 +20,8 @@ const helpWidth = 80
 func wrapHelp(root *cobra.Command) {
 	show := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		cmd.InheritedFlags().VisitAll(hideBooleanValue)
+		cmd.Flags().VisitAll(hideBooleanValue)
 		out := cmd.OutOrStdout()
 		var page bytes.Buffer
 		cmd.SetOut(&page)
@@ -27,6 +29,14 @@ func wrapHelp(root *cobra.Command) {
 		cmd.SetOut(out)
 		_, _ = io.WriteString(out, wrapPage(page.String()))
 	})
+}
+
+// hideBooleanValue makes pflag list a boolean flag as "--watch", like kubectl and talosctl. pflag appends
+// "[=true|false]" if the value has an IsBoolFlag method, which the wrapper lacks.
+func hideBooleanValue(flag *pflag.Flag) {
+	if flag.Value.Type() == "bool" {
+		flag.Value = struct{ pflag.Value }{flag.Value}
+	}
 }
 
 // ListFlagsFirst lists the named flags first in the help of cmd. The other flags follow under "Additional
