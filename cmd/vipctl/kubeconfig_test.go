@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"k8s.io/client-go/tools/clientcmd"
@@ -30,8 +31,15 @@ func TestDefaultConfigurationFiles(t *testing.T) {
 	if r := lab.sh(`install -D "$TALOSCONFIG" ` + home + "/.talos/config"); r.code != 0 {
 		t.Fatal(r)
 	}
-	if r := asUser("doctor"); strings.Count(r.stderr, "hint:") != 1 || !strings.Contains(r.stderr, " kubeconfig\n") {
-		t.Errorf("without a kubeconfig: want one hint with the talosctl command\n%s", r)
+	for _, args := range [][]string{{"doctor"}, {"failover-test", "--mode", "soft", "--dry-run", "--accept", "apiserver-ready,successor"}} {
+		r := asUser(args...)
+		output := r.stdout + r.stderr
+		if strings.Count(output, "$ talosctl -n 10.5.0.2 kubeconfig\n") != 1 || strings.Contains(output, "Lease") {
+			t.Errorf("without a kubeconfig: want one hint with the talosctl command\n%s", r)
+		}
+		if args[0] == "failover-test" {
+			asUser(append(args, "-o", "json")...).assertOutput(t, r.code, `"locked": "machine"`)
+		}
 	}
 
 	kubeconfig := lab.readKubeconfig()
@@ -43,17 +51,29 @@ func TestDefaultConfigurationFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := asUser("doctor")
-	if r.assertOutput(t, 0, "3/3 API servers ready"); r.stderr != "" {
+	if r.assertOutput(t, 0, "3/3 API servers ready"); strings.Contains(r.stdout, "hint:") {
 		t.Errorf("want no hint\n%s", r)
 	}
 	lab.assertAuthenticatedDrill(asUser(append(quickFlags, "--mode", "soft")...))
+
+	// An empty /tmp hides the drill's lock file, as if the power were cut from another host.
+	drill := lab.start("", append(slices.Clone(tolerantFlags), "--mode", "soft", "--baseline", "10m")...)
+	drill.waitForStderr("Probing ")
+	r = lab.run("unshare", "--mount", "sh", "-c", `cd "$0" && exec 3<"$(command -v vipctl)" && mount -t tmpfs tmpfs /tmp &&
+		HOME=/proc/self/cwd KUBECONFIG= exec bash -c 'exec -a vipctl /proc/self/fd/3 power off cp-1 --yes'`, home)
+	if r.code != 4 || !strings.Contains(r.stderr, "has been running on this cluster") {
+		t.Errorf("want the Lease to block a power cut\n%s", r)
+	}
+	drill.signal(syscall.SIGINT)
+	drill.wait()
 }
 
 // assertAuthenticatedDrill checks that a drill held the Lease, verified /readyz and measured an idle watch.
 func (l *testLab) assertAuthenticatedDrill(r result) {
 	l.t.Helper()
-	drill := l.checkReport(0, r).Drills[0]
-	if strings.Contains(r.stderr, "hint:") || strings.Contains(r.stderr, "Lease") {
+	doc := l.checkReport(0, r)
+	drill := doc.Drills[0]
+	if doc.Locked != report.LockedCluster {
 		l.t.Errorf("want a drill that holds the Lease\n%s", r)
 	}
 	if drill.IdleWatch == nil || drill.IdleWatch.FromAtSeconds == nil {
@@ -82,9 +102,9 @@ func (l *testLab) talosCA() []byte {
 	return []byte(l.sh(`sed -n 's/^ *ca: //p' "$TALOSCONFIG" | head -n 1 | base64 -d`).stdout)
 }
 
-// TestSlowResponsesAreNoOutage delays the network so that a TCP probe succeeds, but a request for /readyz, which needs
+// TestSlowResponsesAreNotOutages delays the network so that a TCP probe succeeds, but a request for /readyz, which needs
 // three round trips, takes longer than --probe-timeout.
-func TestSlowResponsesAreNoOutage(t *testing.T) {
+func TestSlowResponsesAreNotOutages(t *testing.T) {
 	t.Parallel()
 	reserveDrillSlot(t)
 	lab := newLab(t, "--lease-ttl", "5s")

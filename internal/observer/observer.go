@@ -75,9 +75,9 @@ func (o *Observer) IsAuthenticated(nodes []cluster.Node) bool {
 }
 
 // KubeconfigHint returns a hint with the command that provides Kubernetes credentials for the given purpose. It returns
-// no lines if there already is a kubeconfig, or if no node could provide one.
+// no lines if there already is a kubeconfig, or if no kube-apiserver responded.
 func (o *Observer) KubeconfigHint(snap *cluster.Snapshot, purpose string) []string {
-	i := slices.IndexFunc(snap.Nodes, func(n cluster.Node) bool { return n.Reachable.Known() && n.Via == "" })
+	i := slices.IndexFunc(snap.Nodes, func(n cluster.Node) bool { return n.Reachable.Known() && n.Via == "" && n.APIServer.Value.Answered })
 	if i < 0 || o.Kube.HasKubeconfig() {
 		return nil
 	}

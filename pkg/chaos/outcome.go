@@ -209,7 +209,7 @@ func Measure(probes []Probe, target string, cfg outage.Config) {
 			}))
 		}
 	}
-	pace := cfg.Interval
+	pace, timeout := cfg.Interval, cfg.Timeout
 	for i := range probes {
 		p := &probes[i]
 		cfg := proberConfig(p.Name, p.Node, target, cfg)
@@ -217,7 +217,7 @@ func Measure(probes []Probe, target string, cfg outage.Config) {
 			p.Measurement = outage.Measure(p.Samples, cfg)
 			continue
 		}
-		samples, excused := excludeSharedFailures(p.Samples, nodeFailures, pace)
+		samples, excused := excludeSharedFailures(p.Samples, nodeFailures, pace, timeout)
 		p.Measurement, p.Excused = measureFailover(samples, cfg), excused
 		if p.isTooImprecise(cfg) {
 			p.State = outage.Inconclusive
@@ -280,12 +280,16 @@ func (p *Probe) isTooImprecise(cfg outage.Config) bool {
 //
 // nodeFailures holds one list per undisrupted node, with the node's failed samples and its suspect samples,
 // which prove neither success nor failure. Each of these samples is widened by pace on both sides. Otherwise
-// two probes that are refused immediately would never overlap.
-func excludeSharedFailures(samples []outage.Sample, nodeFailures [][]outage.Sample, pace time.Duration) (marked []outage.Sample, excused int) {
+// two probes that are refused immediately would never overlap. A request that waits longer than the timeout of a
+// node's probe counts only for that timeout, so that an unrelated lost probe does not excuse it.
+func excludeSharedFailures(samples []outage.Sample, nodeFailures [][]outage.Sample, pace, timeout time.Duration) (marked []outage.Sample, excused int) {
 	marked = slices.Clone(samples)
 	for i, s := range marked {
 		if s.Result == outage.OK || s.Suspect {
 			continue
+		}
+		if s.Done-s.Sent >= RequestTimeout {
+			s.Done = s.Sent + timeout
 		}
 		overlaps := func(o outage.Sample) bool { return o.Sent-pace <= s.Done && s.Sent <= o.Done+pace }
 		failed := func(o outage.Sample) bool { return !o.Suspect && overlaps(o) }

@@ -199,7 +199,7 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 	if err := pause.For(ctx, r.Baseline+r.Timeout+r.Interval); err != nil {
 		return err
 	}
-	samples, _ := excludeSharedFailures(r.vipProber.Samples(from), r.abnormalSamplesOfOtherNodes(from), r.Interval)
+	samples, _ := excludeSharedFailures(r.vipProber.Samples(from), r.abnormalSamplesOfOtherNodes(from), r.Interval, r.Timeout)
 	var good, failed int
 	for _, s := range samples {
 		switch {

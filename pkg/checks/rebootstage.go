@@ -6,16 +6,15 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules"
-	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/vip"
 )
 
 // RebootStage describes the progress of a planned reboot that was requested at the given time, as in "cp-1 is
-// rebooting". It returns "" once the node's etcd member and kube-apiserver are serving. It also returns "" if another
-// node is unreachable, because the reboot does not explain that.
+// rebooting". It returns "" once the node's etcd member and kube-apiserver are serving. It also returns "" if there is
+// a failure that the reboot does not explain.
 func (a *Assessment) RebootStage(node string, requested time.Time) string {
 	n := a.Snapshot.Node(node)
-	isOtherUnreachable := func(other cluster.Node) bool { return other.Name != node && !other.Reachable.Known() }
-	if n == nil || slices.ContainsFunc(a.Snapshot.Nodes, isOtherUnreachable) {
+	if n == nil || a.hasFailureBesides(node) {
 		return ""
 	}
 	switch {
@@ -30,4 +29,15 @@ func (a *Assessment) RebootStage(node string, requested time.Time) string {
 	default:
 		return ""
 	}
+}
+
+// hasFailureBesides reports whether a VIP has two owners, or another node, its etcd or its kube-apiserver is down.
+func (a *Assessment) hasFailureBesides(node string) bool {
+	for _, other := range a.Snapshot.Each() {
+		isDown := !other.Reachable.Known() || analysis.IsEtcdStopped(other) || a.diagnosis.EvaluateAPIServer(other).Serves == rules.Fail
+		if other.Name != node && isDown {
+			return true
+		}
+	}
+	return slices.ContainsFunc(a.VIPs, func(v VIP) bool { return v.Verdict == vip.SplitBrain })
 }

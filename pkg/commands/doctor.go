@@ -133,7 +133,7 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 				if i > 0 {
 					fmt.Fprintln(f.Streams.Out)
 				}
-				if err := writeMarkdownAsText(f.Streams.Out, f.Streams.Width(), "The check `"+id+"` passes if this statement is true: "+docs.CheckSection(id)); err != nil {
+				if err := writeMarkdownAsText(f.Streams.Out, f.Streams.Width(), "The check `"+id+"` verifies: "+docs.CheckSection(id)); err != nil {
 					return err
 				}
 			}
@@ -173,8 +173,8 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 			reason = doc.Problems[0].What
 		}
 		if code == cli.ExitOK || err != nil || !waitForRetry(ctx, f.Streams, deadline, reason, &lastReason) {
-			if live != nil && f.IsTableOutput() && slices.ContainsFunc(assessment.Snapshot.Nodes, requiresCredentials) {
-				f.Streams.WriteLines(live.KubeconfigHint(assessment.Snapshot, "verify that the kube-apiservers are ready"))
+			if live != nil && slices.ContainsFunc(assessment.Snapshot.Nodes, requiresCredentials) {
+				doc.Hint = live.KubeconfigHint(assessment.Snapshot, "verify that the kube-apiservers are ready")
 			}
 			return doc, code, err // err is set if --save failed or every Talos node is unreachable
 		}

@@ -34,9 +34,8 @@ type Client struct {
 	// LeaseDuration is how long the Lease of a crashed drill blocks other drills. The minimum is one minute.
 	LeaseDuration time.Duration
 
-	cfg      *Config
-	accepted *sync.Map               // the candidate (*Config) that the server at each address (netip.Addr) accepted
-	adopted  *atomic.Pointer[Config] // the candidate that belongs to this cluster
+	cfg     *Config
+	adopted *atomic.Pointer[Config] // the candidate that belongs to this cluster
 
 	timeout   time.Duration
 	port      uint16    // the default for addresses that are not in ports
@@ -60,7 +59,6 @@ func New(cfg *Config, timeout time.Duration) (*Client, error) {
 	}
 	return &Client{
 		cfg:       cfg,
-		accepted:  &sync.Map{},
 		adopted:   &atomic.Pointer[Config]{},
 		timeout:   timeout,
 		port:      Port,
@@ -108,16 +106,22 @@ func resolveEndpoint(ctx context.Context, server string) *cluster.Endpoint {
 // Look probes one kube-apiserver for its certificate and its /readyz status. A failure is reported in the
 // Error field of the result.
 func (c *Client) Look(ctx context.Context, at netip.AddrPort) cluster.APIServer {
-	return c.probeWithServerName(ctx, at, at.Addr().String())
+	return c.probeWithServerName(ctx, at, at.Addr().String()).APIServer
+}
+
+// probeResult is the result of a request for /readyz.
+type probeResult struct {
+	cluster.APIServer
+	accepted *Config // the candidate whose credentials the server accepted, or nil
 }
 
 // probeWithServerName is like Look, but sends a server name. A proxy can route by that name, and a server can
 // select its certificate by it.
-func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, name string) cluster.APIServer {
+func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, name string) probeResult {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	started := time.Now()
-	var server cluster.APIServer
+	var server probeResult
 	if err := c.probe(ctx, at, name, &server); err != nil {
 		why := classifyError(ctx, at, started, err)
 		server.Reason, server.Error = why.Reason, why.Detail
@@ -127,7 +131,7 @@ func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, nam
 
 // probe fills in the certificate and /readyz status of a server. It dials the connection itself, because an
 // http.Transport would keep connecting after the timeout.
-func (c *Client) probe(ctx context.Context, at netip.AddrPort, name string, server *cluster.APIServer) error {
+func (c *Client) probe(ctx context.Context, at netip.AddrPort, name string, server *probeResult) error {
 	var credentials *Config
 	config := &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // the certificate is inspected, not trusted
@@ -167,7 +171,7 @@ func (c *Client) probe(ctx context.Context, at netip.AddrPort, name string, serv
 	server.Answered, server.Status, server.Clock = true, resp.StatusCode, clockOffset(resp, sent, time.Since(sent))
 	_ = resp.Body.Close() // only the status matters
 	if credentials.isDiscovered && resp.StatusCode != http.StatusUnauthorized {
-		c.accepted.Store(at.Addr(), credentials)
+		server.accepted = credentials
 	}
 	return nil
 }
@@ -214,14 +218,12 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 				return
 			}
 			if v := snap.VIP(about.Addr); v != nil && about.VIP {
-				v.APIServer, v.Apid = cluster.Got(server), apid
+				v.APIServer, v.Apid = cluster.Got(server.APIServer), apid
 			}
 			for i := range snap.Nodes {
 				if n := &snap.Nodes[i]; n.Addr == about.Addr && !about.VIP {
-					n.APIServer, n.Apid = cluster.Got(server), apid
-					if n.Reachable.Known() && n.Via == "" {
-						c.adoptContextOf(n.Addr)
-					}
+					n.APIServer, n.Apid = cluster.Got(server.APIServer), apid
+					c.adopt(server.accepted, n)
 				}
 			}
 		}
@@ -230,22 +232,22 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 
 // queryServer reads the certificate of a kube-apiserver and, if readyz is true, its readiness. It uses at
 // most half of the timeout, to leave time for querying apid.
-func (c *Client) queryServer(ctx context.Context, at netip.AddrPort, readyz, isVIP bool) (server cluster.APIServer) {
+func (c *Client) queryServer(ctx context.Context, at netip.AddrPort, readyz, isVIP bool) (server probeResult) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout/2)
 	defer cancel()
 	if !readyz {
 		cert := cluster.See(c.Certificate(ctx, at))
 		if !cert.Known() {
-			return cluster.APIServer{Reason: cert.Reason, Error: cert.Detail}
+			return probeResult{APIServer: cluster.APIServer{Reason: cert.Reason, Error: cert.Detail}}
 		}
-		return cluster.APIServer{Certificate: cert.Value}
+		return probeResult{APIServer: cluster.APIServer{Certificate: cert.Value}}
 	}
 	if !isVIP {
-		return c.Look(ctx, at)
+		return c.probeWithServerName(ctx, at, at.Addr().String())
 	}
 	lost := make(chan int, 1)
 	go func() { lost <- countLostConnections(ctx, at) }()
-	server = c.Look(ctx, at)
+	server.APIServer = c.Look(ctx, at)
 	server.Tried, server.Lost = connections, <-lost
 	return server
 }

@@ -50,7 +50,7 @@ func (e *ConfigError) Unwrap() error { return e.Err }
 
 // Hint returns a suggestion for fixing the error.
 func (e *ConfigError) Hint() string {
-	return "specify a valid file with --kubeconfig or KUBECONFIG, or unset both to skip the checks that need a kubeconfig"
+	return "specify a valid file with --kubeconfig or KUBECONFIG, or unset both to use ~/.kube/config"
 }
 
 // Load reads the kubeconfig at the path in flag, or the files in $KUBECONFIG. If both are empty, it returns
@@ -67,11 +67,15 @@ func Load(flag string) (*Config, error) {
 	if err := checkReadable(files); err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
-	merged, err := (&clientcmd.ClientConfigLoadingRules{Precedence: files}).Load()
+	loader := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(&clientcmd.ClientConfigLoadingRules{Precedence: files}, nil)
+	merged, err := loader.RawConfig()
+	if err == nil {
+		err = checkCredentialFiles(&merged, merged.CurrentContext)
+	}
 	if err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
-	cfg, err := loadContext(path, merged, merged.CurrentContext)
+	cfg, err := loadContext(path, loader)
 	if err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
@@ -80,11 +84,8 @@ func Load(flag string) (*Config, error) {
 
 // loadContext reads the server, CA and credentials of a context. It never runs an exec plugin, because a probe must
 // not open a browser.
-func loadContext(path string, file *clientcmdapi.Config, name string) (*Config, error) {
-	if err := checkCredentialFiles(file, name); err != nil {
-		return nil, err
-	}
-	full, err := clientcmd.NewNonInteractiveClientConfig(*file, name, &clientcmd.ConfigOverrides{}, nil).ClientConfig()
+func loadContext(path string, loader clientcmd.ClientConfig) (*Config, error) {
+	full, err := loader.ClientConfig()
 	if err != nil && strings.Contains(err.Error(), "proxy-url") { // the URL may contain a password
 		return nil, errors.New("invalid proxy-url")
 	}

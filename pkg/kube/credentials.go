@@ -4,12 +4,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net/netip"
 	"strings"
 	"time"
 	"unicode"
 
 	"github.com/vipctl/vipctl/internal/util/userfile"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // serviceName is in the certificate of every kube-apiserver. The cluster's CA also signs the certificates of other
@@ -24,11 +24,11 @@ func (c *Client) config() *Config {
 	return c.cfg
 }
 
-// adoptContextOf adopts the context that the kube-apiserver at a node's address accepted, if there is one. Another
-// cluster can respond on a VIP or on the address of a missing node, so the node must have responded to the Talos API.
-func (c *Client) adoptContextOf(node netip.Addr) {
-	if accepted, ok := c.accepted.Load(node); ok {
-		c.adopted.CompareAndSwap(nil, accepted.(*Config))
+// adopt adopts the candidate that a node's kube-apiserver accepted, which may be nil. Another cluster can respond on a VIP
+// or on the address of a missing node, so the node must have responded to the Talos API directly.
+func (c *Client) adopt(candidate *Config, n *cluster.Node) {
+	if n.Reachable.Known() && n.Via == "" {
+		c.adopted.CompareAndSwap(nil, candidate)
 	}
 }
 

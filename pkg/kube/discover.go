@@ -11,8 +11,8 @@ import (
 )
 
 // LoadDefault reads ~/.kube/config, which can have contexts for any number of clusters. A Client starts anonymous,
-// and adopts the first context whose CA verifies the kube-apiserver of a control plane node. The current context is
-// tried first, as kubectl would use it.
+// and adopts the first context whose CA verifies the kube-apiserver of a control plane node. Client certificates are
+// tried before tokens, whose expiry is unknown. Among each kind, the current context is first.
 //
 // The user did not ask vipctl to read the file, so an unusable file or context is ignored.
 func LoadDefault() *Config {
@@ -28,24 +28,27 @@ func LoadDefault() *Config {
 	if err != nil {
 		return &Config{}
 	}
-	// A client certificate, which talosctl issues, precedes a token, which may have expired.
-	var current, withCertificate, withToken []*Config
-	for _, name := range slices.Sorted(maps.Keys(file.Contexts)) {
-		candidate, err := loadContext(path, file, name)
+	names := slices.Sorted(maps.Keys(file.Contexts))
+	if i := slices.Index(names, file.CurrentContext); i > 0 {
+		names[0], names[i] = names[i], names[0]
+	}
+	var withCertificate, withToken []*Config
+	for _, name := range names {
+		if checkCredentialFiles(file, name) != nil {
+			continue
+		}
+		candidate, err := loadContext(path, clientcmd.NewNonInteractiveClientConfig(*file, name, &clientcmd.ConfigOverrides{}, nil))
 		if err != nil || !candidate.isAdoptable() {
 			continue
 		}
 		candidate.isDiscovered = true
-		switch {
-		case name == file.CurrentContext:
-			current = append(current, candidate)
-		case candidate.usesToken():
+		if candidate.usesToken() {
 			withToken = append(withToken, candidate)
-		default:
+		} else {
 			withCertificate = append(withCertificate, candidate)
 		}
 	}
-	return &Config{candidates: slices.Concat(current, withCertificate, withToken)}
+	return &Config{candidates: append(withCertificate, withToken...)}
 }
 
 // isAdoptable reports whether a context has a CA, and credentials that work without a plugin.

@@ -144,12 +144,12 @@ func TestDefaultKubeconfig(t *testing.T) {
 		},
 		{
 			name:         "the current context is preferred",
-			contexts:     map[string]testContext{"admin": admin, "current": token(ours, "developer")},
+			contexts:     map[string]testContext{"a": token(ours, "other"), "current": token(ours, "developer")},
 			wantReceived: "Bearer developer", wantAdopted: true,
 		},
 		{
 			name:         "a certificate is preferred to a token",
-			contexts:     map[string]testContext{"a": token(ours, "developer"), "b": admin},
+			contexts:     map[string]testContext{"current": token(ours, "revoked"), "other": admin},
 			wantReceived: "admin", wantAdopted: true,
 		},
 		{

@@ -29,7 +29,7 @@ func (c *Client) AskEndpoint(ctx context.Context, snap *cluster.Snapshot) {
 		})
 	}
 	if at := snap.ClusterEndpoint; at != nil && len(at.Addresses) > 0 && !slices.ContainsFunc(at.Addresses, isProbed) {
-		snap.EndpointServer = cluster.Got(c.probeWithServerName(ctx, netip.AddrPortFrom(at.Addresses[0], urlPort(endpoint)), at.ServerName))
+		snap.EndpointServer = cluster.Got(c.probeWithServerName(ctx, netip.AddrPortFrom(at.Addresses[0], urlPort(endpoint)), at.ServerName).APIServer)
 	}
 	if k := snap.Kubeconfig; k != nil && k.Name != endpoint && len(k.Addresses) > 0 && k.ServerName != "*" {
 		k.Certificate = c.probeWithServerName(ctx, netip.AddrPortFrom(k.Addresses[0], urlPort(k.Name)), k.ServerName).Certificate

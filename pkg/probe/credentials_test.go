@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 type staticToken string
@@ -53,6 +55,17 @@ func TestOnlyVerifiedServersReceiveCredentials(t *testing.T) {
 				t.Errorf("requests (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestExpiredTokenIsNotAnOutage(t *testing.T) {
+	config := &tls.Config{VerifyConnection: func(tls.ConnectionState) error { return nil }}
+	for code, want := range map[int]outage.Result{401: outage.OK, 403: outage.BadStatus, 500: outage.BadStatus} {
+		addr := startAPIServer(t, newCertificate(t), status(code))
+		prober := API{Addr: addr, TLS: config, Token: staticToken("expired"), Authenticated: true}
+		if got, _ := prober.Probe(t.Context()); got != want {
+			t.Errorf("status %d: result = %s; want %s", code, got, want)
+		}
 	}
 }
 

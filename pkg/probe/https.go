@@ -33,7 +33,8 @@ type TokenSource interface {
 // verified.
 type HTTPS struct {
 	Addr netip.AddrPort
-	// Hosts identifies the node that responded. An unknown certificate yields outage.WrongHost.
+	// Hosts identifies the node that responded. An unknown certificate yields outage.WrongHost, unless TLS
+	// verifies it.
 	Hosts *Hosts
 	// Node is the name of the node that Addr belongs to, or "" if Addr is a VIP. If Node is set, the server's
 	// certificate is recorded in Hosts under this name.
@@ -62,11 +63,17 @@ func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
 	if p.Node != "" {
 		p.Hosts.Store(conn.certificate, p.Node)
 	}
-	name, known := p.Hosts.await(ctx, conn.certificate)
-	if !known {
-		return outage.WrongHost, ""
+	result := conn.checkReadyz(p.Token, p.Authenticated)
+	if name, known := p.Hosts.Load(conn.certificate); known {
+		return result, name.(string)
 	}
-	return conn.checkReadyz(p.Token, p.Authenticated), name
+	if conn.isVerified { // a node of the cluster has a new certificate
+		return result, ""
+	}
+	if name, known := p.Hosts.await(ctx, conn.certificate); known {
+		return result, name
+	}
+	return outage.WrongHost, ""
 }
 
 // API probes a kube-apiserver like HTTPS, but leaves identifying the node to the caller. Instead of a node
@@ -165,7 +172,8 @@ func (c *tlsConn) checkReadyz(tokens TokenSource, authenticated bool) outage.Res
 	}
 	_ = resp.Body.Close()
 	denied := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
-	if resp.StatusCode == http.StatusOK || (denied && !authenticated) {
+	mayHaveExpired := resp.StatusCode == http.StatusUnauthorized && request.Header.Get("Authorization") != "" // a token can expire at any time
+	if resp.StatusCode == http.StatusOK || mayHaveExpired || (denied && !authenticated) {
 		return outage.OK
 	}
 	return outage.BadStatus

@@ -34,6 +34,7 @@ func (d *DoctorReport) Grids(wide bool) []Grid {
 	if !listsChecks && d.Verdict != checks.Fail {
 		closing.Footer = d.describeUnchecked()
 	}
+	closing.Footer = append(closing.Footer, d.Hint...)
 	grids = append(grids, closing)
 	return append(grids, d.timelineGrids()...)
 }

@@ -158,6 +158,8 @@ type DoctorReport struct {
 	Unchecked []checks.Unchecked `json:"unchecked,omitempty"`
 	// Timeline lists the past events and log messages. It is present only with --since.
 	Timeline *checks.Timeline `json:"timeline,omitempty"`
+	// Hint holds the lines that follow the table output. It is not encoded.
+	Hint []string `json:"-"`
 
 	results []checks.Result // current check IDs only
 	summary []checks.Line   // the summary rows of the table output

@@ -103,7 +103,7 @@ func TestAPIOutages(t *testing.T) {
 		want   []string // the data in the only line, or nil for no line
 	}{
 		{"together with the VIP", []Window{window(0.1, 52.6)}, nil},
-		{"the first response is slow", []Window{window(0.1, 54.9)}, nil},
+		{"a slow request is in flight", []Window{window(-2.5, 52.6)}, nil},
 		{"a request in flight during a move", []Window{window(30, 30.1), window(99.9, 100.1)}, nil},
 		{"after the failover", []Window{window(0.1, 52.6), window(68, 70)}, []string{" 2s", "+68s"}},
 		{"outlasting the VIP", []Window{window(0.1, 60.1)}, []string{" 60s", "+0.1s"}},

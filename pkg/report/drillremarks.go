@@ -9,6 +9,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // maxClosingLines is the number of lines below the table of a drill or roll, except with -o wide.
@@ -17,14 +18,14 @@ const maxClosingLines = 3
 // closingLines returns the lines below the result table. The last line points to the full report, unless failures
 // need all the lines.
 func (r *DrillReport) closingLines() []string {
-	lines := slices.Concat(r.errorLines(), r.remarks(Drill.failureLines))
+	lines := slices.Concat(r.remarks(Drill.actionLines), r.errorLines(), r.remarks(Drill.otherFailureLines))
 	if resume := r.resumeLine(); resume != "" {
 		lines = append(lines[:min(len(lines), maxClosingLines-1)], resume)
 	}
 	if len(lines) >= maxClosingLines {
 		return lines[:maxClosingLines]
 	}
-	lines = slices.Concat(lines, r.dryRunLines(), r.remarks(Drill.surprises), r.rollLines(), describeStalls(r.Drills))
+	lines = slices.Concat(lines, r.dryRunLines(), r.remarks(Drill.additionalOutageLines), r.remarks(Drill.explanationLines), r.rollLines(), describeStalls(r.Drills))
 	if r.RunID == "" || r.DryRun {
 		return lines[:min(len(lines), maxClosingLines)]
 	}
@@ -110,8 +111,20 @@ func (r *DrillReport) resumeLine() string {
 // failureAndNoteLines returns everything to report about a drill, most severe first.
 func (d Drill) failureAndNoteLines() []string { return append(d.failureMessages(), d.notes()...) }
 
-// failureLines returns the failures of a drill, and the next step.
-func (d Drill) failureLines() []string { return append(d.failureMessages(), d.hintLines()...) }
+// actionLines returns the main failure and the next step of a drill that ended the run.
+func (d Drill) actionLines() []string {
+	failures := d.failureMessages()
+	if !d.Result.Stops() || len(failures) == 0 {
+		return nil
+	}
+	return append(failures[:1], d.hintLines()...)
+}
+
+// otherFailureLines returns the failures and the hint that actionLines omits.
+func (d Drill) otherFailureLines() []string {
+	urgent := d.actionLines()
+	return slices.DeleteFunc(append(d.failureMessages(), d.hintLines()...), func(line string) bool { return slices.Contains(urgent, line) })
+}
 
 func (d Drill) hintLines() []string {
 	if d.Hint == "" {
@@ -122,22 +135,26 @@ func (d Drill) hintLines() []string {
 
 // notes returns everything to report about a drill except its failures.
 func (d Drill) notes() []string {
-	lines := append(d.hintLines(), d.surprises()...)
+	lines := slices.Concat(d.hintLines(), d.explanationLines(), d.additionalOutageLines())
 	if d.MovedByAgent != nil && d.Cause != "" {
 		lines = text.AppendUnique(lines, d.Cause)
 	}
 	return lines
 }
 
-// surprises explains an unexpected downtime, and reports any additional outages.
-func (d Drill) surprises() (lines []string) {
-	if explanation := d.explainDowntime(); explanation != "" {
-		lines = append(lines, explanation)
-	}
+// additionalOutageLines reports the outages other than the failover.
+func (d Drill) additionalOutageLines() []string {
 	if d.Outage == nil {
-		return lines
+		return nil
 	}
-	return slices.Concat(lines, describeOutages("The VIP was also down", d.Outage.Interruptions), d.describeAPIOutages())
+	return append(describeOutages("The VIP was also down", d.Outage.Interruptions), d.describeAPIOutages()...)
+}
+
+func (d Drill) explanationLines() []string {
+	if explanation := d.explainDowntime(); explanation != "" {
+		return []string{explanation}
+	}
+	return nil
 }
 
 // explainDowntime returns "" if the downtime needs no explanation.
@@ -150,8 +167,8 @@ func (d Drill) explainDowntime() string {
 	}
 	wasReleased := slices.ContainsFunc(d.Phases, func(p Phase) bool { return p.Name == chaos.AddressGone && p.Node == d.OldOwner })
 	hasMoved := d.NewOwner != "" && d.NewOwner != d.OldOwner
-	if d.Length == chaos.Shorter && hasMoved && !wasReleased { // a monitor's log is not readable from here
-		return "Downtime was shorter than expected. Likely cause: a monitor's fast failover."
+	if d.Length == chaos.Shorter && hasMoved && !wasReleased { // a monitor leaves no evidence in the cluster
+		return "Downtime was shorter than expected, as with fast failover or a shorter lease."
 	}
 	return d.Cause
 }
@@ -169,11 +186,12 @@ func (d Drill) describeAPIOutages() []string {
 			explained = append(explained, Window{FromAtSeconds: phase.AtSeconds, ToAtSeconds: &phase.AtSeconds})
 		}
 	}
-	// The first failed request can predate the outage, and the first successful response can follow it, by the timeout.
-	slack := chaos.RequestTimeout.Seconds()
+	// A failed request can be sent up to its timeout before the outage. /readyz is probed less often than TCP, so the
+	// end of its window is less exact.
+	before, after := chaos.RequestTimeout.Seconds(), outage.Apart.Seconds()
 	isExplained := func(w Window) bool {
 		return slices.ContainsFunc(explained, func(down Window) bool {
-			return down.FromAtSeconds-slack <= w.FromAtSeconds && w.end() <= down.end()+slack
+			return down.FromAtSeconds-before <= w.FromAtSeconds && w.end() <= down.end()+after
 		})
 	}
 	return describeOutages("The Kubernetes API was also unavailable", slices.DeleteFunc(slices.Clone(p.Outage.Windows), isExplained))

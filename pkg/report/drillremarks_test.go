@@ -30,7 +30,7 @@ func TestClosingLines(t *testing.T) {
 		{
 			name:   "a monitor shortens a crash failover",
 			change: crash,
-			want:   []string{"Downtime was shorter than expected. Likely cause: a monitor's fast failover.", fullReport},
+			want:   []string{"Downtime was shorter than expected, as with fast failover or a shorter lease.", fullReport},
 		},
 		{
 			name: "the owner released the VIP before it lost power",

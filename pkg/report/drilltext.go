@@ -187,7 +187,7 @@ func (d Drill) describeFailover() string {
 		return move + "Downtime is unknown."
 	}
 	if d.isUndisrupted() {
-		return move + "No probe failed."
+		return move + "The VIP remained reachable."
 	}
 	return fmt.Sprintf("%sDowntime was %s (expected %s).", move, d.Outage, formatPrediction(d.Predicted))
 }

@@ -58,8 +58,7 @@ func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target str
 
 // withStage labels err with the stage of the target's reboot. The checks would diagnose a booting node as a faulty one.
 func withStage(err error, now *checks.Assessment, before *cluster.Snapshot, target string, rebooted bool) error {
-	isOtherUnreachable := func(n cluster.Node) bool { return n.Name != target && !n.Reachable.Known() }
-	if before == nil || slices.ContainsFunc(now.Snapshot.Nodes, isOtherUnreachable) {
+	if before == nil {
 		return err
 	}
 	if stage := now.RebootStage(target, before.TakenAt); rebooted && stage != "" {

@@ -54,6 +54,11 @@ func TestRebootStages(t *testing.T) {
 			lastFault: snap.TestTime,
 			polls:     []poll{{changes: []snap.Change{off, snap.PoweredOff(3)}}},
 		},
+		{
+			name:      "another etcd member stops during the reboot",
+			lastFault: snap.TestTime,
+			polls:     []poll{{changes: []snap.Change{off, snap.EtcdStopped(3)}}},
+		},
 		{name: "a crash", polls: []poll{{changes: []snap.Change{off}}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

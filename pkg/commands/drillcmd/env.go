@@ -7,7 +7,6 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/observer"
-	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -31,15 +30,6 @@ func connectEnv(ctx context.Context, f *factory.Factory, allVIPs bool) (*drillen
 		return nil, err
 	}
 	return env, nil
-}
-
-// assessCluster queries the cluster as thoroughly as a drill does before its fault.
-func assessCluster(ctx context.Context, f *factory.Factory) (*checks.Assessment, error) {
-	env, err := newEnv(f)
-	if err != nil {
-		return nil, err
-	}
-	return env.CollectAndConfirm(ctx)
 }
 
 // collectNodeSnapshot returns a snapshot with only the facts that the Talos nodes report.

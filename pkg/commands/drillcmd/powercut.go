@@ -5,10 +5,13 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/power"
 )
 
@@ -23,6 +26,7 @@ type powerCut struct {
 	restores   bool              // true for a power cycle
 	seen       checks.Scope      // the warnings that were printed
 	snapshot   *cluster.Snapshot // from the latest check; nil if the cluster is unreachable
+	kube       *kube.Client      // from the latest check, which may have found its credentials
 }
 
 // checkAndConfirm prints the warnings and prompts for confirmation, unless yes is true. The cluster can change while the
@@ -77,7 +81,7 @@ func (c *powerCut) check(ctx context.Context) ([]checks.Blocker, error) {
 
 	var warnings []checks.Blocker
 	node := cluster.Node{Name: name, Machine: cluster.Fact[cluster.Machine]{Detail: "the cluster is unreachable"}}
-	assessment, queryErr := assessCluster(ctx, c.Factory)
+	assessment, queryErr := c.assessCluster(ctx)
 	c.snapshot = nil
 	if queryErr == nil {
 		c.snapshot = assessment.Snapshot
@@ -105,4 +109,26 @@ func (c *powerCut) check(ctx context.Context) ([]checks.Blocker, error) {
 		warnings = append(warnings, checks.Blocker{ID: unverifiedController, Reason: reason})
 	}
 	return warnings, ctx.Err()
+}
+
+// assessCluster queries the cluster as thoroughly as a drill does before its fault.
+func (c *powerCut) assessCluster(ctx context.Context) (*checks.Assessment, error) {
+	env, err := newEnv(c.Factory)
+	if err != nil {
+		return nil, err
+	}
+	c.kube = env.Kube
+	return env.CollectAndConfirm(ctx)
+}
+
+// lockCluster locks the cluster for the power cut. If the cluster is unreachable, nothing is locked.
+func (c *powerCut) lockCluster(ctx context.Context) (unlock func(), err error) {
+	if runstate.ClusterID(c.snapshot) == "" {
+		return func() {}, nil
+	}
+	lock, err := clusterlock.AcquireForPowerCut(ctx, c.kube, c.snapshot, c.controller.node)
+	if err != nil {
+		return nil, err
+	}
+	return lock.Release, nil
 }

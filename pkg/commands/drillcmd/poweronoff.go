@@ -11,11 +11,9 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 const (
@@ -102,16 +100,15 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		if err := cut.checkAndConfirm(cmd.Context(), fmt.Sprintf(consequence, sw.node), yes); err != nil {
 			return err
 		}
-		snapshot := cut.snapshot
 		if len(accept) == 0 { // lock only after the prompt, because the Lease could be lost while waiting for input
-			unlock, err := lockClusterForPowerCut(cmd.Context(), f, snapshot, sw.node)
+			unlock, err := cut.lockCluster(cmd.Context())
 			if err != nil {
 				return err
 			}
 			defer unlock()
 		}
 		if restores {
-			err = cyclePower(cmd.Context(), f, sw, snapshot)
+			err = cyclePower(cmd.Context(), f, sw, cut.snapshot)
 		} else {
 			err = sw.setAndWait(cmd.Context(), false)
 		}
@@ -124,22 +121,6 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 	cmd.Flags().StringSliceVar(&accept, "accept", nil, "set to "+checks.BlockerDrill+" to cut power while a drill or roll is running, which can take two nodes down at once")
 	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return []string{checks.BlockerDrill} }))
 	return cmd
-}
-
-// lockClusterForPowerCut locks the cluster for a power cut. If the cluster is unreachable, nothing is locked.
-func lockClusterForPowerCut(ctx context.Context, f *factory.Factory, snapshot *cluster.Snapshot, node string) (unlock func(), err error) {
-	if runstate.ClusterID(snapshot) == "" {
-		return func() {}, nil
-	}
-	env, err := newEnv(f)
-	if err != nil {
-		return nil, err
-	}
-	lock, err := clusterlock.AcquireForPowerCut(ctx, env.Kube, snapshot, node)
-	if err != nil {
-		return nil, err
-	}
-	return lock.Release, nil
 }
 
 // setAndWait changes a node's power state at the user's request and waits for the controller to confirm the

@@ -91,9 +91,7 @@ func (d *session) withClusterLock(ctx context.Context, do func(context.Context, 
 	}
 	defer unlock()
 	d.doc.Locked = report.LockedCluster
-	if hint := d.KubeconfigHint(d.initial.Snapshot, "block concurrent drills and measure watches"); hint != nil {
-		d.streams.WriteLines(hint)
-	} else if d.leaseFailure != "" {
+	if d.leaseFailure != "" {
 		d.doc.Locked = report.LockedMachine
 	}
 	stop()
@@ -134,7 +132,9 @@ func (d *session) confirmPlan(ctx context.Context, drills []chaos.Drill, plan []
 	for _, node := range d.UnverifiedNodes {
 		d.streams.Errorf("warning: the power controller for %s reports no machine identity. Check that the config file points to the correct machine.", node)
 	}
-	if d.leaseFailure != "" {
+	if hint := d.KubeconfigHint(d.initial.Snapshot, "block drills on other hosts and measure watches"); hint != nil {
+		d.streams.WriteLines(hint)
+	} else if d.leaseFailure != "" {
 		d.streams.Errorf("warning: cannot acquire the Kubernetes Lease: %s. Drills and rolls started on other hosts are not blocked.", d.leaseFailure)
 	}
 	if d.Yes || d.DryRun {
