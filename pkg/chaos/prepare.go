@@ -150,7 +150,7 @@ func (r *run) prepareFault(ctx context.Context) (err error) {
 func (r *run) runBaseline(ctx, observing context.Context) error {
 	r.observation = r.World.Observe(observing, r.before, r.target.Name)
 	r.vipProber = r.observation.Probers[0]
-	if err := r.enterPhase(Baseline, fmt.Sprintf("Preflight checks passed. Probing %s on %s for %s", r.World.VIP, r.before.Owner, text.ExactDuration(r.Baseline))); err != nil {
+	if err := r.enterPhase(Baseline, fmt.Sprintf("Preflight checks passed. Probing %s on %s for a %s baseline", r.World.VIP, r.before.Owner, text.ExactDuration(r.Baseline))); err != nil {
 		return err
 	}
 	if err := r.awaitBaseline(ctx); err != nil {

@@ -180,7 +180,7 @@ func (e *Election) predict(a *Assessment, next int, timing vip.Timing) {
 		e.Predicted.OwnerIsEtcdLeader = new(leads == vip.OwnerLeads)
 	}
 	if leads != vip.OwnerFollows && len(e.Candidates) > next+1 {
-		note("if %s is the etcd leader, a node other than %s may acquire the VIP, because a leader election can reorder the candidates", owner.Hostname, e.Candidates[next].Hostname)
+		note("If %s crashes while it is the etcd leader, the order can change, and a node other than %s may acquire the VIP.", owner.Hostname, e.Candidates[next].Hostname)
 	}
 }
 

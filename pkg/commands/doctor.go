@@ -133,7 +133,7 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 				if i > 0 {
 					fmt.Fprintln(f.Streams.Out)
 				}
-				if err := writeMarkdownAsText(f.Streams.Out, f.Streams.Width(), "The check `"+id+"` verifies: "+docs.CheckSection(id)); err != nil {
+				if err := writeMarkdownAsText(f.Streams.Out, f.Streams.Width(), "Condition that `"+id+"` checks: "+docs.CheckSection(id)); err != nil {
 					return err
 				}
 			}

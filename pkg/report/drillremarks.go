@@ -40,7 +40,7 @@ func (r *DrillReport) wideClosingLines() []string {
 		lines = append(lines, resume)
 	}
 	if r.Directory != "" {
-		lines = append(lines, "Journal and samples: "+r.Directory)
+		lines = append(lines, "Event log and probe samples: "+r.Directory)
 	}
 	return lines
 }

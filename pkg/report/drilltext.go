@@ -24,7 +24,7 @@ func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 			will = "would"
 		}
 		if i > 0 {
-			lines = append(lines, fmt.Sprintf("Drill %d %s %s (downtime %s).", i+1, will, d.Mode.On(cmp.Or(d.Target, "the VIP owner")), downtime))
+			lines = append(lines, fmt.Sprintf("Drill %d %s then %s (expected downtime %s).", i+1, will, d.Mode.On(cmp.Or(d.Target, "the VIP owner")), downtime))
 			continue
 		}
 		if n, err := chaos.SelectTarget(d, now); err == nil {
@@ -187,7 +187,7 @@ func (d Drill) describeFailover() string {
 		return move + "Downtime is unknown."
 	}
 	if d.isUndisrupted() {
-		return move + "The VIP remained reachable."
+		return move + "There was no downtime."
 	}
 	return fmt.Sprintf("%sDowntime was %s (expected %s).", move, d.Outage, formatPrediction(d.Predicted))
 }
@@ -244,7 +244,9 @@ func formatOffset(at float64) string {
 func phaseTitle(name string) string {
 	titles := map[string]string{
 		chaos.AddressGone: "VIP released", chaos.AddressAdded: "VIP acquired", chaos.LeadsEtcd: "etcd leader elected",
-		chaos.ReadyzGood: "/readyz succeeds", chaos.WatchOpen: "watch reopened", chaos.TargetAnswers: "node reachable",
+		chaos.FaultAccepted: "disruption requested", chaos.NeighbourMoved: "local ARP entry updated",
+		chaos.TCPConnects: "TCP connected", chaos.TLSAnswers: "TLS handshake completed",
+		chaos.ReadyzGood: "/readyz succeeded", chaos.WatchOpen: "watch reopened", chaos.TargetAnswers: "node reachable",
 		chaos.ClusterWhole: "cluster recovered",
 	}
 	return cmp.Or(titles[name], name)
@@ -285,7 +287,7 @@ func (d Drill) clientGrid() Grid {
 	g.Rows = append(g.Rows, []string{"idle watches", d.formatIdleWatch()})
 	switch d.KubePrism {
 	case chaos.KubePrismOn:
-		g.Rows = append(g.Rows, []string{"clients behind KubePrism", "not measured (can stall for about 45s)"})
+		g.Rows = append(g.Rows, []string{"KubePrism clients", "not measured (can stall for about 45s)"})
 	case chaos.KubePrismOff:
 		g.Rows = append(g.Rows, []string{"kubelets", "same as kubectl if they use the VIP (KubePrism is off)"})
 	}
@@ -342,7 +344,7 @@ func (d Drill) failureMessages() (lines []string) {
 
 func (d Drill) detailGrids(title string) []Grid {
 	about := Grid{Title: title, Rows: [][]string{
-		{"Expected:", formatPrediction(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Resolution:", formatSeconds(d.ResolutionSeconds)},
+		{"Expected:", formatPrediction(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Resolution:", formatSeconds(d.ResolutionSeconds) + " (a shorter outage may fail no probe)"},
 	}}
 	if d.Outage.isMeasured() {
 		about.Rows = append(about.Rows, []string{"Measured:", formatBounds(d.Outage.LowerSeconds, *d.Outage.UpperSeconds)})
@@ -364,6 +366,7 @@ func (d Drill) detailGrids(title string) []Grid {
 		phases.Footer = append(phases.Footer, fmt.Sprintf("Could not observe %q: %s", phaseTitle(u.Name), u.Why))
 	}
 	probes := Grid{Header: []string{"PROBE", "TARGET", "DOWNTIME", "SAMPLES", "LOST", "LATE", "SUSPECT"}}
+	probes.Footer = []string{"LATE responses arrived after the timeout.", "SUSPECT probes were delayed by this machine and are ignored."}
 	for _, p := range d.Probes {
 		lost := 0
 		if p.Outage != nil {
@@ -372,7 +375,7 @@ func (d Drill) detailGrids(title string) []Grid {
 		probes.Rows = append(probes.Rows, []string{p.Name, p.Target, p.Outage.String(), strconv.Itoa(p.Samples),
 			strconv.Itoa(lost), strconv.Itoa(p.Late), strconv.Itoa(p.Suspect)})
 	}
-	return []Grid{about, d.clusterGrid(), d.clientGrid(), phases, {Drawing: d.timeline().renderText()}, probes}
+	return []Grid{about, d.clusterGrid(), d.clientGrid(), phases, {Drawing: d.timeline().renderText(), Footer: []string{"Legend: - up, x down, = VIP owner or etcd leader"}}, probes}
 }
 
 // resultLabel returns the display name of a result, such as "objective missed".

@@ -139,7 +139,7 @@ func (o *Ownership) sourceGrid() Grid {
 // electionGrid renders the next owner, the election queue, and the expected downtime after a crash.
 func electionGrid(v checks.VIP, wide bool) Grid {
 	e := v.Election
-	g := Grid{Header: []string{"#", "HOST", "ROLE", "LEASE LEFT", "NOTE"}}
+	g := Grid{Header: []string{"#", "NODE", "ROLE", "LEASE LEFT", "NOTE"}}
 	successor := "no node is next in line"
 	for _, c := range e.Candidates {
 		remaining, role := "", c.Role

@@ -46,7 +46,7 @@ func (r *DrillReport) Back() string {
 	last := r.Drills[len(r.Drills)-1]
 	node, owner := last.Target+" is done.", cmp.Or(last.NewOwner, "an unknown node")
 	if back := last.formatRecoveryTime(); back != "" {
-		node = last.Target + " is back after " + back + "."
+		node = last.Target + " was reachable again after " + back + "."
 	}
 	vip := fmt.Sprintf("%s stayed on %s.", r.VIP, owner)
 	if !last.isUndisrupted() {

@@ -25,7 +25,7 @@ var etcdAlarmsCheck = Check{
 	Details: []string{
 		"During an alarm, etcd accepts no writes and grants no leases. The VIP can fail over only to nodes that " +
 			"are already in the election. During a CORRUPT alarm, it cannot fail over at all.",
-		"Only `talosctl etcd alarm disarm` clears an alarm. *Source:* " +
+		"Alarms do not clear automatically. To clear them, run `talosctl etcd alarm disarm`. *Source:* " +
 			"[siderolabs/talos#4888](https://github.com/siderolabs/talos/issues/4888).",
 		"Before Talos 1.9.6, and in 1.10.0, the `os:reader` role cannot read alarms or member status. The check is " +
 			"then skipped, and the result of `vipctl can-i` is unknown. Use the `os:operator` role instead. *Source:* " +
@@ -201,7 +201,7 @@ func describeNearlyFullDatabase(n *cluster.Node) func(scope) message {
 	return func(on scope) message {
 		m := message{
 			Summary: fmt.Sprintf("the etcd database on %s is over 80%% full", on.names()),
-			Impact:  "When the database is full, etcd raises a NOSPACE alarm and accepts no writes. VIP failover is then limited.",
+			Impact:  "When the database is full, etcd raises a NOSPACE alarm and accepts no writes. The VIP can then fail over only to nodes that are already in the election.",
 		}
 		if analysis.IsNearQuotaAfterDefrag(n) {
 			m.Evidence = fmt.Sprintf("Live data takes up more than 80%% of the %d MiB quota.", quotaMiB)

@@ -84,7 +84,7 @@ func evaluateUnresponsiveServer(d *Diagnosis, n *cluster.Node) Server {
 	if hasBadPath && !analysis.IsAPIServerPodUnready(n) { // the network problem has its own symptom
 		return Server{Serves: Unknown}
 	}
-	failure := quoteError("The request failed", n.APIServer.Value.Error)
+	failure := quoteError("The request for /readyz failed", n.APIServer.Value.Error)
 	isRefused := analysis.KubeAPILayerReached(n.APIServer) == analysis.HostReached
 	// If another kube-apiserver is already unready, all of them may be restarting, and the ready status is stale.
 	readyStatus := readinessEvidence(n)

@@ -116,7 +116,7 @@ func allVIPsHandoverSteps(d *Diagnosis, owner *cluster.Node) (steps []remedy.Ste
 func vipHandoverSteps(d *Diagnosis, v *analysis.VIP, owner *cluster.Node) []remedy.Step {
 	switch canResign, reason := d.CanResignFromElection(owner.Name); canResign {
 	case Pass:
-		restart := fix(advise("Restart the kubelet to move %s to another node:", v.Addr), talosctlForNode(owner, "service kubelet restart"))
+		restart := fix(advise("Restart the kubelet, which makes Talos move %s to another node:", v.Addr), talosctlForNode(owner, "service kubelet restart"))
 		return remedy.GuardDisruptiveSteps(remedy.ConfirmedBySnapshot(), quorum.Won, restart...)
 	case Fail:
 		downtime := text.Seconds(d.MaxDowntime(v, owner.Name).Truncate(time.Second))

@@ -13,7 +13,7 @@ func TestNoAdviceToHandOverWithoutEtcd(t *testing.T) {
 		"../owners/partitioned-from-etcd":        "Wait up to 60s for its etcd lease to expire",
 		"../owners/partitioned-and-etcd-timeout": "Wait up to 60s for its etcd lease to expire",
 		"../owners/recently-partitioned":         "vipctl etcd",
-		"apiserver-kill-owner":                   "Restart the kubelet to move 10.5.0.50", // etcd is healthy
+		"apiserver-kill-owner":                   "which makes Talos move 10.5.0.50", // etcd is healthy
 	} {
 		a := checks.Assess(snapshot(t, file))
 		advice := ""

@@ -132,7 +132,7 @@ func (d *session) confirmPlan(ctx context.Context, drills []chaos.Drill, plan []
 	for _, node := range d.UnverifiedNodes {
 		d.streams.Errorf("warning: the power controller for %s reports no machine identity. Check that the config file points to the correct machine.", node)
 	}
-	if hint := d.KubeconfigHint(d.initial.Snapshot, "block drills on other hosts and measure watches"); hint != nil {
+	if hint := d.KubeconfigHint(d.initial.Snapshot, "prevent concurrent drills and measure watch stalls"); hint != nil {
 		d.streams.WriteLines(hint)
 	} else if d.leaseFailure != "" {
 		d.streams.Errorf("warning: cannot acquire the Kubernetes Lease: %s. Drills and rolls started on other hosts are not blocked.", d.leaseFailure)
