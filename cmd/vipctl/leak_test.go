@@ -90,7 +90,7 @@ func TestLabOfAnInterruptedTest(t *testing.T) {
 	if name = strings.TrimSpace(name); !hasLabSocket(t, name) {
 		t.Errorf("there is no lab %q", name)
 	}
-	kill(t, tests.Process.Pid, syscall.SIGINT)
+	kill(t, tests.Process.Pid, syscall.SIGKILL) // SIGINT is ignored if a script runs the tests in the background
 	_ = tests.Wait()
 	for end := time.Now().Add(30 * time.Second); hasLabSocket(t, name) || len(lab.survivors()) > 0; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
