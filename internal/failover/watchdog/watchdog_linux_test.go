@@ -44,7 +44,7 @@ type port struct{ *net.TCPListener }
 func listen(t *testing.T, addr string) *port {
 	t.Helper()
 	var config net.ListenConfig
-	config.SetMultipathTCP(false) // Multipath TCP sockets do not support socket filters
+	config.SetMultipathTCP(false) // Multipath TCP sockets do not support IP_MINTTL
 	l, err := config.Listen(t.Context(), "tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -52,29 +52,21 @@ func listen(t *testing.T, addr string) *port {
 	return &port{TCPListener: l.(*net.TCPListener)}
 }
 
-// dropConnections attaches a socket filter that drops every packet. Established connections are not affected.
-func (p *port) dropConnections(t *testing.T) {
-	t.Helper()
-	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}}
-	p.control(t, func(fd int) error {
-		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
-	})
-}
+// dropConnections requires a TTL that no packet has. Established connections are not affected. A socket filter would
+// require root on recent kernels.
+func (p *port) dropConnections(t *testing.T) { p.setMinimumTTL(t, 255) }
 
-// acceptConnections undoes dropConnections. It fails the test if the port already accepts connections.
-func (p *port) acceptConnections(t *testing.T) {
-	t.Helper()
-	p.control(t, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0) })
-}
+// acceptConnections undoes dropConnections.
+func (p *port) acceptConnections(t *testing.T) { p.setMinimumTTL(t, 0) }
 
-func (p *port) control(t *testing.T, setOption func(fd int) error) {
+func (p *port) setMinimumTTL(t *testing.T, ttl int) {
 	t.Helper()
 	raw, err := p.SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var optionErr error
-	err = raw.Control(func(fd uintptr) { optionErr = setOption(int(fd)) })
+	err = raw.Control(func(fd uintptr) { optionErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_MINTTL, ttl) })
 	if err := errors.Join(err, optionErr); err != nil {
 		t.Fatal(err)
 	}
