@@ -10,7 +10,7 @@ permissions:
 jobs:
   slow:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 270
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
