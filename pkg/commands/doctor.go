@@ -133,13 +133,21 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 				if i > 0 {
 					fmt.Fprintln(f.Streams.Out)
 				}
-				if err := writeMarkdownAsText(f.Streams.Out, f.Streams.Width(), "Condition that `"+id+"` checks: "+docs.CheckSection(id)); err != nil {
+				if err := writeMarkdownAsText(f.Streams.Out, f.Streams.Width(), checkDocumentation(id)); err != nil {
 					return err
 				}
 			}
 			return nil
 		},
 	}
+}
+
+// checkDocumentation returns the documentation of a check as Markdown. A section starts with the check's title, which
+// on its own would read like a result.
+func checkDocumentation(id string) string {
+	all := checks.All()
+	title := all[slices.IndexFunc(all, func(c checks.Check) bool { return c.ID == id })].Title
+	return "The `" + id + "` check verifies that " + title + docs.CheckSection(id)[len(title):]
 }
 
 // run checks one cluster. With --wait, it repeats the checks until they pass.

@@ -55,3 +55,12 @@ func TestExplainPrintsEachStepOnItsOwnLine(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", &narrow, want)
 	}
 }
+
+func TestDocumentationDoesNotReadLikeAResult(t *testing.T) {
+	for _, c := range checks.All() {
+		want := "The `" + c.ID + "` check verifies that " + c.Title + "."
+		if got := checkDocumentation(c.ID); !strings.HasPrefix(got, want) {
+			t.Errorf("the documentation starts with %.100q; want %q", got, want)
+		}
+	}
+}

@@ -24,7 +24,7 @@ func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 			will = "would"
 		}
 		if i > 0 {
-			lines = append(lines, fmt.Sprintf("Drill %d %s then %s (expected downtime %s).", i+1, will, d.Mode.On(cmp.Or(d.Target, "the VIP owner")), downtime))
+			lines = append(lines, fmt.Sprintf("After that, drill %d %s %s (expected downtime %s).", i+1, will, d.Mode.On(cmp.Or(d.Target, "the VIP owner")), downtime))
 			continue
 		}
 		if n, err := chaos.SelectTarget(d, now); err == nil {
@@ -344,7 +344,7 @@ func (d Drill) failureMessages() (lines []string) {
 
 func (d Drill) detailGrids(title string) []Grid {
 	about := Grid{Title: title, Rows: [][]string{
-		{"Expected:", formatPrediction(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Resolution:", formatSeconds(d.ResolutionSeconds) + " (a shorter outage may fail no probe)"},
+		{"Expected:", formatPrediction(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Probe resolution:", formatSeconds(d.ResolutionSeconds) + " (shorter outages may go undetected)"},
 	}}
 	if d.Outage.isMeasured() {
 		about.Rows = append(about.Rows, []string{"Measured:", formatBounds(d.Outage.LowerSeconds, *d.Outage.UpperSeconds)})
@@ -366,7 +366,7 @@ func (d Drill) detailGrids(title string) []Grid {
 		phases.Footer = append(phases.Footer, fmt.Sprintf("Could not observe %q: %s", phaseTitle(u.Name), u.Why))
 	}
 	probes := Grid{Header: []string{"PROBE", "TARGET", "DOWNTIME", "SAMPLES", "LOST", "LATE", "SUSPECT"}}
-	probes.Footer = []string{"LATE responses arrived after the timeout.", "SUSPECT probes were delayed by this machine and are ignored."}
+	probes.Footer = []string{"LATE: responses that arrived after the probe timeout", "SUSPECT: probes that are excluded because of scheduling delays on this machine"}
 	for _, p := range d.Probes {
 		lost := 0
 		if p.Outage != nil {

@@ -141,5 +141,5 @@ func (r *DrillReport) idleWatchHint() string {
 	if r.Roll != nil || isSettleSufficient || !slices.ContainsFunc(r.Drills, endedEarly) {
 		return ""
 	}
-	return fmt.Sprintf("To measure the full stall of idle watches, use --settle %ds.", sufficientSettleSeconds)
+	return fmt.Sprintf("To measure how long idle watches stall, rerun failover-test with --settle %ds.", sufficientSettleSeconds)
 }
