@@ -93,10 +93,10 @@ func nextOwnerFaults() (list []canICase) {
 	return list
 }
 
-// newCanILab starts a lab in which a reboot takes longer than pollTolerance, so that a cluster that depends on the
+// newCanILab starts a lab in which a reboot takes much longer than pollTolerance, so that a cluster that depends on the
 // rebooting node has a measurable outage.
 func newCanILab(t *testing.T, topology string) *testLab {
-	return newLab(t, append([]string{"--lease-ttl", "5s", "--boot-time", "5s"}, strings.Fields(topology)...)...)
+	return newLab(t, append([]string{"--lease-ttl", "5s", "--boot-time", "10s"}, strings.Fields(topology)...)...)
 }
 
 // testCanI injects the fault, if any, on the next owner. It then runs can-i for the owner and reboots the
@@ -142,7 +142,7 @@ func (l *testLab) testCanI(p *canICase, fault, dir string) {
 // faultSettleTime returns how long an operator waits after a fault before running can-i.
 func faultSettleTime(fault string) time.Duration {
 	if strings.HasPrefix(fault, "wrong-link") || strings.HasPrefix(fault, "maintenance") {
-		return 15 * time.Second // these faults reboot the node
+		return 20 * time.Second // these faults reboot the node
 	}
 	return 6 * time.Second // the read timeout of a connection between etcd members, plus a second
 }
