@@ -24,8 +24,8 @@ type failoverOutcome struct {
 	relapse time.Duration
 	owners  []string // the successive VIP owners
 	revoked []string // the owners whose lease a monitor or an agent revoked
-	// wronglyRevoked is an owner whose lease was revoked although it served /readyz to another node before
-	// and after. A kube-apiserver serves /readyz only while its etcd member can reach the leader.
+	// wronglyRevoked is an owner whose lease was revoked although it had the VIP assigned and served /readyz to
+	// another node before and after. A kube-apiserver serves /readyz only while its etcd member can reach the leader.
 	wronglyRevoked string
 	// movesAgain is true if the VIP may move a second time so that all clients learn the new owner. Monitors
 	// do this, whereas agents announce the VIP instead.
@@ -69,10 +69,29 @@ func (o *failoverOutcome) analyzeEvents(events []truth.Event, since time.Duratio
 				continue
 			}
 			isSecondMove := o.movesAgain && len(o.owners) > 1
-			revokedWhileServing = wasServing(owner, e.At) && !isSecondMove
+			revokedWhileServing = wasServing(owner, e.At) && !hadReleasedVIP(events, owner, e.At) && !isSecondMove
 			o.revoked = append(o.revoked, owner)
 		}
 	}
+}
+
+// hadReleasedVIP reports whether a node had been without the VIP for at least a second at the given time. A later
+// removal can be the result of a revocation that the lab has not recorded yet.
+func hadReleasedVIP(events []truth.Event, node string, at time.Duration) bool {
+	hasReleased := false
+	for _, e := range events {
+		if e.Node != node || e.At > at {
+			continue
+		}
+		switch e.Kind {
+		case truth.AddressAdded:
+			hasReleased = false
+		case truth.AddressRemoved:
+			hasReleased = at-e.At >= time.Second
+		default:
+		}
+	}
+	return hasReleased
 }
 
 // The ways in which fast failover can misbehave.
@@ -152,6 +171,16 @@ func TestFailoverOutcomeFromEvents(t *testing.T) {
 		{
 			name: "lease of a serving owner is revoked", events: firstMove, serving: "cp-1",
 			want: failoverOutcome{owners: two, revoked: one, wronglyRevoked: "cp-1"},
+		},
+		{
+			name: "serving owner had removed the address", serving: "cp-1",
+			events: append([]truth.Event{{At: -time.Second, Node: "cp-1", Kind: truth.AddressRemoved}}, firstMove...),
+			want:   failoverOutcome{owners: two, revoked: one},
+		},
+		{
+			name: "serving owner removes the address because of the revocation", serving: "cp-1",
+			events: append([]truth.Event{{At: -time.Millisecond, Node: "cp-1", Kind: truth.AddressRemoved}}, firstMove...),
+			want:   failoverOutcome{owners: two, revoked: one, wronglyRevoked: "cp-1"},
 		},
 		{
 			name: "serving owner resigns", serving: "cp-1",
