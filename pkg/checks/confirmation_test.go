@@ -116,6 +116,13 @@ func TestVIPNeedsConfirmation(t *testing.T) {
 
 // A second snapshot can be required even if the VIP is healthy.
 func TestEtcdNeedsConfirmation(t *testing.T) {
+	closing := func(retransmits uint64) snap.Change {
+		return snap.EditNode(2, func(n *cluster.Node) {
+			c := snap.Connection(2, 3, "FIN_WAIT1")
+			c.Timer, c.Retransmits = "ON", retransmits
+			n.Peers.Value = append(n.Peers.Value, c)
+		})
+	}
 	for _, tt := range []struct {
 		name     string
 		snapshot *cluster.Snapshot
@@ -130,6 +137,8 @@ func TestEtcdNeedsConfirmation(t *testing.T) {
 			want:     true,
 		},
 		{name: "a peer connection is pending", snapshot: snap.Healthy(3, snap.PendingConnections(2, 3, 1)), want: true},
+		{name: "a peer connection has just been closed", snapshot: snap.Healthy(3, closing(0)), want: false},
+		{name: "the close of a peer connection is retransmitted", snapshot: snap.Healthy(3, closing(1)), want: true},
 		{name: "a learner", snapshot: snap.Healthy(4, snap.EditAllMemberLists(snap.LastIsLearner)), want: true},
 		{
 			name:     "a node does not campaign, for no reason",

@@ -86,9 +86,10 @@ func isStalled(c cluster.Connection) bool {
 	return c.State == "ESTABLISHED" && c.Timer == "ON" && c.Retransmits >= manyRetransmits
 }
 
-// isRetransmitting reports whether any data had to be sent again. It is the first sign of a partition.
+// isRetransmitting reports whether data or a close had to be sent again. It is the first sign of a partition. A close
+// alone is not, because connected members close idle connections routinely.
 func isRetransmitting(c cluster.Connection) bool {
-	return c.State == "ESTABLISHED" && c.Retransmits > 0
+	return (c.State == "ESTABLISHED" || isClosing(c)) && c.Retransmits > 0
 }
 
 // isAcknowledged reports whether a connection is known not to be stalled. Older snapshots do not record

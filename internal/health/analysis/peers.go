@@ -126,7 +126,7 @@ func (pc *PeerConnections) canAnyNodeReportConnections() bool {
 func (pc *PeerConnections) MayBePartitioned() bool {
 	return slices.ContainsFunc(pc.candidatePairs(), func(p [2]*Member) bool {
 		now := pair{pc.etcd.index, p[0], p[1]}
-		isWaiting := func(c cluster.Connection) bool { return isOpening(c) || isClosing(c) || isRetransmitting(c) }
+		isWaiting := func(c cluster.Connection) bool { return isOpening(c) || isRetransmitting(c) }
 		return len(now.connections(isWaiting)) > 0 || now.isDisconnected()
 	})
 }
