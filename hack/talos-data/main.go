@@ -33,6 +33,8 @@ import (
 const (
 	dir       = "../../pkg/lint/talos"
 	documents = "documents.json"
+	// legacyKind is the name under which Talos registers the document that has no kind.
+	legacyKind = "v1alpha1"
 )
 
 func main() {
@@ -69,7 +71,7 @@ func generateFiles() (map[string][]byte, error) {
 		Talos      string            `json:"talos"`
 		Kubernetes string            `json:"kubernetes"` // the supported minor versions
 		Kinds      map[string]int    `json:"kinds"`      // the Talos 1.x minor version that added each kind
-		Keys       map[string]string `json:"keys"`       // only for kinds that also exist in older releases
+		Keys       map[string]string `json:"keys"`       // the key paths of each kind
 		Refused    map[string]string `json:"refused"`
 		Values     map[string]string `json:"values"` // enum values by Go type, such as block.FilesystemType
 	}
@@ -84,11 +86,15 @@ func generateFiles() (map[string][]byte, error) {
 	known.Keys, known.Values = make(map[string]string), make(map[string]string)
 	for _, kind := range registeredKinds() {
 		known.Kinds[kind] = cmp.Or(known.Kinds[kind], newest)
-		if document, err := newDocument(kind, "v1alpha1"); err == nil && known.Kinds[kind] < newest {
-			known.Keys[kind] = strings.Join(listKeyPaths(reflect.TypeOf(document), "", known.Values), " ")
+		values := known.Values
+		if known.Kinds[kind] == newest { // lint checks only the keys of a kind that it cannot load
+			values = make(map[string]string)
+		}
+		if document, err := newDocument(kind, "v1alpha1"); err == nil && kind != legacyKind {
+			known.Keys[kind] = strings.Join(listKeyPaths(reflect.TypeOf(document), "", values), " ")
 		}
 	}
-	delete(known.Kinds, "v1alpha1") // the legacy document, which has no kind
+	delete(known.Kinds, legacyKind)
 	known.Refused, err = findConflicts(files[fmt.Sprintf("%s-1.%d.yaml", machine.TypeControlPlane, newest)])
 	if err != nil {
 		return nil, err

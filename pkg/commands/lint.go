@@ -183,6 +183,9 @@ func warnAboutSkippedFiles(streams *cli.Streams, skipped []lint.Left) {
 	for _, key := range keys {
 		first := groups[key][0]
 		reason, command, _ := strings.Cut(first.Why, ": ")
+		if command == "" { // the summary gives the reason
+			continue
+		}
 		if first.IsPartial {
 			first.Name = "parts of " + first.Name
 		}

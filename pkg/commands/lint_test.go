@@ -74,13 +74,13 @@ func TestLint(t *testing.T) {
 			wantStdout: "No problems found in 1 file (VIP 10.5.0.50)",
 		},
 		{line: good + " --config-patch " + inlinePatch, wantCode: 3, wantStdout: "--config-patch:1:38: error: eth0 "},
-		{line: good, wantCode: 0, wantStdout: "1 file.", wantStderr: "$ vipctl lint --vip "},
+		{line: good, wantCode: 0, wantStdout: "1 file, but no VIP", wantStderr: "$ vipctl lint --vip "},
 		{
 			line:       lintCases + "vip-on-two-of-three",
 			wantCode:   3,
 			wantStdout: "vip-on-two-of-three/cp-1.yaml:5:9: error: ",
 		},
-		{line: patchCase, wantCode: 0, wantStdout: "2 files.", wantStderr: "$ vipctl lint --vip "},
+		{line: patchCase, wantCode: 0, wantStdout: "2 files, but no VIP", wantStderr: "$ vipctl lint --vip "},
 		{
 			line:       patchCase + " --config-patch-control-plane @" + patchCase + "/vip",
 			wantCode:   0,
@@ -90,7 +90,7 @@ func TestLint(t *testing.T) {
 		{
 			line:       lintCases + "templates",
 			wantCode:   0,
-			wantStdout: " (in part)",
+			wantStdout: "could not be checked in full",
 			wantStderr: "\n  $ minijinja-cli controlplane.yaml.j2 | vipctl lint -\n",
 		},
 		{line: lintCases + "etcd-election-timeout", wantCode: 0, wantStdout: "[etcd-timeouts]"},
@@ -104,7 +104,7 @@ func TestLint(t *testing.T) {
 		{
 			line:       good + " " + kubernetes + " " + empty,
 			wantCode:   0,
-			wantStdout: " 1 file.",
+			wantStdout: " 1 file, ",
 			wantStderr: "warning: skipped " + kubernetes + ": ",
 		},
 		{line: filepath.Dir(kubernetes), wantCode: 2, wantStderr: filepath.Dir(kubernetes) + "\nhint: "},

@@ -62,7 +62,6 @@ func (g *fileGroup) groupIntoClusters() {
 	}
 	for _, c := range g.clusters {
 		c.hasUnreadableFile, c.talosconfigHosts = c.mayIncludeFileIn(unread), listed
-		g.markTemplateLayers(c)
 		c.recordSameNodeCandidates()
 		g.recordEquivalentLinks(c)
 		c.deriveSettingsFromMachines()

@@ -222,7 +222,8 @@ func checkVIPOnWorker(c *cluster, m *machine, report reportFunc) {
 // checkControlPlaneCount reports a cluster with fewer than three control plane nodes. It runs only if every
 // node has its own configuration, because the count is otherwise unknown.
 func checkControlPlaneCount(c *cluster, report reportFunc) {
-	isComplete := !c.hasUnreadableFile && !c.hasLargerVersion && !slices.ContainsFunc(c.controlPlanes, func(m *machine) bool { return !m.isPerNode || m.isPatch })
+	isPartial := func(m *machine) bool { return !m.isPerNode || m.isPatch || m.isLayered }
+	isComplete := !c.hasUnreadableFile && !c.hasLargerVersion && !slices.ContainsFunc(c.controlPlanes, isPartial)
 	if len(c.vips) == 0 || !isComplete {
 		return
 	}

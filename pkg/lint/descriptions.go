@@ -31,8 +31,8 @@ var descriptions = map[string]string{
 		"later, otherwise note |\n\n" +
 		"Errors caused by a variable or by a blank or redacted secret are not reported. The `machine.install` " +
 		"checks do not apply to cloud platforms. A missing install disk is reported only if the tool's " +
-		"platform is `metal`, which is talhelper's default. lint does not validate the contents of documents " +
-		"that Talos 1.14 added, or the documents that talhelper generates for volumes, firewall rules and " +
+		"platform is `metal`, which is talhelper's default. In the documents that Talos 1.14 added, lint " +
+		"checks only the keys. It does not validate the documents that talhelper generates for volumes, firewall rules and " +
 		"extension services. It examines at most 100 validation errors per machine.\n\n" +
 		"lint warns about two settings that pass validation but can fail at boot:\n\n" +
 		"* `machine.install.disk` or a device in `machine.disks` is not an absolute path.\n" +
@@ -54,11 +54,12 @@ var descriptions = map[string]string{
 		"`--talos`, because `talosctl upgrade` does not update the installer image in the configuration. A " +
 		"document that is newer than the installer image in the same patch is a warning for the same reason.\n\n" +
 		"lint takes the release from `--talos`, the tool's file or the installer image, in that order. A " +
-		"validation rule that only a later release has is a note, or a warning if the files name no release. " +
+		"validation rule that only a later release has is a note. If the files name no release, a rule that " +
+		"only some releases have is a warning. " +
 		"For a release after Talos 1.14, validation errors are warnings and the Kubernetes version is not " +
 		"checked.\n\n" +
-		"lint adds a note if the latest known Talos release would reject some keys. To list them, select that " +
-		"release, as in `vipctl lint --talos v1.14 .`.",
+		"For Talos 1.13, lint adds a note if Talos 1.14 would reject some keys. To list them for any release, " +
+		"run `vipctl lint --talos v1.14 .`.",
 
 	"vip-address": "The VIP must be a plain IP address, without a prefix length. It cannot be a hostname, or the first " +
 		"or last address of a subnet.",
@@ -104,10 +105,11 @@ var descriptions = map[string]string{
 		"about an address that differs from the node's `ipAddress` in the same subnet.",
 
 	"vip-taken": "The VIP must not be the address of a machine or a gateway. lint also warns if another cluster or a " +
-		"Service uses the VIP, or if a Cilium, MetalLB or kube-vip pool could assign it. If a Service uses " +
-		"the VIP, the pool is not reported as well. Disabled pools and pools restricted to certain Services " +
-		"are ignored.",
-
+		"Service uses the VIP, unless the Service forwards to port 6443, the kube-apiserver.\n\n" +
+		"lint warns if a Cilium, MetalLB or kube-vip pool is likely to assign the VIP. It ignores a pool that " +
+		"is disabled or restricted to certain Services. It also ignores a pool that is a subnet of 256 or " +
+		"more addresses or that contains a node address, because such a pool is safe only if each Service " +
+		"requests its address.",
 	"vip-cluster-network": "The VIP and the machine addresses must be outside the pod and service subnets (10.244.0.0/16 and " +
 		"10.96.0.0/12 by default). Talos excludes those subnets when it selects addresses for etcd and the " +
 		"kubelet. The service subnet must not contain the whole pod subnet. lint reports only the first " +

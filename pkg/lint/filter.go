@@ -38,6 +38,7 @@ func (g *fileGroup) filterDocuments(documents []*tree.Node, lenient bool) (list 
 			g.recordRejection(d, "", "the document has no kind")
 			lost = true
 		case schema == nil && (slices.Contains(knownKinds, kind.Text()) || kind.HasPlaceholder()):
+			g.checkKeyPaths(d, "", strings.Fields(latestSchema.Keys[kind.Text()]))
 			list = append(list, d)
 		case schema == nil:
 			g.reportUnknownKind(kind)
@@ -52,6 +53,30 @@ func (g *fileGroup) filterDocuments(documents []*tree.Node, lenient bool) (list 
 		}
 	}
 	return list, lost
+}
+
+// checkKeyPaths reports the unknown keys in a document that is newer than the linked Talos loader. prefix is the path
+// of n. A value without known paths below it accepts any key.
+func (g *fileGroup) checkKeyPaths(n *tree.Node, prefix string, known []string) {
+	for _, item := range n.Items() {
+		g.checkKeyPaths(item, strings.TrimSuffix(prefix, ".")+"[].", known)
+	}
+	var keys []string
+	for _, path := range known {
+		if parentPath(path) == prefix {
+			keys = append(keys, lastKey(path))
+		}
+	}
+	if keys == nil || n.IsDeleteDirective() {
+		return
+	}
+	for i, key := range n.Keys {
+		if slices.Contains(keys, key.Value) {
+			g.checkKeyPaths(n.Children[i], prefix+key.Value+".", known)
+		} else if !key.HasPlaceholder() {
+			g.recordRejection(key, typo.Closest(key.Value, keys), "unknown key %s", prefix+key.Value)
+		}
+	}
 }
 
 func (g *fileGroup) reportUnknownKind(kind *tree.Node) {

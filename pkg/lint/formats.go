@@ -31,6 +31,7 @@ var fileFormats = []fileFormat{
 	{isTalosconfig, func(g *fileGroup, s *source) {
 		g.contexts = append(g.contexts, s.firstDocument().Get("contexts").Values()...)
 	}},
+	{isNodeLayer, (*fileGroup).readNodeLayers},
 	{isMachineConfig, (*fileGroup).readMachineConfig},
 }
 

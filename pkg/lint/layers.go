@@ -1,71 +1,76 @@
 package lint
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// validateLayers reports conflicts between a shared configuration and the node patches in the nodes directory next to
-// it. The findings are warnings, because only a script determines which files are combined.
-func (g *fileGroup) validateLayers() {
-	bases := make(map[string][]*machine) // by directory
-	isBase := func(m *machine) bool { return m.document("").Get("machine", "token").Exists() }
-	for _, m := range g.machines {
-		if m.generatorFile == "" && isBase(m) && !m.isPerNode {
-			bases[m.location] = append(bases[m.location], m)
-		}
+// nodesDirectoryPattern matches the path of a file in a nodes directory, or in a subdirectory that is named after a
+// role. The group is the directory of the shared files.
+var nodesDirectoryPattern = text.LazyRegexp(`^(.*/)?nodes/(?:[a-z-]+/)?[^/]+$`)
+
+func isNodeLayer(s *source) bool {
+	return nodesDirectoryPattern().MatchString(path.Clean(s.Name)) && isMachineConfig(s) && !s.hasMachineToken()
+}
+
+// hasMachineToken reports whether a file has the secret that marks the first layer of a configuration.
+func (s *source) hasMachineToken() bool {
+	return slices.ContainsFunc(s.documents, func(d *tree.Node) bool { return d.Get("machine", "token").Exists() })
+}
+
+// readNodeLayers adds the machine that results from a node's patch and the files next to its nodes directory. A patch
+// without a hostname and a machine type may be one of several for the node, so it is read as a separate patch.
+func (g *fileGroup) readNodeLayers(s *source) {
+	node := readMachine(s.documents[0], s.documents)
+	directory := path.Clean(nodesDirectoryPattern().FindStringSubmatch(path.Clean(s.Name))[1])
+	layers := g.findSharedLayers(directory, node.role)
+	if layers == nil || (!node.hostname.Exists() && node.isPatch) {
+		g.readMachineConfig(s)
+		return
 	}
-	for _, m := range g.machines {
-		i := strings.LastIndex("/"+m.location+"/", "/nodes/")
-		if i < 0 || m.generatorFile != "" || isBase(m) {
+	var patches []*patch
+	for i, layer := range append(layers, s) {
+		layer.consumed = true
+		p := g.patchFromSource(g.renderForRole(layer, node.role), node.at)
+		g.reportDuplicateDocuments(p.documents, i > 0)
+		unescapeDollars(p.documents)
+		patches = append(patches, p)
+	}
+	m := g.addMachine(tool{isLayered: true, layerRole: node.role}, node.at, nil, append(patches, g.patches...))
+	m.location = directory
+}
+
+// findSharedLayers returns the configuration in a directory that has the secrets, followed by the patches that are
+// named after the role. It returns nil unless exactly one configuration fits the role. An unknown role fits all files.
+func (g *fileGroup) findSharedLayers(directory, role string) []*source {
+	var bases, roleLayers []*source
+	for _, s := range g.directories[directory] {
+		if !s.isReadable() || !isMachineConfig(s) {
 			continue
 		}
-		base, file := bases[path.Clean(m.location[:i])], g.opened[path.Clean(m.at.File)]
-		if len(base) == 1 && file != nil {
-			g.validateLayer(base[0], m, newPatch(m.at, file.documents...))
+		shared := readMachine(s.documents[0], s.documents)
+		stem, _, _ := strings.Cut(path.Base(s.Name), ".")
+		fileRole := cmp.Or(shared.role, inferRoleFromName(stem))
+		switch {
+		case shared.isPerNode, role != "" && fileRole != "" && fileRole != role:
+		case s.hasMachineToken():
+			bases = append(bases, s)
+		case fileRole != "" && role == "": // the patch may or may not apply
+			return nil
+		case fileRole != "" && roleFileNamePattern().MatchString(stem):
+			roleLayers = append(roleLayers, s)
 		}
 	}
+	if len(bases) != 1 {
+		return nil
+	}
+	return append(bases, roleLayers...)
 }
 
-// validateLayer reports the conflicts that a node's patch has with the base, but not with itself.
-func (g *fileGroup) validateLayer(base, node *machine, p *patch) {
-	g.reserveMachineMemory(node.at, base.documents, []*patch{p})
-	combined := *base
-	combined.documents = applyPatchesSilently(base.documents, []*patch{p})
-	combined.validated = true // keeps the legacy keys that conflict with documents
-	v := &validator{g: g, m: &combined}
-	v.release, v.isNamed = combined.findRelease()
-	isOfNode := func(c cause) bool { return c.location().File == node.at.File }
-	documents := v.prepareValidation(combined.documents)
-	result := runTalosValidation(documents, v.search.mode)
-	for _, found := range result.violations[:min(len(result.violations), maxViolations)] {
-		if found.document != nil { // a single document is invalid, which the validation of each file reports
-			continue
-		}
-		causes := v.search.findCauses(found, documents, result)
-		own := slices.DeleteFunc(slices.Clone(causes), func(c cause) bool { return !isOfNode(c) })
-		if len(own) > 0 && len(own) < len(causes) && !slices.ContainsFunc(causes, cause.mayHaveUnknownValue) {
-			v.report(diagnosis{violation: found, cause: own[0]}, Warning, " (if this file is applied to "+path.Base(base.at.File)+")")
-		}
-	}
-}
-
-// markTemplateLayers marks the templates that hold only a part of a configuration, so that no rule infers a missing
-// setting from them.
-func (g *fileGroup) markTemplateLayers(c *cluster) {
-	hasLayers := len(c.machines) > 1 && slices.ContainsFunc(c.machines, func(m *machine) bool { return !m.complete })
-	for _, m := range c.machines {
-		if m.hasOmittedBlocks || (hasLayers && g.isTemplate(m.at.File)) {
-			m.isTemplateLayer, m.hasUnreadParts = true, true
-		}
-	}
-}
-
-// mayGetAddressFromTemplate reports whether a template layer may give the nodes of m an address that lint cannot see.
-func (c *cluster) mayGetAddressFromTemplate(m *machine) bool {
-	if m.generatesConfig {
-		return m.isTemplateLayer
-	}
-	return c.hasMachine("template layer", func(o *machine) bool { return o.isTemplateLayer })
-}
+// roleFileNamePattern matches the name of a patch for all nodes of one role.
+var roleFileNamePattern = text.LazyRegexp(`(?i)^(control-?planes?|controllers?|workers?)$`)

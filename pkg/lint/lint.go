@@ -9,11 +9,10 @@
 // and a configuration in another directory with another endpoint and a placeholder for the cluster ID.
 //
 // A configuration is complete if it has a machine type, a CA and an endpoint, and no adjacent template. Only then is a
-// missing setting an error. Nothing is inferred to be missing from a template that has blocks or is one of several
-// layers. A YAML error in a template without blocks is a syntax error, unless an expression is on the same or the
-// preceding line. Any other template that does not parse is skipped. A template is ignored if its rendered result is
-// next to it, or at the matching path outside a templates directory. If a directory has one shared configuration and a
-// nodes directory, each node's patch is applied to that configuration.
+// missing setting an error. Nothing is inferred to be missing from a template that has blocks. A YAML error in a
+// template is a syntax error, unless an expression or a block is on the same or the preceding line. Any other template
+// that does not parse is skipped. A template is ignored if its rendered result is next to it, or at the matching path
+// outside a templates directory.
 //
 // One mistake produces one finding for each place where it occurs. If several rules or machines report the same value,
 // the most severe finding remains.
@@ -79,7 +78,7 @@ type File struct {
 type Left struct {
 	Name string
 	// Why is the reason for skipping the file, in the form "REASON: COMMAND". The command makes the file
-	// readable. Why is "" if the file is unrelated to Talos.
+	// readable, and is empty if none is known. Why is "" if the file is unrelated to Talos.
 	Why string
 	// Found is true if the file was discovered in a directory rather than named by the user.
 	Found bool
@@ -126,14 +125,12 @@ func LintFor(talos string, files, patches []File, read func(name string) ([]byte
 	g.dropRenderedTemplates()
 	for _, form := range fileFormats {
 		for _, s := range g.sources {
-			readable := s.err == nil && s.skipReason == "" && len(s.documents) > 0
-			if readable && !s.consumed && form.matches(s) {
+			if s.isReadable() && !s.consumed && form.matches(s) {
 				s.consumed, s.format = true, form
 				form.read(g, s)
 			}
 		}
 	}
-	g.validateLayers()
 	unused := g.findUnusedPatches()
 	g.groupUsedFilesIntoClusters(unused)
 	g.readServices()
@@ -178,6 +175,7 @@ type fileGroup struct {
 	contexts      []*tree.Node         // talosconfig contexts
 	kubeClusters  []*tree.Node         // kubeconfig cluster entries
 
+	skipped         []Left                       // the missing patches, and the files with unknown addresses
 	patchReferences []patchReference             // from the generator file that is being read
 	trimmed         map[tree.Position]bool       // mappings and lists from which a value was removed before validation, and their entries
 	scriptWords     map[string]map[string]string // by directory, the script that mentions each file name
@@ -232,7 +230,7 @@ func (g *fileGroup) buildResult() *Result {
 		}
 		result.Judged = append(result.Judged, s.Name)
 	}
-	result.addSkippedReferences(g.opened)
+	result.addSkipped(slices.Concat(g.listSkippedReferences(), g.skipped))
 	result.Findings = sortFindings(g.findings, g.rejections, result.Judged)
 	for _, m := range g.machines {
 		for _, v := range m.vips {

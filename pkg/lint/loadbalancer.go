@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// proximity returns the number of leading directories that a node's file shares with the cluster's location.
+// countSharedDirectories returns the number of leading directories that a node's file shares with the cluster's location.
 func (c *cluster) countSharedDirectories(at *tree.Node) int {
 	return countCommonSegments(path.Dir(path.Clean(at.File)), c.location(), "/")
 }
@@ -35,9 +35,9 @@ func (g *fileGroup) readServices() {
 	}
 }
 
-// checkServiceConflicts reports VIPs that a Service requests or that a load balancer pool contains. Manifests
-// do not name their cluster, so each is attributed to the cluster in the closest directory. A pool is ignored
-// if that cluster has a closer pool, or if a Service requests the VIP, which is then the cause.
+// checkServiceConflicts reports VIPs that a Service requests or that a load balancer pool is likely to assign.
+// Manifests do not name their cluster, so each is attributed to the cluster in the closest directory. A pool is ignored
+// if that cluster has a closer pool.
 func checkServiceConflicts(g *fileGroup, report reportFunc) {
 	pools := make(map[string]bool) // the directories that enclose a pool
 	for _, a := range g.services {
@@ -54,15 +54,24 @@ func checkServiceConflicts(g *fileGroup, report reportFunc) {
 					return isCluster && !slices.Contains(other.vips, vip) && other.countSharedDirectories(a.At) >= c.countSharedDirectories(a.At)
 				}
 				switch {
-				case !a.Contains(vip) || slices.ContainsFunc(nearby, mayBelongTo):
+				case !a.Contains(vip) || a.IsAPIServer || slices.ContainsFunc(nearby, mayBelongTo):
 				case a.Pool == "":
 					report(a.At, Warning, "", "VIP %s is also assigned to a Kubernetes Service", vip)
-				case !c.hasCloserPool(a.At, pools) && !c.serviceAddresses[vip]:
+				case c.serviceAddresses[vip]: // the Service is the cause
+				case c.isReservedForServices(a) && !c.hasCloserPool(a.At, pools):
 					report(a.At, Warning, "Exclude "+vip.String()+" from the pool.", "%s contains VIP %s, so the VIP could be assigned to a Service", a.Pool, vip)
 				}
 			}
 		}
 	}
+}
+
+// isReservedForServices reports whether a pool is meant for automatic assignment. A pool that covers the node network
+// would also assign the addresses of the nodes and the router, so its users choose the address of each Service.
+func (c *cluster) isReservedForServices(pool services.Addresses) bool {
+	return !pool.IsWholeSubnet() && !slices.ContainsFunc(limitCandidates(c.machines), func(m *machine) bool {
+		return slices.ContainsFunc(m.knownAddresses(), func(a address) bool { return pool.Contains(a.Addr()) })
+	})
 }
 
 // hasCloserPool reports whether a pool shares more directories with the cluster than the given node does.

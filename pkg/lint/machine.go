@@ -24,7 +24,6 @@ type machine struct {
 	hasJSONPatch     bool   // a JSON patch may modify list items that are in another file
 	hasUnreadParts   bool   // part of the configuration could not be read
 	hasOmittedBlocks bool   // the unread parts include conditional blocks of a template
-	isTemplateLayer  bool   // the file is a template that was read in part or that other files extend
 	isPerNode        bool   // the configuration applies to one specific node
 	clusterID        string // "" if unknown
 	release          int    // minimum Talos 1.x minor version; 0 if unknown
@@ -41,7 +40,6 @@ type machine struct {
 
 	hostname, endpoint          *tree.Node
 	subnets                     map[string][]*tree.Node // pod and service subnets, keyed by "pods" and "services"
-	kubePrismOffAt              *tree.Node              // where KubePrism is disabled or omitted; nil if enabled or unknown
 	etcdSubnets, kubeletSubnets *tree.Node              // subnets from which etcd and the kubelet select an address
 	etcdArgs                    *tree.Node
 	sysctls                     *tree.Node
@@ -114,16 +112,24 @@ func readMachine(at *tree.Node, documents []*tree.Node) *machine {
 // inferMachineType infers the machine type of a single-node patch from its directory name, file name and hostname. A
 // patch with a VIP is assumed to be for a control plane node unless a name suggests a worker.
 func (m *machine) inferMachineType() {
-	if m.isPatch && m.isPerNode {
-		at := m.at
-		names := path.Join(path.Base(path.Dir(at.File)), path.Base(at.File), m.name)
-		switch match := roleNamePattern().FindStringSubmatch(names); {
-		case match != nil && match[1] != "":
-			m.role = worker
-		case match != nil || len(m.vips) > 0:
-			m.role = controlplane
-		}
+	if !m.isPatch || !m.isPerNode {
+		return
 	}
+	m.role = inferRoleFromName(path.Join(path.Base(path.Dir(m.at.File)), path.Base(m.at.File), m.name))
+	if m.role == "" && len(m.vips) > 0 {
+		m.role = controlplane
+	}
+}
+
+// inferRoleFromName returns the machine type that a name suggests, or "".
+func inferRoleFromName(name string) string {
+	switch match := roleNamePattern().FindStringSubmatch(name); {
+	case match == nil:
+		return ""
+	case match[1] != "":
+		return worker
+	}
+	return controlplane
 }
 
 // roleNamePattern matches common names for workers (first group) and control plane nodes.
@@ -182,17 +188,9 @@ func (m *machine) readSettings() {
 	}
 	m.sysctls = m.document("SysctlConfig").Get("params").Or(machine.Get("sysctls"))
 	m.apiPort = m.document("KubeAPIServerConfig").Get("apiPort").Or(cluster.Get("controlPlane", "localAPIServerPort"))
-	features := machine.Get("features")
-	enabled := features.Get("kubePrism", "enabled")
-	platform, installed := parseInstallerImage(machine.Get("install", "image").Text())
+	platform, _ := parseInstallerImage(machine.Get("install", "image").Text())
 	m.cloud = !slices.Contains([]string{"", bareMetal}, platform)
 	m.hasExternalAddress = suggestsExternalAddress(machine.Get("install", "extraKernelArgs"))
-	predatesKubePrism := installed > 0 && installed < kubePrismRelease
-	// In Talos 1.14 and later, a KubePrismConfig document enables KubePrism.
-	omitted := !enabled.Exists() && m.document("KubePrismConfig") == nil && !predatesKubePrism
-	if enabled.EqualsBool(false) || (m.complete && omitted) {
-		m.kubePrismOffAt = enabled.Or(features).Or(m.at)
-	}
 	for _, d := range m.documents {
 		kind := d.Get("kind").Text()
 		if kind != "" {
@@ -303,9 +301,10 @@ func (m *machine) addConnectionAddresses(at *tree.Node) {
 const unlessSetElsewhere = " (ignore this if another file or patch adds the setting)"
 
 // reportMissingSetting reports a missing setting. The finding is an error for a complete configuration. Otherwise it
-// is a warning, because another file may supply the setting. Nothing is reported for a template layer.
+// is a warning, because another file may supply the setting. Nothing is reported for a template with
+// omitted blocks.
 func (m *machine) reportMissingSetting(report reportFunc, at *tree.Node, fix, message string) {
-	if m.isTemplateLayer {
+	if m.hasOmittedBlocks {
 		return
 	}
 	severity := Error
@@ -333,6 +332,20 @@ func (m *machine) addressesIfAllKnown() []address {
 		return nil
 	}
 	return m.knownAddresses()
+}
+
+// findUnknownAddress returns a VIP or a static address that is a variable or is encrypted, or nil.
+func (m *machine) findUnknownAddress() *tree.Node {
+	var values []*tree.Node
+	for _, v := range m.vips {
+		values = append(values, v.at)
+	}
+	for _, l := range m.links {
+		if addresses := l.definition.Get("addresses"); addresses != nil {
+			values = append(values, addresses.Scalars()...)
+		}
+	}
+	return find(values, (*tree.Node).HasPlaceholder)
 }
 
 // findVIP returns the machine's VIP with this address, or nil.

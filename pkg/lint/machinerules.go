@@ -21,14 +21,22 @@ func checkKubePrism(c *cluster, m *machine, report reportFunc) {
 	setByPatch := c.hasMachine("KubePrism patch", func(o *machine) bool {
 		return o.isPatch && (o.document("KubePrismConfig") != nil || o.document("").Get("machine", "features", "kubePrism").Exists())
 	})
-	if m.kubePrismOffAt == nil || setByPatch || !c.hasVIP(m.endpointHost()) {
+	features := m.document("").Get("machine", "features")
+	enabled := features.Get("kubePrism", "enabled")
+	_, installed := parseInstallerImage(m.installerImage().Text())
+	predatesKubePrism := installed > 0 && installed < kubePrismRelease
+	// In Talos 1.14 and later, a KubePrismConfig document enables KubePrism.
+	isWhole := m.complete && m.document("").Get("machine", "ca").Exists()
+	isOmitted := isWhole && !enabled.Exists() && m.document("KubePrismConfig") == nil && !predatesKubePrism
+	isOff := enabled.EqualsBool(false) || isOmitted
+	if !isOff || setByPatch || !c.hasVIP(m.endpointHost()) {
 		return
 	}
 	fix := "machine:\n  features:\n    kubePrism:\n      enabled: true\n      port: 7445"
 	if m.release >= kubeDocumentsRelease {
 		fix = "apiVersion: v1alpha1\nkind: KubePrismConfig\nport: 7445"
 	}
-	report(m.kubePrismOffAt, Warning, fix, "KubePrism is disabled, so workers cannot reach the Kubernetes API while the VIP is down")
+	report(enabled.Or(features).Or(m.at), Warning, fix, "KubePrism is disabled, so workers cannot reach the Kubernetes API while the VIP is down")
 }
 
 // checkEtcdConfigured reports a VIP in a configuration without etcd, such as the output of talosctl gen
@@ -43,6 +51,14 @@ func checkEtcdConfigured(c *cluster, m *machine, report reportFunc) {
 			m.reportMissingSetting(report, v.at, "", m.name+" cannot acquire the VIP because the node does not run etcd")
 		}
 	}
+}
+
+// mayGetAddressFromTemplate reports whether an omitted block of a template may give the nodes of m an address.
+func (c *cluster) mayGetAddressFromTemplate(m *machine) bool {
+	if m.generatesConfig || m.isLayered {
+		return m.hasOmittedBlocks
+	}
+	return c.hasMachine("omitted blocks", func(o *machine) bool { return o.hasOmittedBlocks })
 }
 
 // addressesOfTargetNodes returns the addresses of the nodes that m applies to, which is every node for a shared

@@ -50,7 +50,7 @@ func (s *source) readAsTemplate() {
 	}
 	masked, isPartial := omitConditionalLines(marked)
 	documents, err := parse(s.Name, []byte(masked))
-	if !isPartial && s.isLiteralError(err, marked) {
+	if s.isLiteralError(err, marked, masked) {
 		s.err = err
 		return
 	}
@@ -66,24 +66,62 @@ func (s *source) readAsTemplate() {
 	s.documents, s.err, s.isMasked = documents, nil, true
 }
 
-// isLiteralError reports whether a YAML error in a masked Talos template is independent of the expressions. The parser
-// can stop one line after a mistake, so neither the error's line nor the preceding line may have an expression.
-func (s *source) isLiteralError(err *syntaxError, marked string) bool {
+// isLiteralError reports whether every rendering of a Talos template has the YAML error of its masked text. The parser
+// can stop one line after a mistake, so masking must have changed neither the error's line nor the preceding line.
+func (s *source) isLiteralError(err *syntaxError, marked, masked string) bool {
 	name := path.Base(s.Name)
 	isYAML := strings.Contains(name, ".yaml") || strings.Contains(name, ".yml")
 	if err == nil || err.isTemplate || !isYAML || !talosContentPattern().Match(s.Data) {
 		return false
 	}
-	lines := strings.Split(marked, "\n")
-	for i := min(err.Line, len(lines)) - 1; i >= 0; i-- {
-		if strings.Contains(lines[i], valueMark) {
+	if strings.Contains(marked, conditionalMark) && strings.Contains(err.Reason, "anchor") { // a block may define the anchor
+		return false
+	}
+	before, after := strings.Split(marked, "\n"), strings.Split(masked, "\n")
+	for i := min(err.Line, len(before)) - 1; i >= 0; i-- {
+		if before[i] != after[i] {
 			return false
 		}
-		if _, hasContent := nestingLevel(lines[i]); hasContent && i < err.Line-1 {
+		if _, hasContent := nestingLevel(before[i]); hasContent && i < err.Line-1 {
 			break
 		}
 	}
 	return true
+}
+
+// roleBlockPattern matches a Jinja block for control plane nodes that contains no other statement, such as
+// {% if ENV.IS_CONTROLLER %}. The groups are the text for control plane nodes and the text for workers.
+var roleBlockPattern = text.LazyRegexp(`(?i)\{%[- ]*if +` +
+	`(?:(?:ENV\.)?(?:is_)?control(?:ler|_?plane)(?: *\| *\w+)*(?: *== *["']true["'])?|[\w.]+ *== *["']controlplane["'])` +
+	`[- ]*%\}((?:[^{]|\{[^%])*)(?:\{%[- ]*else[- ]*%\}((?:[^{]|\{[^%])*))?\{%[- ]*endif[- ]*%\}`)
+
+// renderForRole returns a template with its blocks for control plane nodes resolved for a machine type. The result has
+// the same line numbers. Any other file is returned unchanged.
+func (g *fileGroup) renderForRole(s *source, role string) *source {
+	if role == "" || !s.isMasked {
+		return s
+	}
+	if rendering := s.renderings[role]; rendering != nil {
+		return rendering
+	}
+	data := roleBlockPattern().ReplaceAllFunc(s.Data, func(block []byte) []byte {
+		branches := roleBlockPattern().FindSubmatch(block)
+		blank := func(branch []byte) []byte { return bytes.Repeat([]byte("\n"), bytes.Count(branch, []byte("\n"))) }
+		if role == controlplane {
+			return slices.Concat(branches[1], blank(branches[2]))
+		}
+		return slices.Concat(blank(branches[1]), branches[2])
+	})
+	rendering := loadSource(File{Name: s.Name, Data: data})
+	if rendering.err != nil && rendering.err.isTemplate {
+		return s
+	}
+	g.reserveMemoryForSource(rendering)
+	if s.renderings == nil {
+		s.renderings = make(map[string]*source)
+	}
+	s.renderings[role], s.partialReason = rendering, rendering.partialReason
+	return rendering
 }
 
 // maskTags replaces each expression with a placeholder, and marks each line that a block touches. It returns false if

@@ -77,28 +77,31 @@ func TestNodePatchConflictsWithSharedTemplate(t *testing.T) {
 	const (
 		document = "---\napiVersion: v1alpha1\nname: bond0\nkind: "
 		base     = "machine:\n  token: {{ token }}\n" + document + "BondConfig\nlinks: [eth0]\nbondMode: active-backup\n"
-		address  = "\naddresses: [{address: 10.5.0.2/24}]\n"
+		address  = "\naddresses: [{address: 10.5.0.2/24}]\n---\nmachine: {type: worker}\n"
 	)
-	expectDirectory(t, files{"base.yaml.j2": base, "nodes/a.yaml": document + "LinkConfig" + address}, "nodes/a.yaml:3: warning: invalid")
+	expectDirectory(t, files{"base.yaml.j2": base, "nodes/a.yaml": document + "LinkConfig" + address}, "nodes/a.yaml:3: error: invalid")
 	expectDirectory(t, files{"base.yaml.j2": base, "nodes/a.yaml": document + "BondConfig" + address})
 }
 
-func TestTemplateLayerMayAddAddress(t *testing.T) {
+func TestOmittedBlockMayAddAddress(t *testing.T) {
 	const (
 		subnets = "machine:\n  kubelet:\n    nodeIP: {validSubnets: [10.5.0.0/24]}\n"
 		node    = "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth1\naddresses: [{address: 10.9.0.2/24}]\n---\nmachine: {type: worker}\n"
 	)
 	expectDirectory(t, files{"base.yaml": subnets, "nodes/a.yaml": node}, "base.yaml:3: error: subnets-only-vip")
-	for _, rest := range []string{"  token: {{ token }}\n", "{% if a %}\n  token: a\n{% endif %}\n"} {
-		expectDirectory(t, files{"base.yaml.j2": subnets + rest, "nodes/a.yaml": node})
-	}
+	const block = "{% if a %}\n  network: {}\n{% endif %}\n"
+	expectDirectory(t, files{"base.yaml.j2": subnets + block, "nodes/a.yaml": node})
+	expectDirectory(t, files{"base.yaml.j2": subnets + "  token: a\n" + block, "nodes/a.yaml": node})
 }
 
 func TestReportsYAMLErrorInTemplate(t *testing.T) {
 	const start = "machine:\n  token: {{ token }}\n  install:\n    disk: /dev/sda\n"
 	expectDirectory(t, files{"cp.yaml.j2": start + "  install:\n    wipe: true\n"}, "cp.yaml.j2:5: error: syntax")
 	expectDirectory(t, files{"cp.yaml.j2": start + "      wipe: true\n"}, "cp.yaml.j2:5: error: syntax")
+	const loop = "  sysfs:\n{% for cpu in cpus %}\n    cpu{{ cpu }}: performance\n{% endfor %}\n"
+	expectDirectory(t, files{"cp.yaml.j2": start + "      wipe: true\n" + loop}, "cp.yaml.j2:5: error: syntax")
 	// The rendered text may be valid.
+	expectDirectory(t, files{"cp.yaml.j2": start + "{% if a %}\n  time: &time {}\n{% endif %}\n  sysfs: {}\n  kubelet: *time\n"})
 	expectDirectory(t, files{"cp.yaml.j2": start + "  kubelet: {{ anchor }}\n\n    image: kubelet\n"})
 	expectDirectory(t, files{"cp.yaml.j2": start + "{% include 'separator' %}\nmachine: {}\n"})
 }

@@ -61,11 +61,11 @@ func (g *fileGroup) parseInlinePatch(at *tree.Node) *patch {
 // loadPatchFile loads the patch file with the given name. A relative name is resolved against the directory
 // of the referencing file, and then against the working directory.
 func (g *fileGroup) loadPatchFile(at *tree.Node, name string) *patch {
-	if at.HasPlaceholder() {
-		return &patch{at: at, missing: true}
-	}
 	dir := path.Dir(at.File)
 	beside := path.Join(dir, name)
+	if at.HasPlaceholder() {
+		return g.skipPatch(at, beside, "the name of the patch is a variable")
+	}
 	source, err := g.openReferencedFile(beside)
 	if path.IsAbs(name) || err != nil {
 		if other, otherErr := g.openReferencedFile(name); otherErr == nil {
@@ -92,6 +92,12 @@ func (g *fileGroup) loadPatchFile(at *tree.Node, name string) *patch {
 		reason := strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:]) // strip the path from the error message
 		g.patchReferences = append(g.patchReferences, patchReference{at: at, name: name, failure: cmp.Or(reason, "unknown error")})
 	}
+	return g.skipPatch(at, beside, "the patch is missing")
+}
+
+// skipPatch records that a patch file was not checked, and returns a missing patch.
+func (g *fileGroup) skipPatch(at *tree.Node, name, reason string) *patch {
+	g.skipped = append(g.skipped, Left{Name: name, Why: reason + ": ", Found: true})
 	return &patch{at: at, missing: true}
 }
 
@@ -145,7 +151,7 @@ func (g *fileGroup) mergeDocument(t tool, documents []*tree.Node, change *tree.N
 	at := slices.IndexFunc(documents, change.HasSameKindAndName)
 	deleted := change.IsDeleteDirective()
 	missing := func(at *tree.Node) {
-		if !t.keepsOriginalLayout { // otherwise, an older Talos release may have generated the entry
+		if !t.keepsOriginalLayout && !t.isLayered { // otherwise, an older Talos release or another patch may add the entry
 			g.recordRejection(at, "", "the patch deletes an entry that does not exist in the configuration")
 		}
 	}

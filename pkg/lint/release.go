@@ -28,6 +28,8 @@ func latestRelease() int { return parseMinorVersion(latestSchema.Talos) }
 type releaseRule struct {
 	message      string // part of the error message
 	since, until int    // the first and last Talos 1.x minor version with the check; 0 means no bound
+	// names, if set, limits the entry to the documents with these names.
+	names []string
 }
 
 // releaseRules comes from a comparison of the error messages in pkg/machinery/config of Talos 1.3 to 1.14. It omits
@@ -37,10 +39,11 @@ var releaseRules = []releaseRule{
 	{message: "etcd config is only allowed on control plane machines", since: 6},
 	{message: "CA key is not allowed on non-controlplane nodes", since: 7},
 	{message: "install disk selector is invalid", since: 9},
-	{message: "] is null", since: 9},
+	{message: "] is null", since: 9, until: 13},
 	{message: "forwardKubeDNSToHost requires hostDNS.enabled", since: 13},
-	{message: "mount spec is invalid for volumeType directory", since: 13},
+	{message: "mount spec is invalid for volumeType directory", since: 13, until: 13},
 	{message: "contains an invalid format verb", since: 13},
+	{message: "volumes are supported", until: 13, names: []string{"ETCD", "CRI", "KUBELET", "LOG"}},
 	{message: "install instructions are required", until: 13},
 	{message: "when .machine.network.kubespan is enabled", until: 13},
 	{message: "cluster discovery service requires", until: 13},
@@ -73,14 +76,19 @@ func (m *machine) findRelease() (release int, isNamed bool) {
 
 // severityForRelease returns the severity of a Talos error for a release, and a suffix for the message. The severity is ""
 // if the release no longer has the check.
-func severityForRelease(message string, release int, isNamed bool) (_ Severity, suffix string) {
+func severityForRelease(found violation, release int, isNamed bool) (_ Severity, suffix string) {
 	var rule releaseRule
-	if i := slices.IndexFunc(releaseRules, func(r releaseRule) bool { return strings.Contains(message, r.message) }); i >= 0 {
-		rule = releaseRules[i]
+	for _, r := range releaseRules {
+		isForDocument := r.names == nil || slices.Contains(r.names, found.document.Get("name").Text())
+		if isForDocument && strings.Contains(found.message, r.message) {
+			rule = r
+		}
 	}
 	switch {
 	case rule.until > 0 && release > rule.until:
 		return "", ""
+	case rule.until > 0 && !isNamed:
+		return Warning, fmt.Sprintf(" (in Talos 1.%d and earlier)", rule.until)
 	case release < rule.since && isNamed:
 		return Note, fmt.Sprintf(" (in Talos 1.%d and later)", rule.since)
 	case release < rule.since:
@@ -100,7 +108,8 @@ func checkInstallerSupport(_ *cluster, m *machine, report reportFunc) {
 	image := m.installerImage()
 	_, version, _ := strings.Cut(image.KnownText(), ":v")
 	release := parseMinorVersion(version)
-	if !m.isPatch || m.version != "" || release == 0 || strings.Contains(version, "-") {
+	isWhole := !m.isPatch && !m.isLayered
+	if isWhole || m.version != "" || release == 0 || strings.Contains(version, "-") {
 		return
 	}
 	for _, d := range m.documents {

@@ -166,7 +166,7 @@ func TestAcceptsTypicalRepositories(t *testing.T) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 		for _, left := range result.Left {
-			if left.Why != "" {
+			if left.Why != "" && !strings.Contains(tt.name, ".gitignore") { // the patch is missing
 				t.Errorf("%s: lint leaves out %+v", tt.name, left)
 			}
 		}
@@ -188,18 +188,18 @@ func TestServicesOfSeveralClusters(t *testing.T) {
 		all  files
 		want []string
 	}{
-		"a single cluster": {files{"talos/cp.yaml": vip("a", "10.5.0.50"), "apps/lb/pool.yaml": pool("10.5.0.0/24")}, []string{"apps/lb/pool.yaml" + contains}},
+		"a single cluster": {files{"talos/cp.yaml": vip("a", "10.5.0.50"), "apps/lb/pool.yaml": pool("10.5.0.48/28")}, []string{"apps/lb/pool.yaml" + contains}},
 		"a folder for each cluster": {files{
-			"a/talos/cp.yaml": vip("a", "10.5.0.50"), "a/apps/pool.yaml": pool("10.5.0.0/24"), "b/talos/cp.yaml": vip("b", "10.6.0.50"), "b/apps/pool.yaml": pool("10.5.0.0/24"),
+			"a/talos/cp.yaml": vip("a", "10.5.0.50"), "a/apps/pool.yaml": pool("10.5.0.48/28"), "b/talos/cp.yaml": vip("b", "10.6.0.50"), "b/apps/pool.yaml": pool("10.5.0.48/28"),
 		}, []string{"a/apps/pool.yaml" + contains}},
-		"folders that do not name the cluster": {files{"talos/a/cp.yaml": vip("a", "10.5.0.50"), "talos/b/cp.yaml": vip("b", "10.6.0.50"), "apps/pool.yaml": pool("10.5.0.0/24")}, nil},
-		"a cluster without Talos":              {files{"a/talos/cp.yaml": vip("a", "10.5.0.50"), "a/apps/pool.yaml": pool("10.5.0.200-10.5.0.250"), "b/apps/pool.yaml": pool("10.5.0.0/24")}, nil},
+		"folders that do not name the cluster": {files{"talos/a/cp.yaml": vip("a", "10.5.0.50"), "talos/b/cp.yaml": vip("b", "10.6.0.50"), "apps/pool.yaml": pool("10.5.0.48/28")}, nil},
+		"a cluster without Talos":              {files{"a/talos/cp.yaml": vip("a", "10.5.0.50"), "a/apps/pool.yaml": pool("10.5.0.200-10.5.0.250"), "b/apps/pool.yaml": pool("10.5.0.48/28")}, nil},
 	} {
 		if got, _ := messages.lintDirectory(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says %q; want %q", name, got, tt.want)
 		}
 	}
-	if _, result := messages.lintDirectory(files{"apps/pool.yaml": pool("10.5.0.0/24")}); len(result.Judged) > 0 {
+	if _, result := messages.lintDirectory(files{"apps/pool.yaml": pool("10.5.0.48/28")}); len(result.Judged) > 0 {
 		t.Errorf("lint judged %q without a configuration of Talos", result.Judged)
 	}
 }
@@ -230,5 +230,60 @@ func TestFollowingAdviceFixesFile(t *testing.T) {
 		if err != nil || len(found) > 0 || !slices.Equal(after.VIPs, []string{"10.5.0.50"}) {
 			t.Errorf("%s: after that lint says %q, with the VIPs %q, of\n%s(%v)", tt.name, found, after.VIPs, text, err)
 		}
+	}
+}
+
+func TestOnlyLikelyServiceConflictsAreReported(t *testing.T) {
+	const (
+		pool    = "apiVersion: metallb.io/v1beta1\nkind: IPAddressPool\nspec: {addresses: [%s]}\n"
+		service = "apiVersion: v1\nkind: Service\nspec: {loadBalancerIP: 10.5.0.50, ports: [%s]}\n"
+	)
+	conflict := []string{"lb.yaml:3: warning: vip-taken"}
+	for _, tt := range []struct {
+		name, manifest string
+		want           []string
+	}{
+		{name: "small pool", manifest: fmt.Sprintf(pool, "10.5.0.40-10.5.0.60"), want: conflict},
+		{name: "pool is a whole subnet", manifest: fmt.Sprintf(pool, "10.5.0.0/24")},
+		{name: "pool contains the nodes", manifest: fmt.Sprintf(pool, "10.5.0.1-10.5.0.254")},
+		{name: "Service for an application", manifest: fmt.Sprintf(service, "{port: 443}"), want: conflict},
+		{name: "Service for the kube-apiserver", manifest: fmt.Sprintf(service, "{port: 443, targetPort: 6443}")},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			all := threeNodeCluster(controlPlane("cp-1", 2))
+			all["lb.yaml"] = tt.manifest
+			expectDirectory(t, all, tt.want...)
+		})
+	}
+}
+
+func TestUncheckedSettingsAreListed(t *testing.T) {
+	const encrypted = "'ENC[AES256_GCM,data:abc,type:str]'"
+	node, talconfig := controlPlane("cp-1", 2), talconfigFor("v1.11.6", "v1.34.3", "")
+	for _, tt := range []struct {
+		name string
+		all  files
+		want []string // the files that were not checked in full
+	}{
+		{name: "literal addresses", all: files{"cp.yaml": node}},
+		{name: "variable VIP", all: files{"cp.yaml": replaceText(node, "10.5.0.50}", "$VIP}")}, want: []string{"cp.yaml"}},
+		{name: "encrypted address", all: files{"cp.yaml": replaceText(node, "10.5.0.2/24", encrypted)}, want: []string{"cp.yaml"}},
+		{
+			name: "patch is ignored by Git",
+			all:  files{"talconfig.yaml": talconfig + "patches: ['@vip.yaml']\n", ".gitignore": "vip.yaml\n"},
+			want: []string{"vip.yaml"},
+		},
+		{
+			name: "patch name is a variable",
+			all:  files{"talconfig.yaml": talconfig + "patches: ['@${SITE}.yaml']\n"},
+			want: []string{"${SITE}.yaml"},
+		},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			_, result := lintDirectory(tt.all)
+			if !slices.Equal(result.Passed, tt.want) || slices.ContainsFunc(result.Left, func(l Left) bool { return l.Why == "" }) {
+				t.Errorf("skipped %+v; want %q, each with a reason", result.Left, tt.want)
+			}
+		})
 	}
 }

@@ -205,16 +205,16 @@ func hasNonZeroValue(n *tree.Node) bool {
 	return n.Text() != "" && n.Text() != "0" && !n.EqualsBool(false)
 }
 
-// checkTalosUpgradeCompatibility adds a note to each generator file for an older Talos release that has keys that the
-// latest release rejects. Users and bots often bump the version in such a file without reviewing the patches.
+// checkTalosUpgradeCompatibility adds a note to each generator file that has keys that the next Talos release
+// rejects, if that release is the latest. Users and bots often bump the version in such a file without reviewing the patches.
 func (g *fileGroup) checkTalosUpgradeCompatibility() {
 	if g.targetVersion != "" {
 		return
 	}
-	isOlder := make(map[string]bool)
+	isOneBehind := make(map[string]bool)
 	for _, m := range g.machines {
-		if 0 < m.release && m.release < latestRelease() && !m.keepsOriginalLayout {
-			isOlder[m.generatorFile] = true
+		if m.release == latestRelease()-1 && !m.keepsOriginalLayout {
+			isOneBehind[m.generatorFile] = true
 		}
 	}
 	isReported := make(map[tree.Position]bool)
@@ -222,7 +222,7 @@ func (g *fileGroup) checkTalosUpgradeCompatibility() {
 		isReported[f.position()] = true
 	}
 	for _, s := range g.sources {
-		if isOlder[s.Name] {
+		if isOneBehind[s.Name] {
 			g.reportKeysRejectedByLatestTalos(s, isReported)
 		}
 	}

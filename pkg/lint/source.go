@@ -24,6 +24,7 @@ type source struct {
 	isMasked   bool   // the file is a template, and documents holds what remains after masking
 	// partialReason is why parts of the file are skipped, in the form of Left.Why.
 	partialReason string
+	renderings    map[string]*source // see renderForRole
 }
 
 // firstDocument returns the first document, or nil if the file is empty.
@@ -33,6 +34,9 @@ func (s *source) firstDocument() *tree.Node {
 	}
 	return s.documents[0]
 }
+
+// isReadable reports whether the file has documents that can be checked.
+func (s *source) isReadable() bool { return s.err == nil && s.skipReason == "" && len(s.documents) > 0 }
 
 // talosContentPattern matches text in one of the supported formats. It identifies templates and other files
 // that cannot be parsed.

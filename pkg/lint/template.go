@@ -90,16 +90,26 @@ func (t language) matchesExtension(name string) bool {
 	return slices.ContainsFunc(t.suffixes, func(suffix string) bool { return strings.HasSuffix(strings.ToLower(name), suffix) })
 }
 
-// addSkippedReferences adds the skipped patches that were not inputs themselves, but that an input references.
-func (r *Result) addSkippedReferences(opened map[string]*source) {
-	listed := make(map[string]bool)
-	for _, name := range r.Passed {
-		listed[name] = true
+// listSkippedReferences returns the skipped patches that an input references.
+func (g *fileGroup) listSkippedReferences() (skipped []Left) {
+	for _, name := range slices.Sorted(maps.Keys(g.opened)) {
+		if s := g.opened[name]; s.referenced && (!s.consumed || s.partialReason != "") {
+			skipped = append(skipped, Left{Name: s.Name, Why: cmp.Or(s.partialReason, s.explainSkip()), Found: true, IsPartial: s.consumed})
+		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(opened)) {
-		if s := opened[name]; s.referenced && (!s.consumed || s.partialReason != "") && !listed[s.Name] {
-			r.Passed = append(r.Passed, s.Name)
-			r.Left = append(r.Left, Left{Name: s.Name, Why: cmp.Or(s.partialReason, s.explainSkip()), Found: true, IsPartial: s.consumed})
+	return skipped
+}
+
+// addSkipped adds the files that are not listed as skipped yet.
+func (r *Result) addSkipped(files []Left) {
+	isListed := make(map[string]bool)
+	for _, name := range r.Passed {
+		isListed[name] = true
+	}
+	for _, file := range files {
+		if !isListed[file.Name] {
+			isListed[file.Name] = true
+			r.Passed, r.Left = append(r.Passed, file.Name), append(r.Left, file)
 		}
 	}
 }

@@ -21,6 +21,10 @@ type tool struct {
 	convertsInterfaces  bool   // the tool converts interface entries to documents for Talos 1.12 and later
 	keepsOriginalLayout bool   // a cluster keeps the configuration layout of the Talos release that created it
 	versionIsLayoutOnly bool   // version selects the configuration layout, and the machines may run a later release
+	// isLayered is true if a script is assumed to merge several files for a node. The script may apply further
+	// patches. layerRole is the machine type of the node, or "" if it is unknown.
+	isLayered bool
+	layerRole string
 	// converted holds the settings that the tool turns into documents which lint does not reproduce, or is nil.
 	converted *tree.Node
 }
@@ -35,12 +39,12 @@ func (g *fileGroup) addMachine(t tool, at *tree.Node, documents []*tree.Node, pa
 	hasUnread = hasUnread || isPartial
 	documents = withoutDeleteDirectives(accepted)
 	isWhole := (t.generatesConfig || unpatched.complete) && !t.keepsOriginalLayout && !hasUnread
-	patches = slices.DeleteFunc(slices.Clone(patches), func(p *patch) bool { return p.only != "" && p.only != unpatched.role })
+	patches = slices.DeleteFunc(slices.Clone(patches), func(p *patch) bool { return p.only != "" && p.only != cmp.Or(t.layerRole, unpatched.role) })
 	documents, lost := g.applyPatches(t, documents, patches, isWhole)
 	m := readMachine(at, documents)
 	t.version = cmp.Or(g.targetVersion, t.version)
 	t.clusterName = cmp.Or(t.clusterName, m.clusterName)
-	m.tool, m.hasUnreadParts, m.complete = t, hasUnread || lost, m.complete || t.generatesConfig
+	m.tool, m.hasUnreadParts, m.complete = t, hasUnread || lost, (m.complete || t.generatesConfig) && !t.isLayered
 	m.hasOmittedBlocks = isPartial || slices.ContainsFunc(patches, func(p *patch) bool { return p.missing && len(p.documents) > 0 })
 	m.location = cmp.Or(t.generatorFile, path.Dir(path.Clean(at.File)))
 	m.cloud = m.cloud || (t.platform != "" && t.platform != bareMetal)
@@ -51,6 +55,9 @@ func (g *fileGroup) addMachine(t tool, at *tree.Node, documents []*tree.Node, pa
 		m.convertInterfacesToDocuments()
 	}
 	g.machines = append(g.machines, m)
+	if at := m.findUnknownAddress(); at != nil {
+		g.skipped = append(g.skipped, Left{Name: at.File, Why: "a VIP or a node address is a variable or is encrypted: ", Found: true, IsPartial: true})
+	}
 	m.hasJSONPatch = !t.generatesConfig && slices.ContainsFunc(patches, func(p *patch) bool { return p.operations != nil })
 	g.validateKnownSettings(m, documents, patches)
 	return m

@@ -37,7 +37,7 @@ type diagnosis struct {
 // validate runs Talos validation. own holds the user's settings if the configuration that they apply to is unknown, and
 // is nil otherwise.
 func (g *fileGroup) validate(m *machine, own []*tree.Node) {
-	if g.reportDuplicateDocuments(m) {
+	if g.reportDuplicateDocuments(m.documents, m.isPatch) {
 		return
 	}
 	if m.typeAt.KnownText() != "" && !isMachineType(m.typeAt.Text()) { // checkMachineType reports the cause
@@ -199,7 +199,11 @@ func (v *validator) attributeViolation(found violation, causes []cause) (diagnos
 			return -3
 		}
 		index := c.mentionIndex(found.message)
-		if index < 0 && c.value.File == v.m.at.File { // a patch is the more likely cause than the file that it modifies
+		isInBase := c.value.File == v.m.at.File
+		if v.m.isLayered { // the machine starts at the node's patch
+			isInBase = !isInBase
+		}
+		if index < 0 && isInBase { // a patch is the more likely cause than the file that it modifies
 			return -2
 		}
 		return index
@@ -275,7 +279,7 @@ func (v *validator) suggestFix(d diagnosis) string {
 
 // report records a diagnosis with at most the given severity. The suffix qualifies a severity below Error.
 func (v *validator) report(d diagnosis, limit Severity, suffix string) {
-	severity, releaseSuffix := severityForRelease(d.message, v.release, v.isNamed)
+	severity, releaseSuffix := severityForRelease(d.violation, v.release, v.isNamed)
 	mayNeedNoDisk := d.isMissing && v.m.platform == "" && strings.Contains(d.message, "install disk")
 	if severity == "" || mayNeedNoDisk {
 		return
@@ -316,9 +320,9 @@ func hasOnlyDeleteDirectives(d *tree.Node) bool { return len(tree.WithoutDeletes
 
 // reportDuplicateDocuments reports documents with the same kind and name, and returns true if there are any. Talos 1.14
 // and later accept duplicates in a patch.
-func (g *fileGroup) reportDuplicateDocuments(m *machine) (hasDuplicates bool) {
+func (g *fileGroup) reportDuplicateDocuments(documents []*tree.Node, isPatch bool) (hasDuplicates bool) {
 	first := make(map[string]*tree.Node)
-	for _, d := range m.documents {
+	for _, d := range documents {
 		if hasOnlyDeleteDirectives(d) {
 			continue
 		}
@@ -329,7 +333,7 @@ func (g *fileGroup) reportDuplicateDocuments(m *machine) (hasDuplicates bool) {
 		if other := first[name]; other != nil {
 			hasDuplicates = true
 			message := fmt.Sprintf("duplicate document %s (first defined on line %d)", name, other.Line)
-			if m.isPatch {
+			if isPatch {
 				g.report(Invalid, d, Warning, "", "%s. Duplicate documents in a patch require Talos 1.14 or later", message)
 			} else {
 				g.recordRejection(d, "", "%s", message)

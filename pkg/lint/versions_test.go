@@ -141,3 +141,31 @@ func listKeyPaths(path string, list []*tree.Node) (paths []string) {
 	}
 	return paths
 }
+
+func TestTalos114Documents(t *testing.T) {
+	const (
+		release = "machine: {install: {disk: /dev/sda, image: ghcr.io/siderolabs/installer:v1.14.1}}\n"
+		header  = "---\napiVersion: v1alpha1\nkind: "
+		volume  = "VolumeConfig\nprovisioning: {maxSize: 8GB}\nname: "
+	)
+	whole := replaceText(controlPlane("cp-1", 2), "  type:", "  ca: {crt: op://talos/crt}\n  install: {disk: /dev/sda, image: 'x/installer:v1.14.1'}\n  type:")
+	for _, tt := range []struct {
+		name, text string
+		want       []string
+	}{
+		{name: "etcd volume", text: whole + header + volume + "ETCD"},
+		{name: "unknown volume", text: whole + header + volume + "DATA", want: []string{"cp.yaml:14: error: invalid"}},
+		{name: "misspelled key", text: release + header + "KubeClusterConfig\nendpiont: https://10.5.0.50:6443", want: []string{"cp.yaml:5: error: invalid"}},
+		{name: "misspelled key in a list", text: release + header + "VethConfig\naddresses: [{adress: 10.5.0.2/24}]", want: []string{"cp.yaml:5: error: invalid"}},
+		{name: "free-form mapping", text: release + header + "KubeletConfig\nconfig: {maxPods: 200}"},
+		{name: "deleted document", text: release + header + "KubeProxyConfig\n$patch: delete"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			got, result := lintDirectory(files{"cp.yaml": tt.text})
+			got = slices.DeleteFunc(got, func(finding string) bool { return !strings.HasSuffix(finding, Invalid) })
+			if !slices.Equal(got, tt.want) {
+				t.Errorf("got %q; want %q\n%+v", got, tt.want, result.Findings)
+			}
+		})
+	}
+}

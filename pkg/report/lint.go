@@ -19,8 +19,8 @@ type LintReport struct {
 	// Files lists the files that were checked. VIPs lists the VIPs that those files configure.
 	Files []string `json:"files"`
 	VIPs  []string `json:"vips"`
-	// Skipped lists the Talos files that could not be checked, such as templates and encrypted files. If there are any,
-	// an empty Findings does not show that the configuration is correct.
+	// Skipped lists the Talos files that could not be checked, such as templates, encrypted files and missing
+	// patches. If there are any, an empty Findings does not show that the configuration is correct.
 	Skipped []LintSkippedFile `json:"skipped,omitempty"`
 	// Incomplete is true if Skipped is not empty.
 	Incomplete bool `json:"incomplete,omitempty"`
@@ -32,7 +32,7 @@ type LintReport struct {
 type LintSkippedFile struct {
 	File   string `json:"file"`
 	Reason string `json:"reason"`
-	// Command is the shell command that renders or decrypts the file.
+	// Command is the shell command that renders or decrypts the file. It is "" if no command is known.
 	Command string `json:"command"`
 	// Partial is true if lint checked the rest of the file.
 	Partial bool `json:"partial,omitempty"`
@@ -72,18 +72,7 @@ func (l *LintReport) Grids(bool) (grids []Grid) {
 			delete(positions, key)
 		}
 	}
-	summary := Grid{Title: l.summary()}
-	if len(l.Skipped) > 0 {
-		var names []string
-		for _, file := range l.Skipped {
-			if file.Partial {
-				file.File += " (in part)"
-			}
-			names = append(names, file.File)
-		}
-		summary.Footer = []string{"  Not checked: " + formatTruncatedList(names)}
-	}
-	return append(grids, summary)
+	return append(grids, Grid{Title: l.summary()})
 }
 
 // formatTruncatedList lists the first items and counts the rest.
@@ -128,7 +117,7 @@ func fixLines(fix lint.Fix) []string {
 }
 
 // summary counts the findings by severity, and names the VIPs that were checked. It never declares the
-// configuration free of problems if a Talos file was skipped.
+// configuration free of problems if a Talos file was skipped or no VIP was checked.
 func (l *LintReport) summary() string {
 	count := make(map[lint.Severity]int)
 	for _, f := range l.Findings {
@@ -144,19 +133,25 @@ func (l *LintReport) summary() string {
 	if len(l.VIPs) > 0 {
 		scope += fmt.Sprintf(" (%s %s)", text.SingularOrPlural(l.VIPs, "VIP", "VIPs"), text.List(l.VIPs))
 	}
-	skipped := text.Count(len(l.Skipped), "Talos file", "Talos files")
-	hasPartial := slices.ContainsFunc(l.Skipped, func(file LintSkippedFile) bool { return file.Partial })
+	outcome := fmt.Sprintf("%s found in %s", cmp.Or(text.List(found), "no problems"), scope)
 	switch {
-	case hasPartial:
-		return fmt.Sprintf("Incomplete check: %s found in %s, but %s could not be checked in full.", cmp.Or(text.List(found), "no problems"), scope, skipped)
-	case len(l.Skipped) > 0 && len(found) > 0:
-		return fmt.Sprintf("Incomplete check: %s found in %s, and %s skipped.", text.List(found), scope, skipped)
 	case len(l.Skipped) > 0:
-		return fmt.Sprintf("Incomplete check: %s passed, but %s could not be checked.", scope, skipped)
+		return fmt.Sprintf("Incomplete check: %s, but %s.", outcome, l.describeSkipped())
 	case len(found) > 0:
-		return fmt.Sprintf("%s found in %s.", text.List(found), scope)
+		return outcome + "."
+	case len(l.VIPs) == 0:
+		return fmt.Sprintf("Incomplete check: %s, but no VIP is configured in the files that lint can read.", outcome)
 	}
-	return fmt.Sprintf("No problems found in %s.", scope)
+	return upperFirst(outcome) + "."
+}
+
+// describeSkipped names the skipped files and the reasons.
+func (l *LintReport) describeSkipped() string {
+	var names, reasons []string
+	for _, file := range l.Skipped {
+		names, reasons = append(names, file.File), text.AppendUnique(reasons, file.Reason)
+	}
+	return fmt.Sprintf("%s could not be checked in full (%s)", formatTruncatedList(names), strings.Join(reasons, "; "))
 }
 
 // formatPosition formats the place of a finding as FILE:LINE:COLUMN. A file name that starts with "::" is prefixed with "./",

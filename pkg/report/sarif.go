@@ -108,7 +108,10 @@ func sarifInvocations(skipped []LintSkippedFile) []sarifInvocation {
 		var at sarifLocation
 		at.Physical.Artifact.URI = fileURI(file.File)
 		at.Physical.Region.Line, at.Physical.Region.Column = 1, 1
-		message := sarifText{Text: file.File + " was not checked: " + file.Reason + "\n\n$ " + file.Command}
+		message := sarifText{Text: file.File + " was not checked: " + file.Reason}
+		if file.Command != "" {
+			message.Text += "\n\n$ " + file.Command
+		}
 		invocation.Notifications = append(invocation.Notifications, sarifNotification{Level: "warning", Message: message, Locations: []sarifLocation{at}})
 	}
 	return []sarifInvocation{invocation}

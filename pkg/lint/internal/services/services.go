@@ -15,7 +15,9 @@ type Addresses struct {
 	// Pool names the load balancer pool that contains the addresses. It is "" if a specific Service requests
 	// them.
 	Pool string
-	text string
+	// IsAPIServer is true if the Service forwards to the kube-apiserver.
+	IsAPIServer bool
+	text        string
 }
 
 // requestKeys lists the keys with which a Service or its Helm values request an address.
@@ -54,7 +56,7 @@ func Find(d *tree.Node) []Addresses {
 func readAddresses(pool string, value *tree.Node) (list []Addresses) {
 	for _, at := range value.AsList() {
 		for text := range strings.SplitSeq(at.Text(), ",") {
-			list = append(list, Addresses{at, pool, strings.TrimSpace(text)})
+			list = append(list, Addresses{At: at, Pool: pool, text: strings.TrimSpace(text)})
 		}
 	}
 	return list
@@ -69,7 +71,8 @@ func readCiliumPool(spec *tree.Node, pool string) (list []Addresses) {
 	for _, block := range spec.Get("blocks").Or(spec.Get("cidrs")).Items() {
 		list = append(list, readAddresses(pool, block.Get("cidr"))...)
 		if start := block.Get("start"); start.Exists() {
-			list = append(list, Addresses{start, pool, start.Text() + "-" + block.Get("stop").Or(start).Text()})
+			stop := block.Get("stop").Or(start)
+			list = append(list, Addresses{At: start, Pool: pool, text: start.Text() + "-" + stop.Text()})
 		}
 	}
 	return list
@@ -93,7 +96,20 @@ func findRequestedAddresses(d *tree.Node) (list []Addresses) {
 			}
 		}
 	})
+	isAPIServer := slices.ContainsFunc(d.Get("spec", "ports").Items(), func(port *tree.Node) bool {
+		return port.Get("targetPort").Or(port.Get("port")).Text() == "6443"
+	})
+	for i := range list {
+		list[i].IsAPIServer = isAPIServer
+	}
 	return list
+}
+
+// IsWholeSubnet reports whether a is a subnet of at least 256 addresses.
+func (a Addresses) IsWholeSubnet() bool {
+	const hostBits = 8
+	subnet, err := netip.ParsePrefix(a.text)
+	return err == nil && subnet.Addr().BitLen()-subnet.Bits() >= hostBits
 }
 
 // Addr returns the address that a Service requests. The result is invalid for a pool and for a variable.
