@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	dir       = "../../pkg/lint/talos"
+	dir       = "../../pkg/lint/internal/schema/talos"
 	documents = "documents.json"
 	// legacyKind is the name under which Talos registers the document that has no kind.
 	legacyKind = "v1alpha1"

@@ -146,7 +146,7 @@ func TestVIPInSharedPatch(t *testing.T) {
 		text := talhelperWith(version, "[]", "  - {hostname: w-1, ipAddress: 10.5.0.21}\n"+patch)
 		_, result := lintDirectory(files{"talconfig.yaml": text})
 		for _, f := range result.Findings {
-			if f.Instead == removeVIP || f.Severity != Note && version == "v1.13.8" {
+			if strings.HasPrefix(f.Instead, "Remove the VIP") || f.Severity != Note && version == "v1.13.8" {
 				t.Errorf("Talos %s: lint says %+v", version, f)
 			}
 		}

@@ -3,7 +3,7 @@ package lint
 import (
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 )
 
 // Fix describes how to resolve a finding. The zero value means that no fix is known.
@@ -32,16 +32,12 @@ var generalAdvice = map[string]string{
 	"etcd-flags":          "correct or remove the flag.",
 }
 
-// instructionPattern matches a Finding.Instead that starts with a sentence. YAML follows if the sentence ends
-// with a colon.
-var instructionPattern = text.LazyRegexp(`^[A-Z][a-z]+ .*(\.$|:\n)`)
-
 // Fix returns the correction in Instead as an instruction, or general advice if Instead is empty.
 func (f Finding) Fix() Fix {
 	switch {
 	case f.Instead == "":
 		return Fix{Advice: generalAdvice[f.ID]}
-	case instructionPattern().MatchString(f.Instead):
+	case finding.InstructionPattern().MatchString(f.Instead):
 		sentence, yaml, _ := strings.Cut(f.Instead, "\n")
 		return Fix{Advice: strings.ToLower(sentence[:1]) + sentence[1:], YAML: yaml}
 	case f.ID == Syntax && strings.Contains(f.Instead, "vipctl lint"):

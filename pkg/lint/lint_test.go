@@ -4,11 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/netip"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 )
 
 // files maps the file names in a directory to their contents.
@@ -547,7 +548,7 @@ func TestFileSelection(t *testing.T) {
 
 // literalFix returns the fix of a finding if the fix is YAML, and "" if it is an instruction.
 func literalFix(f Finding) string {
-	if instructionPattern().MatchString(f.Instead) {
+	if finding.InstructionPattern().MatchString(f.Instead) {
 		return ""
 	}
 	return f.Instead
@@ -741,7 +742,7 @@ func TestLimitsFindingsPerDocument(t *testing.T) {
 		text += fmt.Sprintf("  key%d: x\n", i)
 	}
 	_, result := lintAndFormat(t, files{"a.yaml": text})
-	if n := len(result.Findings); n < 100 || n > 1000 || !strings.Contains(result.Findings[0].What, fmt.Sprint(maxRejections-1)) {
+	if n := len(result.Findings); n < 100 || n > 1000 || !strings.Contains(result.Findings[0].What, "first 499") {
 		t.Errorf("lint has %d findings, the first %+v; want some hundred, and that there are more", n, result.Findings[0])
 	}
 }
@@ -766,20 +767,4 @@ func FuzzLint(f *testing.F) {
 			}
 		}
 	})
-}
-
-func TestReplaceHostWithVIP(t *testing.T) {
-	c := &cluster{vips: []netip.Addr{netip.MustParseAddr("10.5.0.50"), netip.MustParseAddr("2001:db8::50")}}
-	for endpoint, want := range map[string]string{
-		"https://10.5.0.2:6443":          "https://10.5.0.50:6443",
-		"https://10.5.0.2:6443/":         "https://10.5.0.50:6443",
-		"https://[2001:DB8:0::2]:6443":   "https://[2001:db8::50]:6443",
-		"https://[::ffff:10.5.0.2]:6443": "https://10.5.0.50:6443",
-		"https://cp-1.example:6443":      "https://10.5.0.50:6443",
-		"https://10.5.0.2":               "https://10.5.0.50:443",
-	} {
-		if got := c.replaceHostWithVIP(endpoint); got != want {
-			t.Errorf("byVIP(%s) = %s; want %s", endpoint, got, want)
-		}
-	}
 }

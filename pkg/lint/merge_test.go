@@ -2,6 +2,7 @@ package lint
 
 import (
 	"io/fs"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -46,7 +47,8 @@ func TestUnusedPatchCausesNoError(t *testing.T) {
 	} {
 		for setting, want := range map[string]Severity{"": Note, "patches: ['@patches/old.yaml']\n": Error} {
 			_, result := lintDirectory(files{"talos/talconfig.yaml": talhelperFile("v1.11.3", nic, setting), name: patch})
-			if f := find(pointersTo(result.Findings), func(f *Finding) bool { return f.File == name }); f == nil || f.ID != id || f.Severity != want {
+			i := slices.IndexFunc(result.Findings, func(f Finding) bool { return f.File == name })
+			if i < 0 || result.Findings[i].ID != id || result.Findings[i].Severity != want {
 				t.Errorf("%q with %q: got %+v, want a finding %s with severity %s", patch, setting, result.Findings, id, want)
 			}
 		}
@@ -54,13 +56,6 @@ func TestUnusedPatchCausesNoError(t *testing.T) {
 	oldVIP := "machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.11}}]}}\n"
 	talconfig := strings.Replace(talhelperFile("v1.11.3", "{interface: eth0, dhcp: true}"), "10.5.0.50", "api.home.test", 1)
 	expectInDirectory(t, "no effect on other files", files{"talos/talconfig.yaml": talconfig, name: oldVIP})
-}
-
-func pointersTo(findings []Finding) (list []*Finding) {
-	for i := range findings {
-		list = append(list, &findings[i])
-	}
-	return list
 }
 
 func TestListsReferencedTemplateAsSkipped(t *testing.T) {

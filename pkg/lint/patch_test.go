@@ -1,6 +1,8 @@
 package lint
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
@@ -9,6 +11,9 @@ import (
 	talos "github.com/siderolabs/talos/pkg/machinery/config/machine"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+
+	"github.com/vipctl/vipctl/pkg/lint/internal/build"
+	"github.com/vipctl/vipctl/pkg/lint/internal/input"
 )
 
 // TestPatchingMatchesTalos compares patch results with the results of the Talos patcher.
@@ -52,13 +57,16 @@ func TestPatchingMatchesTalos(t *testing.T) {
 			}
 			text = string(want)
 		}
-		base, _ := parse("base", []byte(tt.base))
-		first, _ := parse("first", []byte(eth0))
-		change, _ := parse("patch", []byte(tt.patch))
-		g := &fileGroup{}
-		documents, _ := g.applyPatches(tool{}, base, []*patch{newPatch(first[0], first...), newPatch(change[0], change...)}, true)
-		if got, want := canonicalize(t, tree.Encode(documents...)), canonicalize(t, want); got != want || len(g.rejections) > 0 {
-			t.Errorf("%s makes\n%s\nand Talos's patcher makes\n%s\nrefused: %+v", tt.patch, got, want, g.rejections)
+		base, _ := input.Parse("base", []byte(tt.base))
+		first, _ := input.Parse("first", []byte(eth0))
+		change, _ := input.Parse("patch", []byte(tt.patch))
+		documents := build.ApplyPatchesSilently(base, []*build.Patch{build.NewPatch(first[0], first...), build.NewPatch(change[0], change...)})
+		_, result := lintAndFormat(t, files{"base.yaml": tt.base}, eth0, tt.patch)
+		rejections := slices.DeleteFunc(result.Findings, func(f Finding) bool {
+			return !strings.Contains(f.What, "patch")
+		})
+		if got, want := canonicalize(t, tree.Encode(documents...)), canonicalize(t, want); got != want || len(rejections) > 0 {
+			t.Errorf("%s makes\n%s\nand Talos's patcher makes\n%s\nrefused: %+v", tt.patch, got, want, rejections)
 		}
 	}
 }

@@ -8,6 +8,9 @@ import (
 	talos "github.com/siderolabs/talos/pkg/machinery/config/machine"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+
+	"github.com/vipctl/vipctl/pkg/lint/internal/build"
+	"github.com/vipctl/vipctl/pkg/lint/internal/input"
 )
 
 // TestToleratesUnknownValues covers placeholders and settings that another file supplies.
@@ -68,12 +71,12 @@ func TestToleratesPartialConfigs(t *testing.T) {
 	const legacy = "machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}}\n"
 	const document = "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\n---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n"
 	for release, vip := range map[int]string{9: legacy, 11: legacy, 13: document, 14: document} {
-		documents, err := parse("", []byte(genConfig(t, release, talos.TypeControlPlane)))
-		change, changeErr := parse("", []byte(vip))
+		documents, err := input.Parse("", []byte(genConfig(t, release, talos.TypeControlPlane)))
+		change, changeErr := input.Parse("", []byte(vip))
 		if err != nil || changeErr != nil {
 			t.Fatal(err, changeErr)
 		}
-		documents, _ = (&fileGroup{}).applyPatches(tool{}, documents, []*patch{newPatch(change[0], change...)}, true)
+		documents = build.ApplyPatchesSilently(documents, []*build.Patch{build.NewPatch(change[0], change...)})
 		for i, d := range documents {
 			split := func(name string, rest, layer *tree.Node) {
 				others := slices.Concat(documents[:i], documents[i+1:])

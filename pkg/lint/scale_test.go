@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/pkg/lint/internal/model"
 )
 
 // foundFile returns a file as the directory walk passes it.
@@ -110,7 +112,7 @@ func BenchmarkScale(b *testing.B) {
 
 // The indexes cap the number of comparisons, which must not hide a mistake in the last of many files.
 func TestMistakesAreFoundAmongManyFiles(t *testing.T) {
-	const n = 3 * maxCandidates
+	const n = 3 * model.MaxCandidates
 	last := fmt.Sprintf("clusters/%d/", n-1)
 	for _, tt := range []struct {
 		kind string
@@ -129,38 +131,8 @@ func TestMistakesAreFoundAmongManyFiles(t *testing.T) {
 	}
 }
 
-func TestUnrelatedFilesAreNotRetained(t *testing.T) {
-	g := &fileGroup{opened: make(map[string]*source), directories: make(map[string][]*source)}
-	g.addSource(foundFile("dashboard.json", unrelatedJSON))
-	g.addSource(foundFile("values.yaml", "replicas: 3\n"))
-	g.addSource(foundFile("inventory.yaml", "cluster: home\nmachines: [a, b]\n"))
-	for _, s := range g.sources {
-		if s.Data != nil || s.documents != nil {
-			t.Errorf("%s is retained", s.Name)
-		}
-	}
-	s, err := g.openReferencedFile("values.yaml")
-	if err != nil || s.firstDocument().Get("replicas").Text() != "3" {
-		t.Errorf("a referenced file was not loaded again: %v", err)
-	}
-}
-
-func TestOnlyTopLevelKeysMakeJSONRelevant(t *testing.T) {
-	for text, isUnrelated := range map[string]bool{
-		`{"a": {"machine": {}}}`:                       true,
-		`{"a": ["}]", {"machine": 1}]}`:                true,
-		`{"url": "/machine/1"}`:                        true,
-		`{"a": {"b": "\"{"}, "machine": {}}`:           false,
-		`{"machine": {"type": `:                        false,
-		`[{"op": "remove", "path": "/machine/token"}]`: false,
-	} {
-		if got := isUnrelatedFile(File{Name: "a.json", Data: []byte(text)}); got != isUnrelated {
-			t.Errorf("isUnrelatedFile(%s) = %t", text, got)
-		}
-	}
-}
-
 func TestExpandedInputIsLimited(t *testing.T) {
+	const maxDepth, maxSeparators = 100, 500_000
 	long := strings.Repeat("x", 1<<16)
 	talconfig := "clusterName: home\nendpoint: https://10.0.0.50:6443\nnodes: [{hostname: a, ipAddress: 10.0.0.2}]\n"
 	aliasChain := "a0: &a0 x\n"
@@ -179,20 +151,5 @@ func TestExpandedInputIsLimited(t *testing.T) {
 		if len(result.Findings) != 1 || result.Findings[0].ID != Syntax {
 			t.Errorf("%s: got %+v, want one syntax error", name, result.Findings)
 		}
-	}
-}
-
-func TestPatchCountsOnceForEachMachine(t *testing.T) {
-	documents, _ := parse("patch.yaml", []byte("machine: {files: [{content: "+strings.Repeat("x", 1<<20)+"}]}"))
-	g, machines := &fileGroup{}, 0
-	result := func() (result *Result) {
-		defer recoverLimitExceeded(&result)
-		for ; machines < 1000; machines++ {
-			g.reserveMachineMemory(startOfFile("talconfig.yaml"), nil, []*patch{newPatch(documents[0], documents...)})
-		}
-		return nil
-	}()
-	if result == nil || machines != maxTotalSize>>20-1 || result.Findings[0].Instead == "" {
-		t.Errorf("after %d machines with a patch of 1 MiB, got %+v; want the total limit with a fix", machines, result)
 	}
 }

@@ -14,6 +14,10 @@ import (
 	talos "github.com/siderolabs/talos/pkg/machinery/config/machine"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+
+	"github.com/vipctl/vipctl/pkg/lint/internal/build"
+	"github.com/vipctl/vipctl/pkg/lint/internal/input"
+	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
 )
 
 // genConfig returns the output of talosctl gen config for a release, without real secrets. The output for
@@ -21,11 +25,11 @@ import (
 func genConfig(t *testing.T, release int, kind talos.Type) string {
 	t.Helper()
 	if release == 14 {
-		text, err := talosData.ReadFile("talos/" + kind.String() + "-1.14.yaml")
+		text, err := schema.Data.ReadFile("talos/" + kind.String() + "-1.14.yaml")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.ReplaceAll(string(text), placeholderAddress, "10.5.0.50")
+		return strings.ReplaceAll(string(text), "192.0.2.1", "10.5.0.50")
 	}
 	pair := &x509.PEMEncodedCertificateAndKey{Crt: []byte("none"), Key: []byte("none")}
 	input, err := generate.NewInput("lab", "https://10.5.0.50:6443", "1.33.0", generate.WithSecretsBundle(&secrets.Bundle{
@@ -69,11 +73,11 @@ func TestGeneratedConfigsOfEachRelease(t *testing.T) {
 	} {
 		for release := oldest; release <= newest; release++ {
 			patches := []string{legacyVIP}
-			if release >= multiDocumentRelease {
+			if release >= schema.MultiDocumentRelease {
 				patches = []string{vip}
 			}
 			if patch := tt.patch; patch != "" {
-				if release >= kubeDocumentsRelease && tt.from14 != "" {
+				if release >= schema.KubeDocumentsRelease && tt.from14 != "" {
 					patch = tt.from14
 				}
 				patches = append(patches, patch)
@@ -84,7 +88,7 @@ func TestGeneratedConfigsOfEachRelease(t *testing.T) {
 				if f.ID != "control-planes" {
 					got = append(got, fmt.Sprintf("%s: %s", f.Severity, f.ID))
 				}
-				if strings.Contains(f.Instead, "machine:") && release >= kubeDocumentsRelease {
+				if strings.Contains(f.Instead, "machine:") && release >= schema.KubeDocumentsRelease {
 					t.Errorf("%s, Talos 1.%d: instead %s; want a document", tt.name, release, f.Instead)
 				}
 			}
@@ -114,14 +118,13 @@ func TestJSONPatches(t *testing.T) {
 // TestEmbeddedDataMatchesTalos compares the embedded data with the linked Talos module, for the releases that
 // the module supports. The tests in hack/talos-data cover all releases.
 func TestEmbeddedDataMatchesTalos(t *testing.T) {
-	for release := oldestRelease; release <= 13; release++ {
+	for release := schema.OldestRelease; release <= 13; release++ {
 		for _, kind := range []talos.Type{talos.TypeControlPlane, talos.TypeWorker} {
-			at := tree.Scalar(&tree.Node{}, "https://10.5.0.50:6443")
-			written, err := parse("x", []byte(genConfig(t, release, kind)))
+			written, err := input.Parse("x", []byte(genConfig(t, release, kind)))
 			if err != nil {
 				t.Fatal(err)
 			}
-			documents := generateDefaultConfig(at, fmt.Sprintf("v1.%d.0", release), kind.String(), at)
+			documents := build.LoadBaseConfig(kind.String(), release).Documents
 			if got, want := listKeyPaths("", documents), listKeyPaths("", written); !slices.Equal(got, want) {
 				t.Errorf("Talos 1.%d, %s: got\n%s\nwant\n%s", release, kind, strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}

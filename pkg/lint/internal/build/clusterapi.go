@@ -1,0 +1,71 @@
+package build
+
+import (
+	"cmp"
+
+	"github.com/vipctl/vipctl/pkg/lint/internal/input"
+	"github.com/vipctl/vipctl/pkg/lint/internal/model"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+)
+
+// clusterAPIKinds lists the resource kinds of the Talos providers for Cluster API, with the path to each
+// kind's configuration spec.
+var clusterAPIKinds = []struct {
+	kind string
+	path []string
+}{
+	{"TalosControlPlane", []string{"spec", "controlPlaneConfig", "controlplane"}},
+	{"TalosControlPlane", []string{"spec", "controlPlaneConfig", "init"}},
+	{"TalosConfigTemplate", []string{"spec", "template", "spec"}},
+	{"TalosConfig", []string{"spec"}},
+}
+
+// readClusterAPI adds one machine for each Talos configuration spec in the Cluster API manifests.
+func (b *Builder) readClusterAPI(s *input.Source) {
+	var endpoint, network *tree.Node
+	for _, d := range s.Documents {
+		network = network.Or(d.Get("spec", "clusterNetwork"))
+		if host := d.Get("spec", "controlPlaneEndpoint", "host"); host.Exists() {
+			endpoint = tree.Scalar(host, "https://"+host.Text()+":"+d.Get("spec", "controlPlaneEndpoint", "port").Text())
+		}
+	}
+	for _, d := range s.Documents {
+		for _, c := range clusterAPIKinds {
+			spec := d.Get(c.path...)
+			if d.Get("kind").Text() != c.kind || !spec.Exists() {
+				continue
+			}
+			version, kind := cmp.Or(b.TargetVersion, spec.Get("talosVersion").Text()), spec.Get("generateType").Text()
+			if kind == "init" {
+				kind = "controlplane"
+			}
+			documents := generateDefaultConfig(d, version, kind, endpoint)
+			if data := spec.Get("data"); data.Exists() {
+				documents = b.parseInlinePatch(data).documents
+			}
+			if len(documents) == 0 {
+				continue
+			}
+			patches := []*Patch{newSubnetsPatch(d, version, network.Get("pods", "cidrBlocks"), network.Get("services", "cidrBlocks"))}
+			if json := spec.Get("configPatches"); json.Exists() {
+				patches = append(patches, NewPatch(json, json))
+			}
+			for _, text := range spec.Get("strategicPatches").Items() {
+				patches = append(patches, b.parseInlinePatch(text))
+			}
+			m := b.addMachine(model.Tool{GeneratorFile: s.Name, Version: version, VersionIsLayoutOnly: b.TargetVersion == "", GeneratesConfig: true, Platform: clusterAPIPlatform(d)}, d, documents, append(patches, b.Patches...))
+			m.IsPerNode = false
+		}
+	}
+}
+
+// clusterAPIPlatform returns the platform of a Cluster API resource. Only Sidero Metal counts as bare metal. Any other
+// infrastructure provider may assign addresses, including one that is named in another file, as is the case for a
+// TalosConfigTemplate and for a Kustomize patch.
+func clusterAPIPlatform(d *tree.Node) string {
+	kind := cmp.Or(d.Get("spec", "infrastructureTemplate", "kind").Text(), "unknown")
+	if kind == "MetalMachineTemplate" {
+		return model.BareMetal
+	}
+	return kind
+}

@@ -1,0 +1,82 @@
+package input
+
+import (
+	"bytes"
+	"path"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/lint/internal/services"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+)
+
+// manifestPattern matches the apiVersion line of a Kubernetes manifest.
+var manifestPattern = text.LazyRegexp(`(?m)^apiVersion: *["']?(?:v1\b|[\w.-]+/)`)
+
+// talosKeywords lists words of which every supported format contains at least one.
+var talosKeywords = []string{"machine", "Machine", "cluster", "kind", "contexts", "nodes", "talos", "v1alpha1"}
+
+// isUnrelatedFile reports whether a file belongs to another program. It recognizes most such files without
+// parsing them, which saves time and memory in a repository with thousands of manifests and large dashboards.
+func isUnrelatedFile(file File) bool {
+	has := func(word string) bool { return bytes.Contains(file.Data, []byte(word)) }
+	if path.Ext(file.Name) == ".json" {
+		isJSONPatch := (has(`/machine`) || has(`/cluster/`)) && has(`"op"`) && (has(`"/machine`) || has(`"/cluster/`))
+		return !isJSONPatch && !hasTopLevelString(file.Data, `"machine"`)
+	}
+	if slices.ContainsFunc(services.Keywords, has) {
+		return false
+	}
+	if !slices.ContainsFunc(talosKeywords, has) {
+		return true
+	}
+	for document := range bytes.SplitSeq(file.Data, []byte("\n---")) {
+		if !bytes.Contains(document, []byte("apiVersion:")) || !manifestPattern().Match(document) {
+			return false
+		}
+	}
+	return !has("cluster.x-k8s.io") && !has("clusters:") // Cluster API manifests and kubeconfigs are relevant
+}
+
+// hasTopLevelString reports whether the outermost value of a JSON text directly contains the quoted string. Unlike
+// a JSON decoder, it tolerates syntax errors, which lint must report in a Talos file.
+func hasTopLevelString(data []byte, quoted string) bool {
+	if !bytes.Contains(data, []byte(quoted)) {
+		return false
+	}
+	depth, inString := 0, false
+	for i := 0; i < len(data); i++ {
+		switch c := data[i]; {
+		case inString && c == '\\':
+			i++
+		case inString:
+			inString = c != '"'
+		case c == '"':
+			if depth <= 1 && bytes.HasPrefix(data[i:], []byte(quoted)) {
+				return true
+			}
+			inString = true
+		case c == '{' || c == '[':
+			depth++
+		case c == '}' || c == ']':
+			depth--
+		}
+	}
+	return false
+}
+
+// isRelevant reports whether a format, a rule or a message needs the content of the file.
+func (s *Source) isRelevant() bool {
+	if s.Format != UnknownFormat || s.HasReportableError() || s.ExplainSkip() != "" {
+		return true
+	}
+	return slices.ContainsFunc(s.Documents, func(d *tree.Node) bool { return len(services.Find(d)) > 0 })
+}
+
+// unload frees the content of an unrelated file. If another file references the file, reloadSource loads it again.
+func (s *Source) unload() {
+	s.Documents, s.isReleased = nil, true
+	if s.Load != nil {
+		s.Data = nil
+	}
+}

@@ -1,0 +1,232 @@
+package model
+
+import (
+	"cmp"
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// MaxCandidates is the number of machines or clusters that one lookup returns for each key. Comparing all pairs would
+// take quadratic time. The cap matters only if more machines or clusters than this share one value.
+const MaxCandidates = 32
+
+// IndexKey is a value by which machines and clusters are looked up. Equal keys only select candidates, which the caller
+// still compares. The zero key selects all clusters.
+type IndexKey struct {
+	Kind  string
+	Value any
+}
+
+func hostKey(host string) IndexKey { return IndexKey{Kind: "host", Value: host} }
+
+func addressKey(addr netip.Addr) IndexKey { return IndexKey{Kind: "identifier", Value: addr} }
+
+// traits caches the values by which a machine is compared with other machines.
+type traits struct {
+	order                  int // the position in which the machine was assigned to a cluster
+	host                   string
+	addresses              []Address
+	hostname               string
+	stem                   string
+	nameSeries, stemSeries string // the name and the file stem without digits
+	hasPlaceholderID       bool
+	// ClusterKeys are shared with machines that may be in the same cluster, and nodeKeys with configurations that may
+	// describe the same node.
+	ClusterKeys, nodeKeys []IndexKey
+}
+
+func (m *Machine) cacheTraits(order int) {
+	m.Identifiers = m.hostnameAndAddresses()
+	id := m.Document("DiscoveryIdentityConfig").Get("clusterID").Or(m.Document("").Get("cluster", "id"))
+	t := traits{
+		order:            order,
+		host:             m.EndpointHost(),
+		addresses:        m.KnownAddresses(),
+		hostname:         m.Hostname.KnownText(),
+		stem:             FileStem(m.At.File),
+		nameSeries:       DigitStripper.Replace(m.Name),
+		stemSeries:       DigitStripper.Replace(FileStem(m.At.File)),
+		hasPlaceholderID: id.HasPlaceholder() && !strings.HasPrefix(id.Text(), "ENC["),
+	}
+	if m.clusterID != "" {
+		t.ClusterKeys = append(t.ClusterKeys, IndexKey{Kind: "ID", Value: m.clusterID})
+	}
+	if t.host != "" {
+		t.ClusterKeys = append(t.ClusterKeys, hostKey(t.host))
+	}
+	for _, v := range m.VIPs {
+		t.ClusterKeys = append(t.ClusterKeys, hostKey(v.Text))
+		if v.Addr.IsValid() {
+			t.ClusterKeys = append(t.ClusterKeys, hostKey(v.Addr.String()))
+		}
+	}
+	if m.ClusterName != "" {
+		t.ClusterKeys = append(t.ClusterKeys, IndexKey{Kind: "cluster name", Value: [2]string{m.Location, m.ClusterName}})
+	}
+	if m.IsPerNode {
+		t.ClusterKeys = append(t.ClusterKeys,
+			IndexKey{Kind: "name series", Value: [2]string{m.Location, t.nameSeries}},
+			IndexKey{Kind: "file series", Value: [2]string{m.Location, t.stemSeries}})
+	}
+	t.nodeKeys = []IndexKey{{Kind: "name", Value: m.Name}}
+	for _, identifier := range m.Identifiers {
+		t.nodeKeys = append(t.nodeKeys, IndexKey{Kind: "identifier", Value: identifier})
+	}
+	for _, a := range t.addresses {
+		t.nodeKeys = append(t.nodeKeys, addressKey(a.Addr()))
+	}
+	t.ClusterKeys, t.nodeKeys = Unique(t.ClusterKeys), Unique(t.nodeKeys)
+	m.Traits = t
+}
+
+// Unique removes repeated items in place, and keeps the order.
+func Unique[T comparable](list []T) []T {
+	seen := make(map[T]bool)
+	return slices.DeleteFunc(list, func(item T) bool {
+		isRepeated := seen[item]
+		seen[item] = true
+		return isRepeated
+	})
+}
+
+// LimitCandidates returns the first MaxCandidates items.
+func LimitCandidates[T any](list []T) []T { return slices.Clip(list[:min(len(list), MaxCandidates)]) }
+
+// machineIndex finds the machines of a cluster by key.
+type machineIndex map[IndexKey][]*Machine
+
+func (index machineIndex) add(m *Machine, keys ...IndexKey) {
+	for _, key := range keys {
+		if len(index[key]) < MaxCandidates {
+			index[key] = append(index[key], m)
+		}
+	}
+}
+
+// Lookup returns the machines that have any of the keys. A machine may be listed more than once.
+func (index machineIndex) Lookup(keys ...IndexKey) (list []*Machine) {
+	for _, key := range keys {
+		list = append(list, index[key]...)
+	}
+	return list
+}
+
+// contains reports whether a machine with any of the keys satisfies the predicate.
+func (index machineIndex) contains(keys []IndexKey, is func(*Machine) bool) bool {
+	return slices.ContainsFunc(keys, func(key IndexKey) bool { return slices.ContainsFunc(index[key], is) })
+}
+
+// sortMachines sorts machines into the order of cluster.machines, and removes duplicates.
+func sortMachines(list []*Machine) []*Machine {
+	slices.SortFunc(list, func(a, b *Machine) int { return cmp.Compare(a.Traits.order, b.Traits.order) })
+	return slices.Compact(list)
+}
+
+// ClusterIndex finds clusters by key, starting with the clusters in the closest directory.
+type clusterIndex map[scopedKey][]*Cluster
+
+// scopedKey selects the clusters with a key in or below a directory.
+type scopedKey struct {
+	IndexKey
+	directory string
+}
+
+// enclosingPaths yields a path and then each shorter run of its leading segments. The last value is "".
+func EnclosingPaths(location string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		rest := location + "/"
+		for yield(rest) && rest != "" {
+			rest = rest[:strings.LastIndex(rest[:len(rest)-1], "/")+1]
+		}
+	}
+}
+
+func (index clusterIndex) add(c *Cluster, key IndexKey) {
+	for directory := range EnclosingPaths(c.Location()) {
+		scoped := scopedKey{IndexKey: key, directory: directory}
+		index[scoped] = append(index[scoped], c)
+	}
+}
+
+// clustersByDistance yields each cluster with the key once, in order of distance from location.
+func (index clusterIndex) clustersByDistance(key IndexKey, location string) iter.Seq[*Cluster] {
+	return func(yield func(*Cluster) bool) {
+		visited := ""
+		for directory := range EnclosingPaths(location) {
+			for _, c := range index[scopedKey{IndexKey: key, directory: directory}] {
+				wasYielded := visited != "" && isWithin(c.Location(), visited)
+				if !wasYielded && !yield(c) {
+					return
+				}
+			}
+			visited = directory
+		}
+	}
+}
+
+// isWithin reports whether location is in or below a directory from EnclosingPaths.
+func isWithin(location, directory string) bool {
+	return strings.HasPrefix(location, directory) || location == directory[:len(directory)-1]
+}
+
+// Lookup returns the closest clusters for each key, in the order in which the clusters were found.
+func (index clusterIndex) Lookup(location string, keys ...IndexKey) (list []*Cluster) {
+	for _, key := range keys {
+		count := 0
+		for c := range index.clustersByDistance(key, location) {
+			list = append(list, c)
+			if count++; count == MaxCandidates {
+				break
+			}
+		}
+	}
+	return sortClusters(list)
+}
+
+// sortClusters sorts clusters into the order in which they were found, and removes duplicates.
+func sortClusters(list []*Cluster) []*Cluster {
+	slices.SortFunc(list, func(a, b *Cluster) int { return cmp.Compare(a.Machines[0].Traits.order, b.Machines[0].Traits.order) })
+	return slices.Compact(list)
+}
+
+// FindOverlappingClusters returns the earlier clusters that may share a VIP, a hostname or an address with c.
+func (inv *Inventory) FindOverlappingClusters(c *Cluster) []*Cluster {
+	var keys []IndexKey
+	for _, addr := range c.VIPs {
+		keys = append(keys, hostKey(addr.String()))
+	}
+	for _, m := range c.Machines {
+		for _, identifier := range m.Identifiers {
+			keys = append(keys, IndexKey{Kind: "identifier", Value: identifier})
+		}
+	}
+	isNotEarlier := func(o *Cluster) bool { return o.Machines[0].Traits.order >= c.Machines[0].Traits.order }
+	return LimitCandidates(slices.DeleteFunc(inv.ClusterIndex.Lookup(c.Location(), keys...), isNotEarlier))
+}
+
+// FindClustersByHost returns the clusters in which host may be a VIP or a node address.
+func (inv *Inventory) FindClustersByHost(host string) []*Cluster {
+	addr, err := netip.ParseAddr(host)
+	if err != nil {
+		return nil
+	}
+	return inv.ClusterIndex.Lookup("", hostKey(addr.String()), addressKey(addr))
+}
+
+// Memoize returns the value that compute returned for the first call with this key on the cluster. A rule that runs
+// for each machine uses it for a fact about the whole cluster.
+func Memoize[T any](c *Cluster, key any, compute func() T) T {
+	if value, ok := c.memo[key].(T); ok {
+		return value
+	}
+	value := compute()
+	c.memo[key] = value
+	return value
+}
+
+// HasMachine reports whether any machine satisfies the predicate. The result is cached under the key.
+func (c *Cluster) HasMachine(key any, is func(*Machine) bool) bool {
+	return Memoize(c, key, func() bool { return slices.ContainsFunc(c.Machines, is) })
+}

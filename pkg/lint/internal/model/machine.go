@@ -1,0 +1,422 @@
+// Package model represents machine configurations independently of their file format, and groups them into clusters.
+//
+// A talconfig.yaml, topf.yaml or Omni template defines one cluster. Other files are grouped by cluster ID, endpoint, VIP
+// or directory, and two directories that configure the same machines are checked separately. A patch that sets a
+// hostname or an address applies to a single machine. Two kinds of files are not machines of a cluster: a worker.yaml
+// with the addresses and hostname of the adjacent controlplane.yaml, because "talosctl gen config" always writes both,
+// and a configuration in another directory with another endpoint and a placeholder for the cluster ID.
+//
+// A configuration is complete if it has a machine type, a CA and an endpoint, and no adjacent template. Only then is a
+// missing setting an error. Nothing is inferred to be missing from a template that has blocks.
+package model
+
+import (
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+)
+
+// This file models how Talos assigns addresses to a machine's links (see operator_config.go and device_config.go in
+// controllers/network), and holds the rules that depend on the model.
+
+// addressing holds the settings that affect the addresses of all links of a machine.
+type addressing struct {
+	// DefaultDHCPOffAt is the first document that disables default DHCP on all links, or nil.
+	DefaultDHCPOffAt *tree.Node
+	// HasExternalAddress is true if the kernel command line or the image's platform may assign an address.
+	HasExternalAddress bool
+}
+
+// SuggestsExternalAddress reports whether the settings include an ip= kernel argument, or the installer image of a
+// platform that assigns addresses.
+func SuggestsExternalAddress(settings ...*tree.Node) bool {
+	for _, n := range settings {
+		if n == nil {
+			continue
+		}
+		for _, value := range n.Scalars() {
+			platform, _ := ParseInstallerImage(value.Value)
+			if strings.HasPrefix(value.Value, "ip=") || (platform != "" && platform != BareMetal) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// PrimaryAddresses returns the addresses at which other hosts reach the machine.
+func (m *Machine) PrimaryAddresses() []Address {
+	list := slices.Clone(m.ToolAddresses)
+	for _, l := range m.PrimaryLinks() {
+		list = append(list, l.Addresses...)
+	}
+	return list
+}
+
+// PrimaryLinks returns the links that have a VIP or a gateway. Other links may be private to the node, so
+// they may use the same address on every node.
+func (m *Machine) PrimaryLinks() (links []*Link) {
+	for _, l := range m.Links {
+		hasVIP := slices.ContainsFunc(m.VIPs, func(v *VIP) bool { return v.Link == l })
+		hasGateway := slices.ContainsFunc(l.Routes, func(r Route) bool { return r.At.Exists() })
+		if hasVIP || hasGateway {
+			links = append(links, l)
+		}
+	}
+	return links
+}
+
+// Machine holds the address and VIP settings of a machine configuration, independent of the file format. A
+// patch is also represented as a machine, with most settings unknown.
+type Machine struct {
+	Tool
+	addressing
+	Name             string // the hostname, or else the file name
+	Role             string // controlplane or worker; "" if unknown
+	IsPatch          bool   // the machine type is not set, so the rest of the configuration is in another file
+	TypeAt           *tree.Node
+	Complete         bool   // no other file can add settings, so an absent setting is missing rather than unknown
+	Validated        bool   // Talos validation has checked the entire configuration
+	HasJSONPatch     bool   // a JSON patch may modify list items that are in another file
+	HasUnreadParts   bool   // part of the configuration could not be read
+	HasOmittedBlocks bool   // the unread parts include conditional blocks of a template
+	IsPerNode        bool   // the configuration applies to one specific node
+	clusterID        string // "" if unknown
+	Release          int    // minimum Talos 1.x minor version; 0 if unknown
+	Cloud            bool   // the cloud platform may assign additional addresses
+
+	At          *tree.Node // start of the configuration
+	Location    string     // the directory or generator file that contains the cluster's machines
+	Identifiers []any      // the hostname and addresses that identify the machine
+	Traits      traits     // set when the machine is assigned to a cluster
+	Documents   []*tree.Node
+	// IsFullyKnown is true if documents is the configuration that Talos receives. Otherwise, OwnSettings holds the
+	// part that the user wrote.
+	IsFullyKnown  bool
+	OwnSettings   []*tree.Node
+	Links         []*Link
+	VIPs          []*VIP
+	ToolAddresses []Address // addresses that a tool connects to; one per node that shares this configuration
+
+	Hostname, Endpoint          *tree.Node
+	Subnets                     map[string][]*tree.Node // pod and service subnets, keyed by "pods" and "services"
+	EtcdSubnets, KubeletSubnets *tree.Node              // subnets from which etcd and the kubelet select an address
+	EtcdArgs                    *tree.Node
+	Sysctls                     *tree.Node
+	APIPort                     *tree.Node // kube-apiserver port; nil means the default, 6443
+}
+
+// BareMetal is the name of the only platform that does not assign addresses.
+const BareMetal = "metal"
+
+// The categories of network documents. Any link or DHCP document disables default DHCP on all links (see
+// RunDefaultDHCPOperators in pkg/machinery/config/container in Talos).
+const (
+	LinkCategory = "link"
+	DhcpCategory = "DHCP"
+	vipCategory  = "VIP"
+)
+
+var DocumentCategories = map[string]string{
+	"LinkConfig": LinkCategory, "BondConfig": LinkCategory, "BridgeConfig": LinkCategory, "VLANConfig": LinkCategory, "DummyLinkConfig": LinkCategory, "WireguardConfig": LinkCategory,
+	"VRFConfig": LinkCategory, "VethConfig": LinkCategory, "DHCPv4Config": DhcpCategory, "DHCPv6Config": DhcpCategory, "Layer2VIPConfig": vipCategory, "HCloudVIPConfig": vipCategory,
+}
+
+func FileStem(file string) string { return strings.TrimSuffix(path.Base(file), path.Ext(file)) }
+
+// ReadMachine extracts a machine from the documents of a configuration that starts at the given node.
+func ReadMachine(at *tree.Node, documents []*tree.Node) *Machine {
+	m := &Machine{At: at, Documents: documents, Name: FileStem(at.File)}
+	m.readSettings()
+	for _, d := range documents {
+		switch DocumentCategories[d.Get("kind").Text()] {
+		case LinkCategory:
+			l := m.findOrAddLink(d.Get("name").Text(), d)
+			l.VLAN = d.Get("vlanID").Text()
+			m.readLink(l, d)
+			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
+		case DhcpCategory:
+			m.findOrAddLink(d.Get("name").Text(), d).DHCP = true
+			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
+		}
+	}
+	for _, d := range documents {
+		if DocumentCategories[d.Get("kind").Text()] == vipCategory {
+			m.readVIPDocument(d)
+		}
+	}
+	aliases := slices.DeleteFunc(slices.Clone(documents), func(d *tree.Node) bool { return d.Get("kind").Text() != "LinkAliasConfig" })
+	for _, l := range m.Links {
+		for _, d := range aliases {
+			if l.MatchesAlias(d.Get("name").Text()) {
+				l.Alias, l.MAC = true, ExtractMAC(d.Get("selector", "match"))
+			}
+		}
+		hasExactMAC := l.MAC != nil && !strings.Contains(l.MAC.Text(), "*")
+		m.IsPerNode = m.IsPerNode || hasExactMAC || len(l.Addresses) > 0
+	}
+	if name := m.Hostname.KnownText(); name != "" {
+		m.Name, m.IsPerNode = name, true
+	}
+	m.IsPatch = m.TypeAt.KnownText() == ""
+	m.inferMachineType()
+	return m
+}
+
+// inferMachineType infers the machine type of a single-node patch from its directory name, file name and hostname. A
+// patch with a VIP is assumed to be for a control plane node unless a name suggests a worker.
+func (m *Machine) inferMachineType() {
+	if !m.IsPatch || !m.IsPerNode {
+		return
+	}
+	m.Role = InferRoleFromName(path.Join(path.Base(path.Dir(m.At.File)), path.Base(m.At.File), m.Name))
+	if m.Role == "" && len(m.VIPs) > 0 {
+		m.Role = schema.ControlPlane
+	}
+}
+
+// inferRoleFromName returns the machine type that a name suggests, or "".
+func InferRoleFromName(name string) string {
+	switch match := roleNamePattern().FindStringSubmatch(name); {
+	case match == nil:
+		return ""
+	case match[1] != "":
+		return schema.Worker
+	}
+	return schema.ControlPlane
+}
+
+// roleNamePattern matches common names for workers (first group) and control plane nodes.
+var roleNamePattern = text.LazyRegexp(`(?i)(worker)|control|master|\bcp`)
+
+var quotedMACPattern = text.LazyRegexp(`(?i)"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"`)
+
+// ExtractMAC returns the MAC address in a link selector expression, or nil.
+func ExtractMAC(match *tree.Node) *tree.Node {
+	if groups := quotedMACPattern().FindStringSubmatch(match.RawText()); groups != nil {
+		return tree.Scalar(match, groups[1])
+	}
+	return nil
+}
+
+// Document returns the first document of the given kind, or nil. The kind "" selects the legacy v1alpha1
+// document.
+func (m *Machine) Document(kind string) *tree.Node {
+	return Find(m.Documents, func(d *tree.Node) bool { return d.Get("kind").Text() == kind })
+}
+
+// Find returns the first item that satisfies the predicate, or nil.
+func Find[T any](list []*T, is func(*T) bool) *T {
+	for _, item := range list {
+		if is(item) {
+			return item
+		}
+	}
+	return nil
+}
+
+// readSettings reads all settings except those in link and VIP documents. Up to Talos 1.11, all of these
+// settings are in the legacy v1alpha1 document.
+func (m *Machine) readSettings() {
+	d := m.Document("")
+	machine, cluster := d.Get("machine"), d.Get("cluster")
+	m.TypeAt = machine.Get("type")
+	switch strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(m.TypeAt.Text())) { // checkMachineType reports a nonstandard spelling
+	case schema.ControlPlane, "init", "master":
+		m.Role = schema.ControlPlane
+	case schema.Worker, "join":
+		m.Role = schema.Worker
+	}
+	m.clusterID = m.Document("DiscoveryIdentityConfig").Get("clusterID").Or(cluster.Get("id")).KnownText() // ignore an ID that SOPS has encrypted, because the ciphertext differs per file
+	m.ClusterName = m.Document("KubeClusterConfig").Get("clusterName").Or(cluster.Get("clusterName")).KnownText()
+	m.Hostname = m.Document("HostnameConfig").Get("hostname").Or(machine.Get("network", "hostname"))
+	m.Endpoint = m.Document("KubeClusterConfig").Get("endpoint").Or(cluster.Get("controlPlane", "endpoint"))
+	m.Complete = m.Role != "" && machine.Get("ca").Exists() && m.Endpoint.Exists() // Talos requires these settings, so a file without them is partial
+	m.Subnets = make(map[string][]*tree.Node)
+	for subnetKind, key := range map[string]string{"pods": "podSubnets", "services": "serviceSubnets"} {
+		m.Subnets[subnetKind] = m.Document("KubeNetworkConfig").Get(key).Or(cluster.Get("network", key)).Items()
+	}
+	m.KubeletSubnets = m.Document("KubeNodeConfig").Get("nodeIP", "validSubnets").Or(machine.Get("kubelet", "nodeIP", "validSubnets"))
+	if etcd := cluster.Get("etcd"); m.Role != schema.Worker {
+		m.EtcdSubnets, m.EtcdArgs = etcd.Get("advertisedSubnets").Or(etcd.Get("subnet")), etcd.Get("extraArgs")
+	}
+	m.Sysctls = m.Document("SysctlConfig").Get("params").Or(machine.Get("sysctls"))
+	m.APIPort = m.Document("KubeAPIServerConfig").Get("apiPort").Or(cluster.Get("controlPlane", "localAPIServerPort"))
+	platform, _ := ParseInstallerImage(machine.Get("install", "image").Text())
+	m.Cloud = !slices.Contains([]string{"", BareMetal}, platform)
+	m.HasExternalAddress = SuggestsExternalAddress(machine.Get("install", "extraKernelArgs"))
+	for _, d := range m.Documents {
+		kind := d.Get("kind").Text()
+		if kind != "" {
+			m.Release = max(m.Release, schema.MultiDocumentRelease)
+		}
+		if strings.HasPrefix(kind, "Kube") && !strings.HasPrefix(kind, "KubeSpan") {
+			m.Release = schema.KubeDocumentsRelease
+		}
+	}
+	for _, device := range machine.Get("network", "interfaces").Items() {
+		m.readDevice(device)
+	}
+}
+
+var installerImagePattern = text.LazyRegexp(`/(?:([a-z]+)-)?installer(?:-secureboot)?(?:/\w+)?(?::(\S+))?`)
+
+// ParseInstallerImage returns the platform and the Talos minor version from an installer image reference.
+func ParseInstallerImage(image string) (platform string, minor int) {
+	m := append(installerImagePattern().FindStringSubmatch(image), "", "", "")
+	return m[1], schema.ParseMinorVersion(m[2])
+}
+
+// readDevice reads an entry of machine.network.interfaces, and its VLANs.
+func (m *Machine) readDevice(device *tree.Node) {
+	if device.Get("ignore").EqualsBool(true) {
+		return
+	}
+	name := device.Get("interface").Text()
+	l := m.findOrAddLink(name, device)
+	l.Alias, l.Selector = l.Alias || name == "", device.Get("deviceSelector")
+	l.HasUnknownAddress = name == "" && l.Selector == nil // a JSON patch modifies an interface that another file defines
+	if hardware := device.Get("deviceSelector", "hardwareAddr").Or(device.Get("deviceSelector", "permanentAddr")); hardware.Exists() {
+		l.MAC = hardware
+	}
+	m.readLink(l, device)
+	for _, vlan := range device.Get("vlans").Items() {
+		v := m.findOrAddLink(name+"."+vlan.Get("vlanId").Text(), vlan)
+		v.VLAN, v.Alias = vlan.Get("vlanId").Text(), l.Alias
+		m.readLink(v, vlan)
+	}
+}
+
+// readLink reads the addresses, routes and VIP from an interface entry, a VLAN entry or a link document.
+func (m *Machine) readLink(l *Link, n *tree.Node) {
+	l.Definition = n
+	l.DHCP = l.DHCP || n.Get("dhcp").EqualsBool(true)
+	l.HasUnknownAddress = l.HasUnknownAddress || n.Get("dhcp").HasPlaceholder()
+	for _, a := range append(slices.Clone(n.Get("addresses").Items()), n.Get("cidr")) {
+		l.addAddress(a.Get("address").Or(a))
+	}
+	for _, r := range n.Get("routes").Items() {
+		network, _ := netip.ParsePrefix(r.Get("network").Or(r.Get("destination")).Text())
+		gateway, _ := netip.ParseAddr(r.Get("gateway").Text())
+		l.Routes = append(l.Routes, Route{network, gateway, r.Get("gateway")})
+	}
+	if v := n.Get("vip"); v.Exists() {
+		vip := newVIP(v.Get("ip").Or(v), l, n, v.Get("hcloud").Or(v.Get("equinixMetal")).Exists())
+		vip.InInterface = true
+		m.VIPs = append(m.VIPs, vip)
+	}
+}
+
+// readVIPDocument reads a VIP document. If nothing else configures the VIP's link, the link uses default
+// DHCP, unless a document has disabled it.
+func (m *Machine) readVIPDocument(d *tree.Node) {
+	known := len(m.Links)
+	l := m.findOrAddLink(d.Get("link").Text(), d)
+	if len(m.Links) > known {
+		l.DHCP = m.DefaultDHCPOffAt == nil
+	}
+	v := newVIP(d.Get("name").Or(d), l, d.Get("link").Or(d), d.Get("kind").Text() == "HCloudVIPConfig")
+	v.IsDocument = true
+	m.VIPs = append(m.VIPs, v)
+}
+
+func newVIP(at *tree.Node, l *Link, linkAt *tree.Node, cloud bool) *VIP {
+	v := &VIP{Text: at.Text(), At: at, Link: l, LinkAt: linkAt, Cloud: cloud}
+	if addr, err := netip.ParseAddr(v.Text); err == nil {
+		v.Addr = addr.Unmap()
+	}
+	return v
+}
+
+// findOrAddLink returns the link with the given name and creates it if necessary. A link chosen by a device
+// selector has no name, so it is always created.
+func (m *Machine) findOrAddLink(name string, at *tree.Node) *Link {
+	hasName := name != "" && !strings.HasPrefix(name, ".")
+	l := Find(m.Links, func(l *Link) bool { return l.Name == name && hasName })
+	if l == nil {
+		l = &Link{Name: name, At: at}
+		l.Equivalents = []*Link{l}
+		m.Links = append(m.Links, l)
+	}
+	return l
+}
+
+// AddConnectionAddresses records the comma-separated addresses that a tool uses to connect to the machine.
+// Multiple addresses mean that multiple nodes share the configuration.
+func (m *Machine) AddConnectionAddresses(at *tree.Node) {
+	for text := range strings.SplitSeq(at.RawText(), ",") {
+		if addr, err := netip.ParseAddr(strings.Trim(text, "\" ")); err == nil {
+			m.ToolAddresses = append(m.ToolAddresses, Address{netip.PrefixFrom(addr, addr.BitLen()), at})
+		}
+	}
+}
+
+// KnownAddresses returns the machine's static addresses and the addresses that a tool connects to.
+func (m *Machine) KnownAddresses() []Address {
+	list := slices.Clone(m.ToolAddresses)
+	for _, l := range m.Links {
+		list = append(list, l.Addresses...)
+	}
+	return list
+}
+
+// AddressesIfAllKnown returns all addresses of the machine, or nil if the machine may have addresses that the
+// files do not list.
+func (m *Machine) AddressesIfAllKnown() []Address {
+	isSharedPartial := !m.Complete && !m.IsPerNode
+	canHaveMore := func(l *Link) bool { return l.HasDHCP() || l.HasUnknownAddress }
+	if isSharedPartial || m.Cloud || m.HasExternalAddress || slices.ContainsFunc(m.Links, canHaveMore) {
+		return nil
+	}
+	return m.KnownAddresses()
+}
+
+// FindUnknownAddress returns a VIP or a static address that is a variable or is encrypted, or nil.
+func (m *Machine) FindUnknownAddress() *tree.Node {
+	var values []*tree.Node
+	for _, v := range m.VIPs {
+		values = append(values, v.At)
+	}
+	for _, l := range m.Links {
+		if addresses := l.Definition.Get("addresses"); addresses != nil {
+			values = append(values, addresses.Scalars()...)
+		}
+	}
+	return Find(values, (*tree.Node).HasPlaceholder)
+}
+
+// FindVIP returns the machine's VIP with this address, or nil.
+func (m *Machine) FindVIP(addr netip.Addr) *VIP {
+	return Find(m.VIPs, func(v *VIP) bool { return v.Addr == addr && addr.IsValid() })
+}
+
+// InstallerImage returns the installer image of the machine, or nil.
+func (m *Machine) InstallerImage() *tree.Node {
+	return m.Document("UnattendedInstallConfig").Get("installer", "image").Or(m.Document("").Get("machine", "install", "image"))
+}
+
+// Tool describes the program that consumes a file, such as talhelper or Omni. The zero value means that Talos
+// reads the file directly.
+type Tool struct {
+	GeneratorFile       string // the file that lists all machines of a cluster; "" if each machine has its own file
+	ClusterName         string // "" if unknown
+	Version             string // Talos version; "" if unknown
+	Platform            string // Talos platform of the machines; "" if unknown
+	GeneratesConfig     bool   // the tool generates the rest of each configuration, including secrets
+	ConvertsInterfaces  bool   // the tool converts interface entries to documents for Talos 1.12 and later
+	KeepsOriginalLayout bool   // a cluster keeps the configuration layout of the Talos release that created it
+	VersionIsLayoutOnly bool   // version selects the configuration layout, and the machines may run a later release
+	// IsLayered is true if a script is assumed to merge several files for a node. The script may apply further
+	// patches. layerRole is the machine type of the node, or "" if it is unknown.
+	IsLayered bool
+	LayerRole string
+	// ExtraFiles is a list that the tool adds to machine.files, or nil.
+	ExtraFiles *tree.Node
+	// Converted holds the settings that the tool turns into documents which lint does not reproduce, or is nil.
+	Converted *tree.Node
+}

@@ -1,0 +1,332 @@
+package rules
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
+	"github.com/vipctl/vipctl/pkg/lint/internal/model"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+)
+
+// checkVIPAddress reports a VIP that is not a valid IP address or cannot be assigned to a host.
+func checkVIPAddress(_ *model.Machine, v *model.VIP, report reportFunc) {
+	const pointToPoint = 31 // a /31 has no network or broadcast address
+	subnet := v.Link.SubnetContaining(v.Addr)
+	prefix, _ := netip.ParsePrefix(v.Text)
+	switch {
+	case tree.ContainsPlaceholder(v.Text):
+	case v.Text == "" && v.InInterface:
+		report(v.At, finding.Error, "Set ip to the address of the VIP.", "the VIP has no address")
+	case v.Text == "":
+		report(v.At, finding.Error, "Set name to the address of the VIP.", "the VIP has no address")
+	case prefix.IsValid():
+		report(v.At, finding.Error, prefix.Addr().String(), "VIP %q must not have a prefix length", v.Text)
+	case !v.Addr.IsValid():
+		report(v.At, finding.Error, "", "VIP %q is not a valid IP address", v.Text)
+	case !v.Addr.IsGlobalUnicast():
+		report(v.At, finding.Error, "", "VIP %s is not a routable unicast address", v.Addr)
+	case !subnet.IsValid() || v.Addr.Is6() || subnet.Bits() >= pointToPoint:
+	case v.Addr == subnet.Addr():
+		report(v.At, finding.Error, "", "VIP %s is the network address of %s", v.Addr, subnet)
+	case !subnet.Contains(v.Addr.Next()):
+		report(v.At, finding.Error, "", "VIP %s is the broadcast address of %s", v.Addr, subnet)
+	}
+}
+
+// isOnPlausibleLink reports whether the VIP is, or may be, in a subnet of its link. A VIP that a cloud
+// provider moves needs no matching subnet.
+func isOnPlausibleLink(v *model.VIP) bool {
+	return v.Link.SubnetContaining(v.Addr).IsValid() || v.Cloud || v.Link.HasUnknownSubnets() || !v.Addr.IsValid()
+}
+
+// findOtherLinkInSubnet returns another link whose subnet contains the VIP, or nil.
+func findOtherLinkInSubnet(m *model.Machine, v *model.VIP) *model.Link {
+	return model.Find(m.Links, func(l *model.Link) bool { return l != v.Link && l.SubnetContaining(v.Addr).IsValid() })
+}
+
+func checkVIPLink(m *model.Machine, v *model.VIP, report reportFunc) {
+	if other := findOtherLinkInSubnet(m, v); other != nil && !isOnPlausibleLink(v) {
+		reportWrongLink(v, other, report)
+	}
+}
+
+// reportWrongLink reports that the VIP belongs on another link, whose subnet contains the VIP.
+func reportWrongLink(v *model.VIP, correctLink *model.Link, report reportFunc) {
+	report(v.LinkAt, finding.Error, suggestMoveTo(v, correctLink), "VIP %s is configured on %s, but its subnet %s is on %s", v.Addr, v.Link, correctLink.SubnetContaining(v.Addr), correctLink)
+}
+
+// suggestMoveTo returns the fix that moves the VIP to another link.
+func suggestMoveTo(v *model.VIP, other *model.Link) string {
+	if v.InInterface {
+		return fmt.Sprintf("Move the VIP to %s:\nvip:\n  ip: %s", other, v.Text)
+	}
+	return "link: " + other.Name
+}
+
+// checkVIPSubnet reports a VIP outside the subnets of its link. For IPv6 the finding is only a warning,
+// because a router can advertise additional subnets.
+func checkVIPSubnet(m *model.Machine, v *model.VIP, report reportFunc) {
+	subnets, severity := strings.Join(v.Link.SubnetsInFamily(v.Addr), ", "), finding.Error
+	if v.Addr.Is6() {
+		severity = finding.Warning
+	}
+	switch {
+	case isOnPlausibleLink(v):
+	case isOnLink(v.Link, v.Addr): // an on-link route covers the VIP
+	case v.Link.HasDHCP():
+		checkVIPOnDHCPLink(m, v, report)
+	case subnets != "" && findOtherLinkInSubnet(m, v) == nil:
+		report = redirectIfAddressMisplaced(m, v.Link, v.Addr, report)
+		report(v.At, severity, suggestUnusedAddress(subnets), "VIP %s is outside the subnet of %s (%s)", v.Addr, v.Link, subnets)
+	}
+}
+
+// suggestUnusedAddress returns the advice to choose an unused address in the given subnets.
+func suggestUnusedAddress(subnets string) string {
+	return "Choose an unused address in " + subnets + "."
+}
+
+// checkVIPOnDHCPLink compares the VIP with the address that a tool uses to connect to the machine. The DHCP
+// subnet is unknown, so the check assumes that it is no larger than /16.
+func checkVIPOnDHCPLink(m *model.Machine, v *model.VIP, report reportFunc) {
+	const usual = 16
+	if len(m.ToolAddresses) == 0 || !v.Addr.Is4() {
+		return
+	}
+	own := m.ToolAddresses[0].Addr()
+	near := netip.PrefixFrom(own, usual)
+	switch {
+	case isInKubeletSubnets(m, own) && !isInKubeletSubnets(m, v.Addr):
+		report(v.At, finding.Warning, "", "VIP %s is outside the kubelet's validSubnets and may not be on the same network as %s (%s)", v.Addr, m.Name, own)
+	case len(m.Links) == 1 && own.Is4() && !near.Contains(v.Addr):
+		report(v.At, finding.Warning, "", "VIP %s is probably outside the subnet of %s (%s), assuming a /%d subnet", v.Addr, m.Name, own, usual)
+	}
+}
+
+// isInKubeletSubnets reports whether addr is in one of the kubelet's validSubnets.
+func isInKubeletSubnets(m *model.Machine, addr netip.Addr) bool {
+	return slices.ContainsFunc(m.KubeletSubnets.AsList(), func(at *tree.Node) bool {
+		subnet, err := netip.ParsePrefix(at.Text())
+		return err == nil && subnet.Contains(addr)
+	})
+}
+
+// checkGateways reports IPv4 gateways that are unreachable from their link. IPv6 gateways are skipped,
+// because router advertisements can make them reachable.
+func checkGateways(_ *model.Cluster, m *model.Machine, report reportFunc) {
+	for _, l := range m.Links {
+		unknown := l.HasUnknownAddress || m.HasUnreadParts || l.FindHostOnlyAddress() != nil
+		if l.DHCP || unknown {
+			continue
+		}
+		for _, r := range l.Routes {
+			if subnets := strings.Join(l.SubnetsInFamily(r.Gateway), ", "); r.Gateway.Is4() && !isOnLink(l, r.Gateway) && subnets != "" {
+				report := redirectIfAddressMisplaced(m, l, r.Gateway, report)
+				report(r.At, finding.Error, "Choose a gateway in "+subnets+".", "gateway %s is unreachable from %s (%s)", r.Gateway, l, subnets)
+			}
+		}
+	}
+}
+
+// isOnLink reports whether addr is in a subnet of the link or is covered by a route without a gateway.
+func isOnLink(l *model.Link, addr netip.Addr) bool {
+	return l.SubnetContaining(addr).IsValid() || slices.ContainsFunc(l.Routes, func(r model.Route) bool { return !r.At.Exists() && r.Network.Contains(addr) })
+}
+
+func checkVIPConflicts(c *model.Cluster, report reportFunc) {
+	for _, addr := range c.VIPs {
+		for _, m := range c.Machines {
+			for _, a := range findAddressAssignments(m, addr) {
+				fix := "Remove this address. Talos assigns the VIP to one node at a time."
+				if !a.IsSingleIP() {
+					fix = suggestUnusedAddress(a.Masked().String())
+				}
+				report(a.At, finding.Error, fix, "VIP %s is also the node address of %s", addr, m.Name)
+			}
+			for _, l := range m.Links {
+				for _, r := range l.Routes {
+					if r.Gateway == addr {
+						report(r.At, finding.Error, "", "VIP %s is also configured as a gateway", addr)
+					}
+				}
+			}
+		}
+	}
+}
+
+// findAddressAssignments returns the settings that give the machine an address. The address that a tool connects to only
+// repeats a static address, so it counts only if no link has the address.
+func findAddressAssignments(m *model.Machine, addr netip.Addr) (list []model.Address) {
+	isOther := func(a model.Address) bool { return a.Addr() != addr }
+	for _, l := range m.Links {
+		list = append(list, l.Addresses...)
+	}
+	if list = slices.DeleteFunc(list, isOther); len(list) > 0 {
+		return list
+	}
+	return slices.DeleteFunc(slices.Clone(m.ToolAddresses), isOther)
+}
+
+// checkCrossClusterConflicts reports a VIP or a node address that two clusters use. Clusters that share more
+// than one machine are assumed to be versions of the same cluster and are skipped.
+func checkCrossClusterConflicts(inv *model.Inventory, report reportFunc) {
+	for _, c := range inv.Clusters {
+		for _, o := range inv.FindOverlappingClusters(c) {
+			name, other := c.Name(), o.Name()
+			if name == "" || other == "" || name == other {
+				continue
+			}
+			isUnmarked := func(m *model.Machine) bool { return !m.IsPatch && len(m.Identifiers) == 0 && m.GeneratorFile == "" }
+			shared := slices.DeleteFunc(slices.Clone(c.Machines), func(m *model.Machine) bool { return !o.SharesIdentifier(m) })
+			if len(shared) == 1 && len(c.Machines) > 1 && len(o.Machines) > 1 {
+				checkAddressReuse(shared[0], o, report)
+			}
+			for _, addr := range c.VIPs {
+				if with, _ := partitionByVIP(c, addr); len(shared) == 0 && !c.HasMachine("unmarked", isUnmarked) && len(with) > 0 && hasVIP(o, addr.String()) {
+					report(with[0].FindVIP(addr).At, finding.Warning, "", "VIP %s is also used by cluster %s and will conflict if the clusters share a network", addr, other)
+				}
+			}
+		}
+	}
+}
+
+// checkAddressReuse reports addresses of m that a machine in cluster o also uses.
+func checkAddressReuse(m *model.Machine, o *model.Cluster, report reportFunc) {
+	for _, a := range m.PrimaryAddresses() {
+		if node := o.FindMachineByAddress(a.Addr().String()); node != nil && node.Name != m.Name {
+			report(a.At, finding.Warning, "", "address %s of %s is also used by %s in cluster %s and will conflict if the nodes share a network", a.Addr(), m.Name, node.Name, o.Name())
+		}
+	}
+}
+
+// checkPrefixLength reports an address without a prefix length if the VIP or a gateway depends on the
+// address's subnet.
+func checkPrefixLength(_ *model.Cluster, m *model.Machine, report reportFunc) {
+	for _, l := range m.Links {
+		at, needsSubnet := l.FindHostOnlyAddress(), false
+		if at == nil {
+			continue
+		}
+		for _, v := range m.VIPs {
+			needsSubnet = needsSubnet || (v.Link == l && !v.Cloud && v.Addr.IsValid() && !isOnLink(l, v.Addr))
+		}
+		for _, r := range l.Routes {
+			needsSubnet = needsSubnet || (r.Gateway.Is4() && l.BareAddress != nil && !isOnLink(l, r.Gateway))
+		}
+		if needsSubnet {
+			report(at, finding.Error, model.SuggestPrefixLength(at.Text()), "Talos treats %s as a single-address subnet that excludes the VIP and the gateway", at.Text())
+		}
+	}
+}
+
+// defaultSubnets holds the default pod and service subnets of Talos.
+var defaultSubnets = map[string]netip.Prefix{"pods": netip.MustParsePrefix("10.244.0.0/16"), "services": netip.MustParsePrefix("10.96.0.0/12")}
+
+// subnetNames maps each key of defaultSubnets to its display name.
+var subnetNames = map[string]string{"pods": "pod subnet", "services": "service subnet"}
+
+// findKubernetesSubnet returns the pod or service subnet that contains addr, and the subnet's display name.
+func findKubernetesSubnet(c *model.Cluster, m *model.Machine, addr netip.Addr) (subnet netip.Prefix, subnetName string) {
+	for _, subnetName := range []string{"pods", "services"} {
+		configured := m.Subnets[subnetName]
+		if len(configured) == 0 {
+			configured = c.Subnets[subnetName]
+		}
+		for _, at := range configured {
+			if subnet, err := netip.ParsePrefix(at.Text()); err == nil && subnet.Contains(addr) {
+				return subnet, subnetNames[subnetName]
+			}
+		}
+		if usual := defaultSubnets[subnetName]; len(configured) == 0 && !m.IsPatch && usual.Contains(addr) {
+			return usual, "default " + subnetNames[subnetName]
+		}
+	}
+	return netip.Prefix{}, ""
+}
+
+// findShadowedPodSubnet returns a service subnet that contains an entire pod subnet, together with that pod
+// subnet. at is nil if there is no such pair. Kubernetes tolerates a service subnet that covers only part of
+// the pod subnet.
+func findShadowedPodSubnet(c *model.Cluster, m *model.Machine) (at *tree.Node, pods netip.Prefix) {
+	for _, at := range m.Subnets["services"] {
+		for _, other := range slices.Concat(m.Subnets["pods"], c.Subnets["pods"]) {
+			services, _ := netip.ParsePrefix(at.Text())
+			if pods, _ := netip.ParsePrefix(other.Text()); services.Overlaps(pods) && services.Bits() <= pods.Bits() {
+				return at, pods
+			}
+		}
+	}
+	return nil, netip.Prefix{}
+}
+
+// checkKubernetesSubnets reports pod and service subnets that overlap each other or the node network. One such subnet
+// usually contains the addresses of all machines, so only the first address in it is reported.
+func checkKubernetesSubnets(c *model.Cluster, report reportFunc) {
+	reported := make(map[subnetOverlap]bool)
+	for _, m := range c.Machines {
+		checkMachineKubernetesSubnets(c, m, reported, report)
+	}
+	for _, m := range c.Machines {
+		for _, l := range m.PrimaryLinks() {
+			checkSubnetsWithinLink(c, l, reported, report)
+		}
+	}
+}
+
+// checkSubnetsWithinLink reports a pod or service subnet that takes up a part of a link's IPv4 subnet. It skips default
+// subnets, and subnets that already have a finding.
+func checkSubnetsWithinLink(c *model.Cluster, l *model.Link, reported map[subnetOverlap]bool, report reportFunc) {
+	for _, kind := range []string{"pods", "services"} {
+		for _, at := range model.LimitCandidates(c.Subnets[kind]) {
+			subnet, _ := netip.ParsePrefix(at.Text())
+			network, overlap := l.SubnetContaining(subnet.Addr()), subnetOverlap{subnet: subnet, severity: finding.Warning}
+			isReported := reported[overlap] || reported[subnetOverlap{subnet: subnet, severity: finding.Error}]
+			if isReported || subnet == defaultSubnets[kind] || !network.Addr().Is4() {
+				continue
+			}
+			reported[overlap] = true
+			report(at, finding.Warning, "Choose a "+subnetNames[kind]+" that does not overlap the node network.",
+				"the %s %s overlaps the node subnet %s, so nodes cannot reach other hosts in that range", subnetNames[kind], subnet, network)
+		}
+	}
+}
+
+// subnetOverlap is a pod or service subnet that contains a VIP or a node address.
+type subnetOverlap struct {
+	subnet   netip.Prefix
+	severity finding.Severity
+}
+
+func checkMachineKubernetesSubnets(c *model.Cluster, m *model.Machine, reported map[subnetOverlap]bool, report reportFunc) {
+	if at, pods := findShadowedPodSubnet(c, m); at != nil {
+		report(at, finding.Error, "Choose a service subnet that does not overlap the pod subnet.", "the service subnet contains the pod subnet %s, so traffic can be misrouted", pods)
+	}
+	check := func(addr netip.Addr, at *tree.Node, format string) {
+		subnet, subnetName := findKubernetesSubnet(c, m, addr)
+		severity := finding.Error
+		if strings.HasPrefix(subnetName, "default ") && !m.Complete { // another file may override the default subnet
+			severity = finding.Warning
+		}
+		if overlap := (subnetOverlap{subnet: subnet, severity: severity}); subnetName != "" && !reported[overlap] {
+			reported[overlap] = true
+			report(at, severity, "Choose pod and service subnets that do not overlap the node network.", format, addr, subnetName, subnet)
+		}
+	}
+	for _, v := range m.VIPs {
+		check(v.Addr, v.At, "VIP %s is inside the %s %s, so traffic to the VIP will not reach a node")
+	}
+	primary := m.PrimaryLinks()
+	for _, l := range m.Links {
+		for _, a := range l.Addresses {
+			subnet, subnetName := findKubernetesSubnet(c, m, a.Addr())
+			if slices.Contains(primary, l) {
+				check(a.Addr(), a.At, "node address %s is inside the %s %s, so etcd and the kubelet will not use it")
+			} else if subnetName == subnetNames["pods"] {
+				report(a.At, finding.Warning, "Choose a pod subnet that does not overlap the node's networks.", "node address %s is inside the pod subnet %s, so traffic can be misrouted", a.Addr(), subnet)
+			}
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package rules
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
+	"github.com/vipctl/vipctl/pkg/lint/internal/model"
+	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+)
+
+// findClusterByHost returns the cluster in which host is a VIP or a node address. For a node address, it also
+// returns the machine.
+func findClusterByHost(inv *model.Inventory, host string) (c *model.Cluster, isVIP bool, node *model.Machine) {
+	for _, c := range inv.FindClustersByHost(host) {
+		isVIP, node := hasVIP(c, host), c.FindMachineByAddress(host)
+		if isVIP || node != nil {
+			return c, isVIP, node
+		}
+	}
+	return nil, false, nil
+}
+
+func checkTalosconfigs(inv *model.Inventory, report reportFunc) {
+	for _, context := range inv.Contexts {
+		endpoints := context.Get("endpoints").Items()
+		hasOther := slices.ContainsFunc(endpoints, func(at *tree.Node) bool {
+			_, isVIP, node := findClusterByHost(inv, model.ExtractHost(at.Text()))
+			return !isVIP && (node == nil || node.Role != schema.Worker)
+		})
+		for _, at := range endpoints {
+			c, isVIP, node := findClusterByHost(inv, model.ExtractHost(at.Text()))
+			switch {
+			case isVIP && hasOther:
+				report(at, finding.Note, "", "the VIP is unnecessary as a talosconfig endpoint because other endpoints are listed")
+			case isVIP:
+				report(at, finding.Error, renderEndpointList(c), "the talosconfig uses the VIP as its endpoint, so talosctl cannot connect while the VIP is down")
+			case node != nil && node.Role == schema.Worker:
+				report(at, finding.Warning, renderEndpointList(c), "talosconfig endpoint %s is a worker and cannot proxy requests to other nodes", node.Name)
+			}
+		}
+		for _, at := range context.Get("nodes").Items() {
+			if c, isVIP, _ := findClusterByHost(inv, model.ExtractHost(at.Text())); isVIP {
+				report(at, finding.Warning, renderEndpointList(c), "the talosconfig lists the VIP under nodes, so talosctl targets a different node after each failover")
+			}
+		}
+	}
+}
+
+// renderEndpointList returns a YAML list with one address per control plane node, for use in a talosconfig.
+func renderEndpointList(c *model.Cluster) string {
+	return model.Memoize(c, "endpoint list", func() string {
+		var list []string
+		for _, m := range c.ControlPlanes {
+			if own := m.KnownAddresses(); len(own) > 0 {
+				list = append(list, "- "+own[0].Addr().String())
+			}
+		}
+		return strings.Join(model.Unique(list), "\n")
+	})
+}
+
+func checkKubeconfigs(inv *model.Inventory, report reportFunc) {
+	for _, entry := range inv.KubeClusters {
+		at := entry.Get("cluster", "server")
+		c, isVIP, node := findClusterByHost(inv, model.ExtractHost(at.Text()))
+		if !isVIP && node != nil && len(c.VIPs) > 0 {
+			report(at, finding.Warning, replaceHostWithVIP(c, at.Text()), "the kubeconfig points to %s instead of the VIP, so kubectl fails when that node is down", node.Name)
+		}
+	}
+}

@@ -1,0 +1,214 @@
+package rules
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
+	"github.com/vipctl/vipctl/pkg/lint/internal/model"
+	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+)
+
+// mostCommonEndpoint returns the endpoint that most control plane nodes use. In a tie, an endpoint that
+// points to a VIP wins.
+func mostCommonEndpoint(c *model.Cluster) (commonEndpoint string) {
+	count := make(map[string]int)
+	for _, m := range c.ControlPlanes {
+		text := m.Endpoint.KnownText()
+		if text == "" {
+			continue
+		}
+		count[text] += 2
+		if count[text] == 2 && hasVIP(c, model.ExtractHost(text)) {
+			count[text]++
+		}
+		if count[text] > count[commonEndpoint] {
+			commonEndpoint = text
+		}
+	}
+	return commonEndpoint
+}
+
+func hasVIP(c *model.Cluster, host string) bool {
+	addr, err := netip.ParseAddr(host)
+	return err == nil && len(listMachinesWithVIP(c, addr)) > 0
+}
+
+// listMachinesWithVIP returns the machines that configure a VIP.
+func listMachinesWithVIP(c *model.Cluster, addr netip.Addr) []*model.Machine {
+	return model.Memoize(c, "machines by VIP", func() map[netip.Addr][]*model.Machine {
+		machines := make(map[netip.Addr][]*model.Machine)
+		for _, m := range c.Machines {
+			for _, v := range m.VIPs {
+				machines[v.Addr] = append(machines[v.Addr], m)
+			}
+		}
+		return machines
+	})[addr]
+}
+
+// findVIPInFamily returns the first VIP in the address family of host, or "". A DNS name matches either
+// family.
+func findVIPInFamily(c *model.Cluster, host string) string {
+	addr, err := netip.ParseAddr(host)
+	for _, v := range c.VIPs {
+		if err != nil || v.Is4() == addr.Is4() {
+			return v.String()
+		}
+	}
+	return ""
+}
+
+// checkEndpointsMatch reports cluster endpoints that differ between machines.
+func checkEndpointsMatch(c *model.Cluster, report reportFunc) {
+	commonEndpoint := mostCommonEndpoint(c)
+	for _, m := range c.ControlPlanes {
+		text := m.Endpoint.KnownText()
+		if text == "" || text == commonEndpoint {
+			continue
+		}
+		message := m.Name + " has a different cluster endpoint than the other control plane nodes"
+		if m.Release < schema.KubeDocumentsRelease { // later releases do not derive the service account token issuer from the endpoint
+			report(m.Endpoint, finding.Error, commonEndpoint, "%s, so the API servers reject each other's service account tokens", message)
+		} else {
+			report(m.Endpoint, finding.Warning, commonEndpoint, "%s", message)
+		}
+	}
+	for _, m := range c.Machines {
+		text := m.Endpoint.KnownText()
+		host, _ := model.SplitEndpoint(text)
+		differs := m.Role == schema.Worker && text != "" && text != commonEndpoint && commonEndpoint != "" && len(c.VIPs) == 0 // with a VIP, checkEndpointTarget gives a more specific finding
+		if differs && (host == model.ExtractHost(commonEndpoint) || c.LookupNodeName(host) == "") {
+			report(m.Endpoint, finding.Warning, commonEndpoint, "%s has a different cluster endpoint than the control plane nodes", m.Name)
+		}
+	}
+}
+
+// checkEndpointTarget reports cluster endpoints with a scheme, host or port that does not reach the API
+// servers.
+func checkEndpointTarget(c *model.Cluster, report reportFunc) {
+	commonEndpoint, apiPort := mostCommonEndpoint(c), apiPort(c)
+	for _, m := range c.Machines {
+		text := m.Endpoint.Text()
+		host, port := model.SplitEndpoint(text)
+		if strings.HasPrefix(text, "http://") && !m.Endpoint.HasPlaceholder() {
+			report(m.Endpoint, finding.Error, model.NormalizeEndpoint(text), "the cluster endpoint uses http://, but the API server only accepts https://")
+			continue
+		}
+		if text != commonEndpoint && m.Role != schema.Worker { // checkEndpointsMatch reports this endpoint
+			continue
+		}
+		addr, err := netip.ParseAddr(host)
+		if err != nil || len(c.VIPs) == 0 || c.IsBaseConfig(m) {
+			continue
+		}
+		if hasVIP(c, host) && port != apiPort {
+			report(m.Endpoint, finding.Error, model.HttpsURL(host, apiPort), "the cluster endpoint uses port %s, but the API server listens on port %s", port, apiPort)
+		}
+		other, known := findVIPInFamily(c, host), hasVIP(c, host) || c.LookupNodeName(host) != "" || c.ServiceAddresses[addr]
+		hasUnreadParts := c.HasMachine("unread parts", func(m *model.Machine) bool { return m.HasUnreadParts }) // such a machine may have unknown addresses
+		if other != "" && !known && !hasUnreadParts {
+			report(m.Endpoint, finding.Warning, model.HttpsURL(other, apiPort), "cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
+		}
+	}
+}
+
+func checkEndpointsWithoutVIP(inv *model.Inventory, report reportFunc) {
+	for _, c := range inv.Clusters {
+		checkEndpointWithoutVIP(inv, c, report)
+	}
+}
+
+// checkEndpointWithoutVIP reports an endpoint in the nodes' subnet that nothing in the files provides, such as the
+// former address of a node.
+func checkEndpointWithoutVIP(inv *model.Inventory, c *model.Cluster, report reportFunc) {
+	const usualBits = 24
+	endpoint := mostCommonEndpoint(c)
+	host := model.ExtractHost(endpoint)
+	addr, _ := netip.ParseAddr(host)
+	if !addr.Is4() || c.LookupNodeName(host) != "" || c.ServiceAddresses[addr] || c.HasUnreadableFile {
+		return
+	}
+	hasHost := func(o *model.Cluster) bool { return hasVIP(o, host) || o.FindMachineByAddress(host) != nil }
+	if slices.ContainsFunc(inv.FindClustersByHost(host), hasHost) { // c is an older copy, or checkEndpointInOtherCluster applies
+		return
+	}
+	mayProvideEndpoint := func(m *model.Machine) bool {
+		hasUnknownAddress := len(m.KnownAddresses()) == 0 || slices.ContainsFunc(m.Links, func(l *model.Link) bool { return l.HasUnknownAddress })
+		return len(m.VIPs) > 0 || m.HasUnreadParts || m.Cloud || (m.Role == schema.ControlPlane && hasUnknownAddress) || mentionsLoadBalancer(m)
+	}
+	if slices.ContainsFunc(c.Machines, mayProvideEndpoint) {
+		return
+	}
+	subnet := netip.PrefixFrom(addr, usualBits)
+	for _, m := range c.ControlPlanes {
+		isNearby := func(a model.Address) bool { return a.Contains(addr) || subnet.Contains(a.Addr()) }
+		if m.Endpoint.Text() == endpoint && slices.ContainsFunc(m.KnownAddresses(), isNearby) {
+			report(m.Endpoint, finding.Warning, "Use the address of a control plane node, or configure "+host+" as a VIP.",
+				"cluster endpoint %s is not a known node address, and no VIP is configured (ignore this if the endpoint is a load balancer)", host)
+			return
+		}
+	}
+}
+
+var loadBalancerPattern = text.LazyRegexp(`(?i)kube-?vip|haproxy|keepalived`)
+
+// mentionsLoadBalancer reports whether the configuration deploys a load balancer, for example as a static pod.
+func mentionsLoadBalancer(m *model.Machine) bool {
+	return slices.ContainsFunc(m.Documents, func(d *tree.Node) bool {
+		return slices.ContainsFunc(d.Scalars(), func(n *tree.Node) bool { return loadBalancerPattern().MatchString(n.Value) })
+	})
+}
+
+// APIPort returns the kube-apiserver port. It searches all machines, because worker configurations do not
+// include the port.
+func apiPort(c *model.Cluster) string {
+	for _, m := range c.Machines {
+		if m.APIPort.Exists() {
+			return m.APIPort.Text()
+		}
+	}
+	return "6443"
+}
+
+// replaceHostWithVIP returns the endpoint as a URL with the VIP as its host.
+func replaceHostWithVIP(c *model.Cluster, endpoint string) string {
+	host, port := model.SplitEndpoint(endpoint)
+	return model.HttpsURL(cmp.Or(findVIPInFamily(c, host), c.VIPs[0].String()), cmp.Or(port, "6443"))
+}
+
+// checkSingleNodeEndpoint reports a cluster endpoint that points to one node although the cluster has a VIP.
+func checkSingleNodeEndpoint(c *model.Cluster, report reportFunc) {
+	commonEndpoint := mostCommonEndpoint(c)
+	host := model.ExtractHost(commonEndpoint)
+	name := c.LookupNodeName(host)
+	if name == "" || len(c.VIPs) == 0 || hasVIP(c, host) {
+		return
+	}
+	for _, m := range c.Machines {
+		if m.Endpoint.Text() == commonEndpoint {
+			report(m.Endpoint, finding.Note, replaceHostWithVIP(c, commonEndpoint), "the cluster endpoint points to %s instead of the VIP, so clients fail when that node is down", name)
+		}
+	}
+}
+
+// checkEndpointInOtherCluster reports a generator file whose cluster endpoint belongs to another cluster.
+func checkEndpointInOtherCluster(inv *model.Inventory, report reportFunc) {
+	for _, c := range inv.Clusters {
+		m := c.Machines[0]
+		host := m.EndpointHost()
+		if _, err := netip.ParseAddr(host); err != nil || m.GeneratorFile == "" || hasVIP(c, host) || c.LookupNodeName(host) != "" {
+			continue
+		}
+		for _, o := range inv.FindClustersByHost(host) {
+			isTheirs := hasVIP(o, host) || o.FindMachineByAddress(host) != nil
+			if o != c && isTheirs && o.Machines[0].GeneratorFile != m.GeneratorFile && !slices.ContainsFunc(c.Machines, o.SharesIdentifier) {
+				report(m.Endpoint, finding.Warning, "", "cluster endpoint %s belongs to another cluster, defined in %s", host, o.Machines[0].At.File)
+			}
+		}
+	}
+}

@@ -1,0 +1,127 @@
+package rules
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/util/typo"
+	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
+	"github.com/vipctl/vipctl/pkg/lint/internal/model"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
+)
+
+// linkReferenceKeys maps a document kind to the key that references a link defined elsewhere.
+var linkReferenceKeys = map[string]string{"LinkConfig": "name", "DHCPv4Config": "name", "DHCPv6Config": "name", "VLANConfig": "parent", "Layer2VIPConfig": "link", "HCloudVIPConfig": "link"}
+
+// listDefinedLinks returns the names of the links that the machines define.
+func listDefinedLinks(machines []*model.Machine) (names []string) {
+	for _, o := range machines {
+		for _, l := range o.Links {
+			if l.At.Get("kind").Text() == "" { // an interface entry in the legacy document
+				names = append(names, l.Name)
+			}
+		}
+		for _, d := range o.Documents { // o.links is insufficient, because link.at may be a DHCP document
+			kind := d.Get("kind").Text()
+			if kind == "LinkAliasConfig" || (kind != "LinkConfig" && model.DocumentCategories[kind] == model.LinkCategory) {
+				names = append(names, d.Get("name").Text())
+			}
+		}
+	}
+	return model.Unique(names)
+}
+
+// definesLink reports whether any file of the cluster defines a link. All files count, because files whose names differ
+// only in a number may still apply to the same node.
+func definesLink(c *model.Cluster, name string) bool {
+	type definitions struct {
+		names    map[string]bool
+		patterns []string
+	}
+	defined := model.Memoize(c, "defined links", func() definitions {
+		defined := definitions{names: make(map[string]bool)}
+		for _, name := range listDefinedLinks(c.Machines) {
+			defined.names[name] = true
+			if strings.Contains(name, "%d") {
+				defined.patterns = append(defined.patterns, name)
+			}
+		}
+		return defined
+	})
+	return defined.names[name] || slices.ContainsFunc(defined.patterns, (&model.Link{Name: name}).MatchesAlias)
+}
+
+// checkLinkReferences reports references to undefined links that resemble the name of a defined link.
+// Physical NIC names are skipped because they cannot be verified offline.
+func checkLinkReferences(c *model.Cluster, m *model.Machine, report reportFunc) {
+	isReference := func(d *tree.Node) bool { return linkReferenceKeys[d.Get("kind").Text()] != "" }
+	if m.HasUnreadParts || !slices.ContainsFunc(m.Documents, isReference) {
+		return
+	}
+	defined := listDefinedLinks(c.Peers[m])
+	for _, d := range m.Documents {
+		at := d.Get(linkReferenceKeys[d.Get("kind").Text()])
+		name := at.KnownText()
+		isDefined := definesLink(c, name)
+		isReported := slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return v.LinkAt == at && findOtherLinkInSubnet(m, v) != nil })
+		if name == "" || isDefined || isReported || model.NicNamePattern().MatchString(name) {
+			continue
+		}
+		suggestion := typo.Closest(name, defined)
+		if i := slices.IndexFunc(defined, func(other string) bool {
+			return model.DigitStripper.Replace(other) == model.DigitStripper.Replace(name)
+		}); i >= 0 {
+			suggestion = defined[i]
+		}
+		if suggestion != "" {
+			report(at, finding.Error, suggestion, "interface %s is not defined by any document", name)
+		}
+	}
+}
+
+// checkSharedVIPLink reports a VIP in a shared file if the per-node files have the VIP's subnet only on other
+// links.
+func checkSharedVIPLink(c *model.Cluster, report reportFunc) {
+	for _, m := range c.Machines {
+		for _, v := range m.VIPs {
+			if m.IsPerNode || v.Cloud || v.Link.SubnetContaining(v.Addr).IsValid() {
+				continue
+			}
+			if !slices.Contains(c.VIPs, v.Addr) {
+				continue
+			}
+			suggestion := model.Memoize(c, model.IndexKey{Kind: "links in subnet", Value: v.Addr}, func() []*model.Link { return findLinksInSubnet(c, v.Addr) })
+			if len(suggestion) > 0 && !slices.ContainsFunc(suggestion, v.Link.MayBeSameInterface) {
+				reportWrongLink(v, suggestion[0], report)
+			}
+		}
+	}
+}
+
+// findLinksInSubnet returns the links in per-node files that have a subnet containing addr.
+func findLinksInSubnet(c *model.Cluster, addr netip.Addr) (links []*model.Link) {
+	for _, m := range c.Machines {
+		for _, l := range m.Links {
+			if m.IsPerNode && l.SubnetContaining(addr).IsValid() {
+				links = append(links, l)
+			}
+		}
+	}
+	return links
+}
+
+// checkRepeatedAddress reports an address that is assigned to two links of the same machine.
+func checkRepeatedAddress(_ *model.Cluster, m *model.Machine, report reportFunc) {
+	for i, l := range m.Links {
+		for _, other := range m.Links[:i] {
+			for _, a := range l.Addresses {
+				isRepeated := slices.ContainsFunc(other.Addresses, func(b model.Address) bool { return a.Addr() == b.Addr() })
+				isPointToPoint := a.IsSingleIP() || a.Bits() == a.Addr().BitLen()-1 // point-to-point links may share an address
+				if isRepeated && !isPointToPoint && m.IsPerNode && !slices.Contains(l.Equivalents, other) {
+					report(a.At, finding.Error, "", "%s has address %s on both %s and %s", m.Name, a.Addr(), other, l)
+				}
+			}
+		}
+	}
+}
