@@ -291,7 +291,7 @@ func TestReportsInconsistentValue(t *testing.T) {
 		}},
 		{"a host of topf twice", files{"topf.yaml": "clusterName: a\nclusterEndpoint: https://10.5.0.50:6443\nnodes:\n  - {host: a, ip: 10.5.0.2, role: worker}\n  - {host: a, ip: 10.5.0.3, role: worker}\n"}, []string{"topf.yaml:5: error: invalid"}},
 		{"an address for a link that no alias names", files{"cp-1.yaml": fmt.Sprintf(alias, "wan") + "---\napiVersion: v1alpha1\nkind: LinkConfig\nname: wan1\nmtu: 9000\n"}, []string{"cp-1.yaml:23: error: link-missing"}},
-		{"an address of another cluster", two, []string{"b/b-22.yaml:6: warning: vip-taken"}},
+		{"an address of another cluster, which may be on another network", two, nil},
 	} {
 		if got, _ := messages.lintDirectory(tt.all); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))

@@ -142,7 +142,7 @@ var descriptions = map[string]string{
 
 	"machines-apart": "Machines must not share an IP address, MAC address or hostname. A selector with another machine's " +
 		"MAC address matches no interface, so the VIP is never configured. Only interfaces with a VIP or " +
-		"gateway are compared. An address shared with another cluster is a warning.",
+		"gateway are compared.",
 
 	"tokens-alike": "Workers must have the same tokens as the control plane, or they cannot join. Each run of `talosctl " +
 		"gen config` generates new tokens.",

@@ -170,34 +170,21 @@ func findAddressAssignments(m *model.Machine, addr netip.Addr) (list []model.Add
 	return slices.DeleteFunc(slices.Clone(m.ToolAddresses), isOther)
 }
 
-// checkCrossClusterConflicts reports a VIP or a node address that two clusters use. Clusters that share more
-// than one machine are assumed to be versions of the same cluster and are skipped.
+// checkCrossClusterConflicts reports a VIP that two clusters use. Clusters that share a
+// machine are assumed to be versions of the same cluster and are skipped.
 func checkCrossClusterConflicts(inv *model.Inventory, report reportFunc) {
 	for _, c := range inv.Clusters {
 		for _, o := range inv.FindOverlappingClusters(c) {
 			name, other := c.Name(), o.Name()
-			if name == "" || other == "" || name == other {
+			if name == "" || other == "" || name == other || slices.ContainsFunc(c.Machines, o.SharesIdentifier) {
 				continue
 			}
 			isUnmarked := func(m *model.Machine) bool { return !m.IsPatch && len(m.Identifiers) == 0 && m.GeneratorFile == "" }
-			shared := slices.DeleteFunc(slices.Clone(c.Machines), func(m *model.Machine) bool { return !o.SharesIdentifier(m) })
-			if len(shared) == 1 && len(c.Machines) > 1 && len(o.Machines) > 1 {
-				checkAddressReuse(shared[0], o, report)
-			}
 			for _, addr := range c.VIPs {
-				if with, _ := partitionByVIP(c, addr); len(shared) == 0 && !c.HasMachine("unmarked", isUnmarked) && len(with) > 0 && hasVIP(o, addr.String()) {
+				if with, _ := partitionByVIP(c, addr); !c.HasMachine("unmarked", isUnmarked) && len(with) > 0 && hasVIP(o, addr.String()) {
 					report(with[0].FindVIP(addr).At, finding.Warning, "", "VIP %s is also used by cluster %s and will conflict if the clusters share a network", addr, other)
 				}
 			}
-		}
-	}
-}
-
-// checkAddressReuse reports addresses of m that a machine in cluster o also uses.
-func checkAddressReuse(m *model.Machine, o *model.Cluster, report reportFunc) {
-	for _, a := range m.PrimaryAddresses() {
-		if node := o.FindMachineByAddress(a.Addr().String()); node != nil && node.Name != m.Name {
-			report(a.At, finding.Warning, "", "address %s of %s is also used by %s in cluster %s and will conflict if the nodes share a network", a.Addr(), m.Name, node.Name, o.Name())
 		}
 	}
 }

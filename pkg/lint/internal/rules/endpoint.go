@@ -134,7 +134,7 @@ func checkEndpointWithoutVIP(inv *model.Inventory, c *model.Cluster, report repo
 		return
 	}
 	hasHost := func(o *model.Cluster) bool { return hasVIP(o, host) || o.FindMachineByAddress(host) != nil }
-	if slices.ContainsFunc(inv.FindClustersByHost(host), hasHost) { // c is an older copy, or checkEndpointInOtherCluster applies
+	if slices.ContainsFunc(inv.FindClustersByHost(host), hasHost) { // c may be an older copy
 		return
 	}
 	mayProvideEndpoint := func(m *model.Machine) bool {
@@ -192,23 +192,6 @@ func checkSingleNodeEndpoint(c *model.Cluster, report reportFunc) {
 	for _, m := range c.Machines {
 		if m.Endpoint.Text() == commonEndpoint {
 			report(m.Endpoint, finding.Note, replaceHostWithVIP(c, commonEndpoint), "the cluster endpoint points to %s instead of the VIP, so clients fail when that node is down", name)
-		}
-	}
-}
-
-// checkEndpointInOtherCluster reports a generator file whose cluster endpoint belongs to another cluster.
-func checkEndpointInOtherCluster(inv *model.Inventory, report reportFunc) {
-	for _, c := range inv.Clusters {
-		m := c.Machines[0]
-		host := m.EndpointHost()
-		if _, err := netip.ParseAddr(host); err != nil || m.GeneratorFile == "" || hasVIP(c, host) || c.LookupNodeName(host) != "" {
-			continue
-		}
-		for _, o := range inv.FindClustersByHost(host) {
-			isTheirs := hasVIP(o, host) || o.FindMachineByAddress(host) != nil
-			if o != c && isTheirs && o.Machines[0].GeneratorFile != m.GeneratorFile && !slices.ContainsFunc(c.Machines, o.SharesIdentifier) {
-				report(m.Endpoint, finding.Warning, "", "cluster endpoint %s belongs to another cluster, defined in %s", host, o.Machines[0].At.File)
-			}
 		}
 	}
 }

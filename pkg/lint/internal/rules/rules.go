@@ -78,7 +78,7 @@ var All = []Rule{
 	{"control-planes", "the control plane tolerates the failure of one node", forEachCluster(checkControlPlaneCount)},
 
 	{"endpoint-reached", "the cluster endpoint points to the control plane and is the same on all nodes", combineChecks(
-		forEachCluster(checkEndpointsMatch), forEachCluster(checkEndpointTarget), checkEndpointsWithoutVIP, checkEndpointInOtherCluster,
+		forEachCluster(checkEndpointsMatch), forEachCluster(checkEndpointTarget), checkEndpointsWithoutVIP,
 	)},
 	{"endpoint-one-machine", "the cluster endpoint does not depend on a single node", forEachCluster(checkSingleNodeEndpoint)},
 	{"kubeprism-off", "KubePrism is enabled", forEachMachine(checkKubePrism)},
