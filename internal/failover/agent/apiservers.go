@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -18,6 +19,9 @@ const (
 	requestTimeout = 2 * time.Second
 	// endpointTTL is how long etcd still lists a kube-apiserver that has failed.
 	endpointTTL = 15 * time.Second
+	// crashLoopWindow is how long readiness is probed more often after a kube-apiserver has refused a connection. A
+	// restart can fall between two regular probes, and a crash-looping standby node would then appear stable.
+	crashLoopWindow = time.Minute
 )
 
 // probeReadiness starts a readiness probe of every kube-apiserver, if one is due.
@@ -29,8 +33,14 @@ func (a *Agent) probeReadiness(ctx context.Context, now time.Duration) {
 	hasNewRefusal := slices.ContainsFunc(a.listVIPs(), func(v *vip) bool {
 		return v.hasStoppedAccepting() && a.readinessProbedAt < max(v.refusedSince, v.wonAt)
 	})
-	ago := now - a.readinessProbedAt
-	isTooSoon := ago < pollInterval || (ago < readinessInterval && !isUnready)
+	mayCrashAgain := slices.ContainsFunc(slices.Collect(maps.Values(a.nodes)), func(n *node) bool {
+		return n.observed.APIServerRefusedAt > 0 && now-n.observed.APIServerRefusedAt < crashLoopWindow
+	})
+	interval := readinessInterval
+	if isUnready || mayCrashAgain {
+		interval = pollInterval
+	}
+	isTooSoon := now-a.readinessProbedAt < interval
 	if len(a.nodes) == 0 || (a.readinessProbedAt > 0 && isTooSoon && !hasNewRefusal) {
 		return
 	}
