@@ -41,8 +41,8 @@ func (o *Observer) readAgentMoves(ctx context.Context, n cluster.Node) []vip.Age
 	return moves
 }
 
-// recordVIPHistory adds the moves of each VIP to the snapshot, with the start of each node's log. No check uses them, so
-// the assessment remains valid.
+// recordVIPHistory adds each VIP's moves and the start time of each node's log to the snapshot. No check reads these
+// fields, so the assessment remains valid.
 func (o *Observer) recordVIPHistory(ctx context.Context, assessment *checks.Assessment) {
 	snap := assessment.Snapshot
 	if len(snap.VIPs) == 0 {

@@ -67,8 +67,8 @@ func HasRole(cfg *talos.Config, role string) bool {
 	return len(roles) == 0 || slices.Contains(roles, role)
 }
 
-// IsAuthenticated reports whether probes have credentials that a kube-apiserver accepted. Only then is a 401 or 403
-// response an outage, because credentials can expire.
+// IsAuthenticated reports whether a kube-apiserver accepted the credentials of the probes. Otherwise, a 401 or 403
+// response is not an outage, because the credentials may have expired.
 func (o *Observer) IsAuthenticated(nodes []cluster.Node) bool {
 	isReady := func(n cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK }
 	return o.Kube.HasCredentials() && slices.ContainsFunc(nodes, isReady)

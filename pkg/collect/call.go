@@ -32,8 +32,8 @@ func (c *call) failed() bool {
 	return c != nil && !c.responded() && (c.abandoned || c.reading.Step == talos.Complete)
 }
 
-// failureReason returns the reason why the call has no response.
-func (c *call) failureReason() cluster.Fact[bool] {
+// unreachableFact returns the reason why the call has no response.
+func (c *call) unreachableFact() cluster.Fact[bool] {
 	if c.abandoned {
 		return cluster.Fact[bool]{Reason: cluster.NoConnection, Detail: "connection timed out"}
 	}

@@ -94,7 +94,7 @@ func (c *collector) unreachableError(snap *cluster.Snapshot) error {
 	for _, p := range c.endpoints {
 		switch {
 		case p.failureDetail() != "":
-			add(p.Name, p.failureDetail(), p.mostAdvancedCall().failureReason().Reason)
+			add(p.Name, p.failureDetail(), p.mostAdvancedCall().unreachableFact().Reason)
 		case p.mostAdvancedCall().responded() && p.mostAdvancedCall().node == nil:
 			add(p.Name, "the Talos endpoint is a worker, not a control plane node", cluster.Absent)
 		}

@@ -49,12 +49,12 @@ func (n *node) facts() cluster.Node {
 			facts.Peers = cluster.Got(best.peers)
 		}
 	} else {
-		facts.Reachable = n.direct.failureReason()
+		facts.Reachable = n.direct.unreachableFact()
 	}
 	if best.responded() && best != n.direct {
 		facts.Via = best.route.Addr
 		if n.direct != nil {
-			failure := n.direct.failureReason()
+			failure := n.direct.unreachableFact()
 			facts.ViaReason, facts.ViaCause = failure.Detail, failure.Reason
 		}
 	}

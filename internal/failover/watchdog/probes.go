@@ -46,7 +46,7 @@ func (w *Watchdog) SetTargets(ctx context.Context, c Cluster) {
 		if w.vips[addr] == nil {
 			v := &vip{addr: addr, revoked: map[string]*revocation{}}
 			w.vips[addr] = v
-			for _, a := range w.restored {
+			for _, a := range w.pastRevocations {
 				n := w.nodeByName(a.Host)
 				if hasBooted := n != nil && n.BootTime.Value.After(a.At); a.VIP == addr && !hasBooted {
 					v.controller.RecordLostOwner(a.Host, a.At.Sub(w.clock.Start))

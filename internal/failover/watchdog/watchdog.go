@@ -71,8 +71,8 @@ type Watchdog struct {
 	cluster Cluster
 	nodes   map[netip.Addr]*node
 	vips    map[netip.Addr]*vip
-	// restored holds the revocations of an earlier monitor process. SetTargets applies them to each new VIP.
-	restored []Action
+	// pastRevocations holds the revocations of an earlier monitor process. SetTargets applies them to each new VIP.
+	pastRevocations []Action
 	// kubernetes holds the client certificate for the kube-apiservers. Up to Talos 1.13, they reject
 	// anonymous readiness probes.
 	kubernetes *tls.Config
@@ -109,7 +109,8 @@ type node struct {
 	presenceAt time.Duration
 	etcd       *etcd.Conn         // nil until the credentials are known
 	stop       context.CancelFunc // stops the probes
-	// isQuerying is true during a presence request, and isProbingIndirectly during indirect probes.
+	// isQuerying is true while a request for the node's addresses is in flight. isProbingIndirectly is true while
+	// indirect probes are in flight.
 	isQuerying, isProbingIndirectly bool
 	etcdProbedAt                    time.Duration // when etcd's client port was last probed
 }
@@ -122,7 +123,7 @@ func New(clock probe.Clock, report func(Action), sampled func(netip.Addr, outage
 
 // RestorePastRevocation records a revocation by an earlier monitor process, because the former owner may still reconnect.
 // RestorePastRevocation must be called before SetTargets.
-func (w *Watchdog) RestorePastRevocation(a Action) { w.restored = append(w.restored, a) }
+func (w *Watchdog) RestorePastRevocation(a Action) { w.pastRevocations = append(w.pastRevocations, a) }
 
 // Run polls the elections and moves VIPs until ctx is canceled.
 func (w *Watchdog) Run(ctx context.Context) {

@@ -47,7 +47,7 @@ const (
 	endOfCluster
 )
 
-// The sets of all components in each scope.
+// These bit masks select every component of a node, a VIP or the cluster.
 const (
 	AllOfNode    = endOfNode - 1
 	AllOfVIP     = endOfVIP - endOfNode

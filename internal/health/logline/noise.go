@@ -139,7 +139,8 @@ func (f *NoiseFilter) IsDuringRestart(t time.Time) bool {
 	return slices.ContainsFunc(f.outages, func(p period) bool { return p.contains(t) })
 }
 
-// findStartup returns the startup of a node. ok is false if there is no proof that the node became ready.
+// findStartup returns the period from a node's boot until it became ready.
+// ok is false if there is no proof that the node became ready.
 func findStartup(n *cluster.Node) (startup period, ok bool) {
 	startup.from = n.Kernel.Value.BootedAt
 	for _, d := range n.Digests {

@@ -55,7 +55,7 @@ func redactMessage(message string) string {
 	line = text.Printable(text.Truncate(text.OneLine(line), 2*maxTextLength))
 	line = redactURLs(line)
 	mentionsCredential := credentialMention().MatchString(line) // the next steps can remove the mention
-	line = dropUnboundedValue(line)
+	line = redactRestOfLine(line)
 	line = redactArguments(line)
 	line = redactNamedValues(line)
 	if mentionsCredential {
@@ -135,8 +135,8 @@ func dropStructures(line string) string {
 var unboundedValue = text.LazyRegexp(`(?i:passw(or)?ds?|passphrase)([=: ]+.|[^\pL/-])|unknown keys found( during decoding)?:? ?.|` +
 	`-BEGIN .|\bmap\[|<(\?xml.|!(?i:doctype).|html.|\w+><)`)
 
-// dropUnboundedValue drops the rest of a line from the first value whose end is unknown.
-func dropUnboundedValue(line string) string {
+// redactRestOfLine drops the rest of a line from the first value whose end is unknown.
+func redactRestOfLine(line string) string {
 	const harmless = "/etc/passwd"
 	match := unboundedValue().FindStringIndex(strings.ReplaceAll(line, harmless, strings.Repeat("_", len(harmless))))
 	if match == nil {

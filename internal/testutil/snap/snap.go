@@ -499,7 +499,7 @@ func SetTalosRelease(i int, tag string) Change {
 	return EditNode(i, func(n *cluster.Node) { n.Version = cluster.Got(cluster.Version{Tag: tag}) })
 }
 
-// RaiseAlarm raises an alarm for a member, which every member reports.
+// RaiseAlarm raises an etcd alarm for one member. Every member reports the alarm.
 func RaiseAlarm(member, name string) Change {
 	list := []cluster.Alarm{{MemberID: member, Alarm: name}}
 	return ForEachNode(func(i int) Change {

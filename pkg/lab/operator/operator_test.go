@@ -283,15 +283,15 @@ func TestCandidateStaysIfOnlyOwnersMustResign(t *testing.T) {
 	client := s.client(t)
 	s.run(t, "cp-1", w, newGate(), nil)
 	awaitQueue(t, client, 1)
-	patient := &gate{ownerOnly: true}
-	candidate := s.run(t, "cp-2", w, patient, nil)
+	ownerOnlyGate := &gate{ownerOnly: true}
+	candidate := s.run(t, "cp-2", w, ownerOnlyGate, nil)
 	awaitQueue(t, client, 2)
-	careless := newGate()
-	other := s.run(t, "cp-3", w, careless, nil)
+	defaultGate := newGate()
+	other := s.run(t, "cp-3", w, defaultGate, nil)
 	awaitQueue(t, client, 3)
 
-	patient.close()
-	careless.close()
+	ownerOnlyGate.close()
+	defaultGate.close()
 	await(t, "cp-3 lost its place", func() bool { return other.log.count(truth.LeaseGranted) == 2 })
 	if n := candidate.log.count(truth.LeaseGranted); n != 1 {
 		t.Errorf("a candidate got %d leases although only owners had to give up; want 1", n)

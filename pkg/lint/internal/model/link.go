@@ -50,14 +50,14 @@ type Route struct {
 
 // VIP is a VIP as configured on one machine.
 type VIP struct {
-	Addr        netip.Addr // invalid if text is not an address
-	Text        string
-	At          *tree.Node
-	Link        *Link
-	LinkAt      *tree.Node // the link reference in a VIP document, or the enclosing interface entry
-	IsDocument  bool       // Talos receives the VIP as a separate document
-	InInterface bool       // the VIP is written under the vip key of an interface entry
-	Cloud       bool       // a cloud provider's API moves the VIP, rather than ARP
+	Addr          netip.Addr // invalid if text is not an address
+	Text          string
+	At            *tree.Node
+	Link          *Link
+	LinkReference *tree.Node // the link reference in a VIP document, or the enclosing interface entry
+	IsDocument    bool       // Talos receives the VIP as a separate document
+	InInterface   bool       // the VIP is written under the vip key of an interface entry
+	Cloud         bool       // a cloud provider's API moves the VIP, rather than ARP
 }
 
 func (l *Link) addAddress(at *tree.Node) {

@@ -325,8 +325,8 @@ func (m *Machine) readVIPDocument(d *tree.Node) {
 	m.VIPs = append(m.VIPs, v)
 }
 
-func newVIP(at *tree.Node, l *Link, linkAt *tree.Node, cloud bool) *VIP {
-	v := &VIP{Text: at.Text(), At: at, Link: l, LinkAt: linkAt, Cloud: cloud}
+func newVIP(at *tree.Node, l *Link, linkReference *tree.Node, cloud bool) *VIP {
+	v := &VIP{Text: at.Text(), At: at, Link: l, LinkReference: linkReference, Cloud: cloud}
 	if addr, err := netip.ParseAddr(v.Text); err == nil {
 		v.Addr = addr.Unmap()
 	}

@@ -55,7 +55,7 @@ func checkVIPLink(m *model.Machine, v *model.VIP, report reportFunc) {
 
 // reportWrongLink reports that the VIP belongs on another link, whose subnet contains the VIP.
 func reportWrongLink(v *model.VIP, correctLink *model.Link, report reportFunc) {
-	report(v.LinkAt, finding.Error, suggestMoveTo(v, correctLink), "VIP %s is configured on %s, but its subnet %s is on %s", v.Addr, v.Link, correctLink.SubnetContaining(v.Addr), correctLink)
+	report(v.LinkReference, finding.Error, suggestMoveTo(v, correctLink), "VIP %s is configured on %s, but its subnet %s is on %s", v.Addr, v.Link, correctLink.SubnetContaining(v.Addr), correctLink)
 }
 
 // suggestMoveTo returns the fix that moves the VIP to another link.

@@ -93,7 +93,7 @@ func checkVIPLinkHasAddress(m *model.Machine, v *model.VIP, report reportFunc) {
 		cause += " (the node's address is on " + other.String() + ")"
 		fix = suggestMoveTo(v, other)
 	}
-	reportMissingSetting(m, report, v.LinkAt, fix, fmt.Sprintf("%s has a VIP but no IPv4 address, because %s", v.Link, cause))
+	reportMissingSetting(m, report, v.LinkReference, fix, fmt.Sprintf("%s has a VIP but no IPv4 address, because %s", v.Link, cause))
 }
 
 // checkMachinesHaveAddresses reports the machines that do not get an address, either because Talos cannot find the

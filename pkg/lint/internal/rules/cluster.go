@@ -141,7 +141,7 @@ func checkVIPLinksMatch(c *model.Cluster, report reportFunc) {
 			if other == nil {
 				first[v.Addr] = m
 			} else if there := other.FindVIP(v.Addr).Link; there.Name != v.Link.Name {
-				report(v.LinkAt, finding.Note, "", "VIP %s uses interface %s here, but %s on %s", v.Addr, v.Link, there, other.Name)
+				report(v.LinkReference, finding.Note, "", "VIP %s uses interface %s here, but %s on %s", v.Addr, v.Link, there, other.Name)
 			}
 		}
 	}

@@ -64,7 +64,7 @@ func checkLinkReferences(c *model.Cluster, m *model.Machine, report reportFunc) 
 		at := d.Get(linkReferenceKeys[d.Get("kind").Text()])
 		name := at.KnownText()
 		isDefined := definesLink(c, name)
-		isReported := slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return v.LinkAt == at && findOtherLinkInSubnet(m, v) != nil })
+		isReported := slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return v.LinkReference == at && findOtherLinkInSubnet(m, v) != nil })
 		if name == "" || isDefined || isReported || model.NicNamePattern().MatchString(name) {
 			continue
 		}
