@@ -97,3 +97,38 @@ func TestUnrelatedVariableDoesNotHideSubnetMismatch(t *testing.T) {
 		"nodes/cp-1.yaml.j2":   "machine: {network: {hostname: cp-1}}\n",
 	}, "controlplane.yaml.j2:3: warning: subnets-only-vip")
 }
+
+func TestUncertainLayersAreNotMerged(t *testing.T) {
+	withoutBlock, _, _ := strings.Cut(sharedLayer, "  {% if")
+	const etcd = "  etcd: {advertisedSubnets: [10.5.0.0/24]}\n"
+	for name, shared := range map[string]files{
+		"node without a role": {
+			"controlplane.yaml.j2": replaceText(withoutBlock, "  token:", "  type: controlplane\n  token:") + etcd,
+			"nodes/gpu.yaml":       "machine: {network: {hostname: gpu, interfaces: [{interface: eth0, addresses: [10.9.0.2/24]}]}}\n",
+		},
+		"another patch deletes a setting": {
+			"all.yaml.j2":         withoutBlock + etcd,
+			"patches/worker.yaml": "cluster: {etcd: {$patch: delete}}\n",
+		},
+	} {
+		t.Run(name, func(t *testing.T) { expectDirectory(t, layeredCluster(shared)) })
+	}
+}
+
+func TestRenderedTemplateIsNotASecondBase(t *testing.T) {
+	withoutBlock, _, _ := strings.Cut(sharedLayer, "  {% if")
+	stale := replaceText(replaceText(withoutBlock, "{{ token }}", "op://talos/token"), "10.5.0.50", "10.4.0.50")
+	expectDirectory(t, layeredCluster(files{"all.yaml": stale, "all.yaml.j2": sharedLayer}), "all.yaml:6: warning: endpoint-reached")
+}
+
+func TestUnknownKeyDoesNotRevealItsValue(t *testing.T) {
+	for _, text := range []string{
+		"apiVersion: v1alpha1\nkind: KubeAPIServerCAConfig\nissuingCA: {cert: a, key:hunter2}\n",
+		"machine: {type: worker, token:hunter2}\n",
+	} {
+		_, result := lintDirectory(files{"a.yaml": text})
+		if got := fmt.Sprint(result.Findings); !strings.Contains(got, "unknown key") || strings.Contains(got, "hunter2") {
+			t.Errorf("findings = %s; want an unknown key without its value", got)
+		}
+	}
+}

@@ -101,6 +101,8 @@ func TestReportsYAMLErrorInTemplate(t *testing.T) {
 	const loop = "  sysfs:\n{% for cpu in cpus %}\n    cpu{{ cpu }}: performance\n{% endfor %}\n"
 	expectDirectory(t, files{"cp.yaml.j2": start + "      wipe: true\n" + loop}, "cp.yaml.j2:5: error: syntax")
 	// The rendered text may be valid.
+	expectDirectory(t, files{"cp.yaml.j2": start + "  certSANs: [\n    a,\n    {% for n in names %}{{ n }},{% endfor %}]\n"})
+	expectDirectory(t, files{"cp.yaml.j2": start + "  {{ anchors }}\n  sysfs: {}\n  kubelet: *kubelet\n"})
 	expectDirectory(t, files{"cp.yaml.j2": start + "{% if a %}\n  time: &time {}\n{% endif %}\n  sysfs: {}\n  kubelet: *time\n"})
 	expectDirectory(t, files{"cp.yaml.j2": start + "  kubelet: {{ anchor }}\n\n    image: kubelet\n"})
 	expectDirectory(t, files{"cp.yaml.j2": start + "{% include 'separator' %}\nmachine: {}\n"})

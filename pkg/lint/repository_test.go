@@ -287,3 +287,11 @@ func TestUncheckedSettingsAreListed(t *testing.T) {
 		})
 	}
 }
+
+func TestSkippedSyntaxErrorLeavesTheFileUnchecked(t *testing.T) {
+	_, result := lintDirectory(files{"cp.yaml": "machine:\n  type: worker\n\tnetwork: {}\n"})
+	result.Skip(Syntax)
+	if len(result.Findings) > 0 || !slices.Equal(result.Passed, []string{"cp.yaml"}) {
+		t.Errorf("findings = %+v, skipped = %q; want only cp.yaml as skipped", result.Findings, result.Passed)
+	}
+}

@@ -48,7 +48,7 @@ type Left struct {
 type Result struct {
 	// Findings are sorted by file and then by position. Notes come last.
 	Findings []Finding
-	// Judged lists the files that were checked. Passed lists the files that were skipped. A template that was
+	// Judged lists the files that were checked. Passed lists the files that were skipped. A file that was
 	// checked in part is in both lists.
 	Judged, Passed []string
 	// Left gives the reason for skipping each file in Passed.
@@ -77,13 +77,16 @@ func exportFinding(f finding.Finding) Finding {
 }
 
 // Skip removes the findings of the given rules. If another rule found the same mistake, its finding takes the place of
-// the removed finding.
+// the removed finding. A file with a removed syntax error is listed as skipped.
 func (r *Result) Skip(ids ...string) {
 	kept := []Finding{}
 	for _, f := range r.Findings {
 		candidates := append([]Finding{f}, r.superseded[f]...)
 		if i := slices.IndexFunc(candidates, func(f Finding) bool { return !slices.Contains(ids, f.ID) }); i >= 0 {
 			kept = append(kept, candidates[i])
+		} else if f.ID == Syntax {
+			r.Passed = append(r.Passed, f.File)
+			r.Left = append(r.Left, Left{Name: f.File, Why: "the file is not valid YAML: "})
 		}
 	}
 	r.Findings = kept

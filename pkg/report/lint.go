@@ -137,8 +137,6 @@ func (l *LintReport) summary() string {
 	switch {
 	case len(l.Skipped) > 0:
 		return fmt.Sprintf("Incomplete check: %s, but %s.", outcome, l.describeSkipped())
-	case len(found) > 0:
-		return outcome + "."
 	case len(l.VIPs) == 0:
 		return fmt.Sprintf("Incomplete check: %s, but no VIP is configured in the files that lint can read.", outcome)
 	}

@@ -20,7 +20,7 @@ import (
 
 // filterDocuments removes the parts of documents that Talos would reject and records an error for each part.
 // Documents that are newer than the linked Talos loader are kept. lost reports whether a rejected part may
-// have configured the VIP or its link. For lenient, see patch.lenient.
+// have configured the VIP or its link. For lenient, see Patch.lenient.
 func filterDocuments(log *finding.Log, documents []*tree.Node, lenient bool) (list []*tree.Node, lost bool) {
 	for _, d := range documents {
 		kind, version := d.Get("kind"), d.Get("apiVersion")
@@ -78,9 +78,15 @@ func checkKeyPaths(log *finding.Log, n *tree.Node, prefix string, known []string
 		if slices.Contains(keys, key.Value) {
 			checkKeyPaths(log, n.Children[i], prefix+key.Value+".", known)
 		} else if !key.HasPlaceholder() {
-			log.RecordRejection(key, typo.Closest(key.Value, keys), "unknown key %s", prefix+key.Value)
+			log.RecordRejection(key, typo.Closest(key.Value, keys), "unknown key %s", withoutValue(prefix+key.Value))
 		}
 	}
+}
+
+// withoutValue shortens a key that includes its value because no space follows the colon. The value may be a secret.
+func withoutValue(key string) string {
+	name, _, _ := strings.Cut(key, ":")
+	return name
 }
 
 func reportUnknownKind(log *finding.Log, kind *tree.Node) {
@@ -250,7 +256,7 @@ func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, pat
 	if slices.Contains(strings.Fields(schema.Latest.Keys[kind.Text()]), path) { // valid in a Talos release newer than the loader
 		return
 	}
-	fix, message := typo.Closest(key.Value, schema.ListKeys(t)), "unknown key "+path
+	fix, message := typo.Closest(key.Value, schema.ListKeys(t)), "unknown key "+withoutValue(path)
 	switch {
 	case fix != "" || strings.HasSuffix(schema.ParentPath(path), ".vip."):
 	case isDocument && schema.ParentPath(path) == "":
@@ -269,7 +275,7 @@ func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, pat
 		return
 	}
 	if f.lenient && fix == "" {
-		f.log.Report(finding.Invalid, key, finding.Note, "", "talhelper silently ignores key %s, which is not valid here", key.Value)
+		f.log.Report(finding.Invalid, key, finding.Note, "", "talhelper silently ignores key %s, which is not valid here", withoutValue(key.Value))
 		return
 	}
 	if in.Index(fix) >= 0 && !in.Get(fix).Exists() {

@@ -47,7 +47,7 @@ func (b *Builder) checkVersions(talos, kubernetes *tree.Node) {
 }
 
 // addMachine applies patches to the configuration that starts at the given node, and adds the resulting
-// machine to the group.
+// machine to the inventory.
 func (b *Builder) addMachine(t model.Tool, at *tree.Node, documents []*tree.Node, patches []*Patch) *model.Machine {
 	reserveMachineMemory(b.Log, at, documents, patches)
 	unpatched := model.ReadMachine(at, documents)
@@ -73,7 +73,7 @@ func (b *Builder) addMachine(t model.Tool, at *tree.Node, documents []*tree.Node
 	}
 	b.Inventory.Machines = append(b.Inventory.Machines, m)
 	if at := m.FindUnknownAddress(); at != nil {
-		b.Files.Skipped = append(b.Files.Skipped, input.Skipped{Name: at.File, Why: "a VIP or a node address is a variable or is encrypted: ", Found: true, IsPartial: true})
+		b.Files.Skipped = append(b.Files.Skipped, input.Skipped{Name: at.File, Why: "an address is a variable or is encrypted: ", Found: true, IsPartial: true})
 	}
 	m.HasJSONPatch = !t.GeneratesConfig && slices.ContainsFunc(patches, func(p *Patch) bool { return p.Operations != nil })
 	switch {

@@ -17,7 +17,7 @@ import (
 // Patch is a change to a machine configuration.
 type Patch struct {
 	at *tree.Node // the patch itself, or the reference to its file
-	// documents holds a strategic merge patch. operations holds a JSON patch.
+	// documents holds a strategic merge patch. Operations holds a JSON patch.
 	documents, Operations []*tree.Node
 	only                  string // the machine type that the patch applies to; "" for all types
 	lenient               bool   // talhelper drops unknown keys instead of passing them to Talos

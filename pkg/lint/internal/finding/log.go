@@ -9,18 +9,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// MarkTrimmed records that a value was removed from n, so that validation does not report the value as missing. The
-// entries are marked too, because a merged mapping keeps only their positions.
-func (log *Log) MarkTrimmed(n *tree.Node) {
-	if log.Trimmed == nil {
-		log.Trimmed = make(map[tree.Position]bool)
-	}
-	log.Trimmed[n.Position] = true
-	for _, child := range n.Children {
-		log.Trimmed[child.Position] = true
-	}
-}
-
 // Log collects the findings of a run, and estimates the memory of the run. The zero value is ready to use.
 type Log struct {
 	Findings []Finding
@@ -33,6 +21,7 @@ type Log struct {
 	Reserved int
 }
 
+// New returns a finding. message is a format string for values.
 func New(id string, at *tree.Node, severity Severity, fix, message string, values []any) Finding {
 	return Finding{
 		File: at.File, Line: max(at.Line, 1), Column: max(at.Column, 1),
@@ -40,6 +29,7 @@ func New(id string, at *tree.Node, severity Severity, fix, message string, value
 	}
 }
 
+// Report records a finding.
 func (log *Log) Report(id string, at *tree.Node, severity Severity, fix, message string, values ...any) {
 	log.Findings = append(log.Findings, log.ReserveFindingMemory(at, New(id, at, severity, fix, message, values)))
 }
@@ -88,4 +78,16 @@ func Sort(findings, rejections []Finding, files []string) []Finding {
 		)
 	})
 	return list
+}
+
+// MarkTrimmed records that a value was removed from n, so that validation does not report the value as missing. The
+// entries are marked too, because a merged mapping keeps only their positions.
+func (log *Log) MarkTrimmed(n *tree.Node) {
+	if log.Trimmed == nil {
+		log.Trimmed = make(map[tree.Position]bool)
+	}
+	log.Trimmed[n.Position] = true
+	for _, child := range n.Children {
+		log.Trimmed[child.Position] = true
+	}
 }

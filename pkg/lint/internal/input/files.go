@@ -18,22 +18,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// ListUnreadableFiles returns the files that may define a machine but cannot be read, such as templates.
-func (files *Files) ListUnreadableFiles() (names []string) {
-	for _, s := range files.Sources {
-		isUnread := !s.Consumed && (s.HasReportableError() || s.ExplainSkip() != "")
-		if isUnread || s.IsMasked { // a template can stand for any number of machines
-			names = append(names, s.Name)
-		}
-	}
-	for _, f := range files.Log.Findings {
-		if f.ID == finding.Syntax {
-			names = append(names, f.File)
-		}
-	}
-	return names
-}
-
 // Files holds the input files and the files that they reference.
 type Files struct {
 	Log *finding.Log
@@ -50,7 +34,7 @@ type Files struct {
 	mentions    map[string]int               // the number of sources that contain a word
 }
 
-// Load parses the input files. ReadFile loads a file that another file references.
+// Load parses the input files. readFile loads a file that another file references.
 func Load(log *finding.Log, inputs []File, readFile func(name string) ([]byte, error)) *Files {
 	files := &Files{
 		Log:         log,
@@ -111,7 +95,7 @@ func (files *Files) Summarize() (checked []string, skipped []Skipped) {
 	})
 }
 
-// File is an input to Lint, either a configuration file or a patch.
+// File is a configuration file or a patch. It must have the same fields as lint.File.
 type File struct {
 	Name string
 	Data []byte
@@ -128,7 +112,7 @@ type File struct {
 	Only string
 }
 
-// Left describes a skipped file.
+// Skipped describes a skipped file. It must have the same fields as lint.Left.
 type Skipped struct {
 	Name string
 	// Why is the reason for skipping the file, in the form "REASON: COMMAND". The command makes the file
@@ -164,7 +148,7 @@ var (
 	yamlNamePattern   = text.LazyRegexp(`[\w.-]+\.(?:ya?ml|json|patch)\b`)
 )
 
-// findScriptMentioning returns a script or task file next to a generator file that mentions the patch, or "".
+// FindScriptMentioning returns a script or task file next to a generator file that mentions the patch, or "".
 func (files *Files) FindScriptMentioning(generatorFile, patchName string) string {
 	const maxScripts = 20
 	generator := files.opened[path.Clean(generatorFile)]
@@ -268,11 +252,27 @@ func (files *Files) reloadSource(s *Source) error {
 	return nil
 }
 
-// lookupClosest returns the value for the closest directory that contains the file, or "".
+// LookupClosest returns the value for the closest directory that contains the file, or "".
 func LookupClosest(byDirectory map[string]string, file string) string {
 	for dir := path.Dir(path.Clean(file)); ; dir = path.Dir(dir) {
 		if value, ok := byDirectory[dir]; ok || dir == path.Dir(dir) {
 			return value
 		}
 	}
+}
+
+// ListUnreadableFiles returns the files that may define a machine but cannot be read, such as templates.
+func (files *Files) ListUnreadableFiles() (names []string) {
+	for _, s := range files.Sources {
+		isUnread := !s.Consumed && (s.HasReportableError() || s.ExplainSkip() != "")
+		if isUnread || s.IsMasked { // a template can stand for any number of machines
+			names = append(names, s.Name)
+		}
+	}
+	for _, f := range files.Log.Findings {
+		if f.ID == finding.Syntax {
+			names = append(names, f.File)
+		}
+	}
+	return names
 }

@@ -74,7 +74,8 @@ func (s *Source) isLiteralError(err *syntaxError, marked, masked string) bool {
 	if err == nil || err.IsTemplate || !isYAML || !talosContentPattern().Match(s.Data) {
 		return false
 	}
-	if strings.Contains(marked, conditionalMark) && strings.Contains(err.Reason, "anchor") { // a block may define the anchor
+	mayNeedOmittedLine := strings.Contains(err.Reason, "anchor") || strings.Contains(err.Reason, "closing")
+	if mayNeedOmittedLine && markRemover.Replace(marked) != masked {
 		return false
 	}
 	before, after := strings.Split(marked, "\n"), strings.Split(masked, "\n")
@@ -238,6 +239,10 @@ func (files *Files) dropRenderedTemplates() {
 	}
 	files.Sources = slices.DeleteFunc(files.Sources, func(s *Source) bool {
 		isCovered := hasResult(s) || (IsTemplate(s.Name) && LookupClosest(generators, s.Name) != "")
-		return s.Found && isCovered
+		if s.Found && isCovered {
+			s.Format = UnknownFormat // Directories still lists the file
+			return true
+		}
+		return false
 	})
 }

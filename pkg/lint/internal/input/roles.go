@@ -17,7 +17,7 @@ var roleBlockPattern = text.LazyRegexp(`(?i)\{%[- ]*if +` +
 // RenderForRole returns a template with its blocks for control plane nodes resolved for a machine type. The result has
 // the same line numbers. Any other file is returned unchanged.
 func (files *Files) RenderForRole(s *Source, role string) *Source {
-	if role == "" || !s.IsMasked {
+	if !s.IsMasked {
 		return s
 	}
 	if rendering := s.renderings[role]; rendering != nil {

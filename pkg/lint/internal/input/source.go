@@ -19,9 +19,9 @@ type Source struct {
 	Consumed   bool   // the file was read as one of the formats, or as a file that another file references
 	isReleased bool   // the file is unrelated to Talos, so its content was freed
 	Referenced bool   // a generator file uses the file as a patch
-	SkipReason string // why the file is skipped, in the form of Left.Why
-	IsMasked   bool   // the file is a template, and documents holds what remains after masking
-	// PartialReason is why parts of the file are skipped, in the form of Left.Why.
+	SkipReason string // why the file is skipped, in the form of Skipped.Why
+	IsMasked   bool   // the file is a template, and Documents holds what remains after masking
+	// PartialReason is why parts of the file are skipped, in the form of Skipped.Why.
 	PartialReason string
 	renderings    map[string]*Source // see RenderForRole
 }
@@ -51,7 +51,7 @@ func (s *Source) HasReportableError() bool {
 	return !s.Err.IsTemplate && talosContentPattern().Match(s.Data)
 }
 
-// ExplainSkip returns the value of Left.Why for the file.
+// ExplainSkip returns the value of Skipped.Why for the file.
 func (s *Source) ExplainSkip() string {
 	if s.Err != nil && s.Err.IsTemplate && (s.Referenced || talosContentPattern().Match(s.Data)) {
 		return s.Err.Reason + ": " + s.Err.Instead
@@ -92,6 +92,7 @@ func (f File) WithData() (_ File, err error) {
 	return f, err
 }
 
+// LoadSource is like ParseSource, but also reads a template by masking its syntax.
 func LoadSource(file File) *Source {
 	s := ParseSource(file)
 	if s.Err != nil && s.Err.IsTemplate {
@@ -101,6 +102,7 @@ func LoadSource(file File) *Source {
 	return s
 }
 
+// ParseSource parses a file as plain YAML.
 func ParseSource(file File) *Source {
 	s := &Source{File: file}
 	if IsTemplate(file.Name) && !needsNoRendering(file.Name, file.Data) {

@@ -298,7 +298,7 @@ func (c *Cluster) FindMachineByAddress(host string) *Machine {
 	return nil
 }
 
-// lookupNodeName returns the name of the node with the given address, or "". If only a talosconfig lists the
+// LookupNodeName returns the name of the node with the given address, or "". If only a talosconfig lists the
 // node, its address serves as its name.
 func (c *Cluster) LookupNodeName(host string) string {
 	if m := c.FindMachineByAddress(host); m != nil {

@@ -14,7 +14,7 @@ func ExtractHost(endpoint string) string {
 	return host
 }
 
-// splitEndpoint returns the host and port of a URL, a host with a port, or a bare IP address. The port is ""
+// SplitEndpoint returns the host and port of a URL, a host with a port, or a bare IP address. The port is ""
 // for a bare IP address and otherwise defaults to 443.
 func SplitEndpoint(text string) (host, port string) {
 	if addr, err := netip.ParseAddr(text); err == nil {
@@ -42,10 +42,10 @@ func NormalizeEndpoint(text string) string {
 	if _, err := netip.ParseAddr(strings.Trim(addr, "[]")); err != nil && rest > 0 {
 		addr, port = host[:rest], host[rest+1:]
 	}
-	return HttpsURL(strings.Trim(addr, "[]"), port)
+	return HTTPSURL(strings.Trim(addr, "[]"), port)
 }
 
-func HttpsURL(host, port string) string {
+func HTTPSURL(host, port string) string {
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
 	}

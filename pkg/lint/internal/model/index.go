@@ -124,7 +124,7 @@ func sortMachines(list []*Machine) []*Machine {
 	return slices.Compact(list)
 }
 
-// ClusterIndex finds clusters by key, starting with the clusters in the closest directory.
+// clusterIndex finds clusters by key, starting with the clusters in the closest directory.
 type clusterIndex map[scopedKey][]*Cluster
 
 // scopedKey selects the clusters with a key in or below a directory.
@@ -133,7 +133,7 @@ type scopedKey struct {
 	directory string
 }
 
-// enclosingPaths yields a path and then each shorter run of its leading segments. The last value is "".
+// EnclosingPaths yields a path and then each shorter run of its leading segments. The last value is "".
 func EnclosingPaths(location string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		rest := location + "/"

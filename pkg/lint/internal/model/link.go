@@ -154,12 +154,12 @@ func (l *Link) MayBeSameInterface(other *Link) bool {
 	case l.Name == other.Name || bySelector:
 		return true
 	}
-	byAlias := (l.Alias && NicNamePattern().MatchString(other.Name)) || (other.Alias && NicNamePattern().MatchString(l.Name))
+	byAlias := (l.Alias && NICNamePattern().MatchString(other.Name)) || (other.Alias && NICNamePattern().MatchString(l.Name))
 	return l.VLAN == "" && (byAlias || both("eth", "en") || both("en", "eth"))
 }
 
-// NicNamePattern matches the names that the kernel and Talos assign to physical NICs.
-var NicNamePattern = text.LazyRegexp(`^(eth\d|en[a-z]|em\d|p\d)`)
+// NICNamePattern matches the names that the kernel and Talos assign to physical NICs.
+var NICNamePattern = text.LazyRegexp(`^(eth\d|en[a-z]|em\d|p\d)`)
 
 // selectorsConflict reports whether two device selectors require different values for the same key, so that
 // no interface can match both.

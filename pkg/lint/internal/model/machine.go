@@ -118,13 +118,13 @@ const BareMetal = "metal"
 // RunDefaultDHCPOperators in pkg/machinery/config/container in Talos).
 const (
 	LinkCategory = "link"
-	DhcpCategory = "DHCP"
+	DHCPCategory = "DHCP"
 	vipCategory  = "VIP"
 )
 
 var DocumentCategories = map[string]string{
 	"LinkConfig": LinkCategory, "BondConfig": LinkCategory, "BridgeConfig": LinkCategory, "VLANConfig": LinkCategory, "DummyLinkConfig": LinkCategory, "WireguardConfig": LinkCategory,
-	"VRFConfig": LinkCategory, "VethConfig": LinkCategory, "DHCPv4Config": DhcpCategory, "DHCPv6Config": DhcpCategory, "Layer2VIPConfig": vipCategory, "HCloudVIPConfig": vipCategory,
+	"VRFConfig": LinkCategory, "VethConfig": LinkCategory, "DHCPv4Config": DHCPCategory, "DHCPv6Config": DHCPCategory, "Layer2VIPConfig": vipCategory, "HCloudVIPConfig": vipCategory,
 }
 
 func FileStem(file string) string { return strings.TrimSuffix(path.Base(file), path.Ext(file)) }
@@ -140,7 +140,7 @@ func ReadMachine(at *tree.Node, documents []*tree.Node) *Machine {
 			l.VLAN = d.Get("vlanID").Text()
 			m.readLink(l, d)
 			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
-		case DhcpCategory:
+		case DHCPCategory:
 			m.findOrAddLink(d.Get("name").Text(), d).DHCP = true
 			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
 		}
@@ -180,7 +180,7 @@ func (m *Machine) inferMachineType() {
 	}
 }
 
-// inferRoleFromName returns the machine type that a name suggests, or "".
+// InferRoleFromName returns the machine type that a name suggests, or "".
 func InferRoleFromName(name string) string {
 	switch match := roleNamePattern().FindStringSubmatch(name); {
 	case match == nil:
@@ -376,9 +376,9 @@ func (m *Machine) AddressesIfAllKnown() []Address {
 	return m.KnownAddresses()
 }
 
-// FindUnknownAddress returns a VIP or a static address that is a variable or is encrypted, or nil.
+// FindUnknownAddress returns an endpoint, a VIP or a static address that is a variable or is encrypted, or nil.
 func (m *Machine) FindUnknownAddress() *tree.Node {
-	var values []*tree.Node
+	values := []*tree.Node{m.Endpoint}
 	for _, v := range m.VIPs {
 		values = append(values, v.At)
 	}
@@ -398,25 +398,4 @@ func (m *Machine) FindVIP(addr netip.Addr) *VIP {
 // InstallerImage returns the installer image of the machine, or nil.
 func (m *Machine) InstallerImage() *tree.Node {
 	return m.Document("UnattendedInstallConfig").Get("installer", "image").Or(m.Document("").Get("machine", "install", "image"))
-}
-
-// Tool describes the program that consumes a file, such as talhelper or Omni. The zero value means that Talos
-// reads the file directly.
-type Tool struct {
-	GeneratorFile       string // the file that lists all machines of a cluster; "" if each machine has its own file
-	ClusterName         string // "" if unknown
-	Version             string // Talos version; "" if unknown
-	Platform            string // Talos platform of the machines; "" if unknown
-	GeneratesConfig     bool   // the tool generates the rest of each configuration, including secrets
-	ConvertsInterfaces  bool   // the tool converts interface entries to documents for Talos 1.12 and later
-	KeepsOriginalLayout bool   // a cluster keeps the configuration layout of the Talos release that created it
-	VersionIsLayoutOnly bool   // version selects the configuration layout, and the machines may run a later release
-	// IsLayered is true if a script is assumed to merge several files for a node. The script may apply further
-	// patches. layerRole is the machine type of the node, or "" if it is unknown.
-	IsLayered bool
-	LayerRole string
-	// ExtraFiles is a list that the tool adds to machine.files, or nil.
-	ExtraFiles *tree.Node
-	// Converted holds the settings that the tool turns into documents which lint does not reproduce, or is nil.
-	Converted *tree.Node
 }

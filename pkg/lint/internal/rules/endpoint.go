@@ -107,12 +107,12 @@ func checkEndpointTarget(c *model.Cluster, report reportFunc) {
 			continue
 		}
 		if hasVIP(c, host) && port != apiPort {
-			report(m.Endpoint, finding.Error, model.HttpsURL(host, apiPort), "the cluster endpoint uses port %s, but the API server listens on port %s", port, apiPort)
+			report(m.Endpoint, finding.Error, model.HTTPSURL(host, apiPort), "the cluster endpoint uses port %s, but the API server listens on port %s", port, apiPort)
 		}
 		other, known := findVIPInFamily(c, host), hasVIP(c, host) || c.LookupNodeName(host) != "" || c.ServiceAddresses[addr]
 		hasUnreadParts := c.HasMachine("unread parts", func(m *model.Machine) bool { return m.HasUnreadParts }) // such a machine may have unknown addresses
 		if other != "" && !known && !hasUnreadParts {
-			report(m.Endpoint, finding.Warning, model.HttpsURL(other, apiPort), "cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
+			report(m.Endpoint, finding.Warning, model.HTTPSURL(other, apiPort), "cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
 		}
 	}
 }
@@ -164,7 +164,7 @@ func mentionsLoadBalancer(m *model.Machine) bool {
 	})
 }
 
-// APIPort returns the kube-apiserver port. It searches all machines, because worker configurations do not
+// apiPort returns the kube-apiserver port. It searches all machines, because worker configurations do not
 // include the port.
 func apiPort(c *model.Cluster) string {
 	for _, m := range c.Machines {
@@ -178,7 +178,7 @@ func apiPort(c *model.Cluster) string {
 // replaceHostWithVIP returns the endpoint as a URL with the VIP as its host.
 func replaceHostWithVIP(c *model.Cluster, endpoint string) string {
 	host, port := model.SplitEndpoint(endpoint)
-	return model.HttpsURL(cmp.Or(findVIPInFamily(c, host), c.VIPs[0].String()), cmp.Or(port, "6443"))
+	return model.HTTPSURL(cmp.Or(findVIPInFamily(c, host), c.VIPs[0].String()), cmp.Or(port, "6443"))
 }
 
 // checkSingleNodeEndpoint reports a cluster endpoint that points to one node although the cluster has a VIP.

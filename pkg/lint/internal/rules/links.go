@@ -65,7 +65,7 @@ func checkLinkReferences(c *model.Cluster, m *model.Machine, report reportFunc) 
 		name := at.KnownText()
 		isDefined := definesLink(c, name)
 		isReported := slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return v.LinkReference == at && findOtherLinkInSubnet(m, v) != nil })
-		if name == "" || isDefined || isReported || model.NicNamePattern().MatchString(name) {
+		if name == "" || isDefined || isReported || model.NICNamePattern().MatchString(name) {
 			continue
 		}
 		suggestion := typo.Closest(name, defined)

@@ -51,7 +51,7 @@ type Rule struct {
 // format string for values.
 type reportFunc func(at *tree.Node, severity finding.Severity, fix, message string, values ...any)
 
-// Rules lists all rules in the order of docs/lint.md.
+// All lists all rules in the order of docs/lint.md.
 var All = []Rule{
 	{finding.Syntax, "the file is valid YAML", nil},
 	{finding.Invalid, "Talos accepts the configuration", nil},

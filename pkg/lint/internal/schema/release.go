@@ -28,7 +28,7 @@ func LatestRelease() int { return ParseMinorVersion(Latest.Talos) }
 
 var kubernetesVersionPattern = text.LazyRegexp(`^v?(1\.\d+)\.\d+`)
 
-// describeIncompatibility returns a message if a Talos version does not support a Kubernetes version. It returns "" if
+// DescribeIncompatibility returns a message if a Talos version does not support a Kubernetes version. It returns "" if
 // either version is unknown.
 func DescribeIncompatibility(talosVersion, kubernetesVersion string) string {
 	kubernetes := kubernetesVersionPattern().FindStringSubmatch(kubernetesVersion)

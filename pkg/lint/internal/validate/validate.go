@@ -300,7 +300,7 @@ func (v *validator) report(d diagnosis, limit finding.Severity, suffix string) {
 	}
 	// A rule reports a whole link document for disabling default DHCP. That other mistake must not supersede this error.
 	category := model.DocumentCategories[at.Get("kind").Text()]
-	if severity == finding.Error && category != model.LinkCategory && category != model.DhcpCategory {
+	if severity == finding.Error && category != model.LinkCategory && category != model.DHCPCategory {
 		v.log.RecordRejection(at, d.fix, "%s", message)
 		return
 	}
