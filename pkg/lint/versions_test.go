@@ -159,7 +159,7 @@ func TestTalos114Documents(t *testing.T) {
 		{name: "etcd volume", text: whole + header + volume + "ETCD"},
 		{name: "unknown volume", text: whole + header + volume + "DATA", want: []string{"cp.yaml:14: error: invalid"}},
 		{name: "misspelled key", text: release + header + "KubeClusterConfig\nendpiont: https://10.5.0.50:6443", want: []string{"cp.yaml:5: error: invalid"}},
-		{name: "misspelled key in a list", text: release + header + "VethConfig\naddresses: [{adress: 10.5.0.2/24}]", want: []string{"cp.yaml:5: error: invalid"}},
+		{name: "misspelled key in a list", text: release + header + "VethConfig\naddresses: [{addrexs: 10.5.0.2/24}]", want: []string{"cp.yaml:5: error: invalid"}},
 		{name: "free-form mapping", text: release + header + "KubeletConfig\nconfig: {maxPods: 200}"},
 		{name: "deleted document", text: release + header + "KubeProxyConfig\n$patch: delete"},
 	} {

@@ -76,15 +76,21 @@ func (b *Builder) addMachine(t model.Tool, at *tree.Node, documents []*tree.Node
 		b.Files.Skipped = append(b.Files.Skipped, input.Skipped{Name: at.File, Why: "an address is a variable or is encrypted: ", Found: true, IsPartial: true})
 	}
 	m.HasJSONPatch = !t.GeneratesConfig && slices.ContainsFunc(patches, func(p *Patch) bool { return p.Operations != nil })
+	b.selectSettingsToValidate(m, patches)
+	return m
+}
+
+// selectSettingsToValidate selects the whole configuration of a machine if it is known, and otherwise only the user's
+// settings.
+func (b *Builder) selectSettingsToValidate(m *model.Machine, patches []*Patch) {
 	switch {
 	case m.GeneratorFile != "" && (m.KeepsOriginalLayout || m.HasUnreadParts):
 		m.OwnSettings = ApplyPatchesSilently(nil, patches)
-	case !m.Complete || m.HasUnreadParts || m.IsPatch, b.Files.IsTemplate(at.File): // a template is usually one of several layers
-		m.OwnSettings = documents
+	case !m.Complete || m.HasUnreadParts || m.IsPatch, b.Files.IsTemplate(m.At.File): // a template is usually one of several layers
+		m.OwnSettings = m.Documents
 	default:
 		m.IsFullyKnown = true
 	}
-	return m
 }
 
 // withoutDeleteDirectives returns documents without the documents and values that are marked "$patch: delete".

@@ -39,6 +39,7 @@ func (log *Log) RecordRejection(at *tree.Node, fix, message string, values ...an
 	log.Rejections = append(log.Rejections, log.ReserveFindingMemory(at, New(Invalid, at, Error, fix, message, values)))
 }
 
+// Position returns the position of the finding.
 func (f Finding) Position() tree.Position {
 	return tree.Position{File: f.File, Line: f.Line, Column: f.Column}
 }

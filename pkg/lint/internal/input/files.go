@@ -190,6 +190,7 @@ func (files *Files) addSource(file File) {
 	}
 }
 
+// ReserveMemoryForSource adds the text and the documents of a file to the memory estimate.
 func (files *Files) ReserveMemoryForSource(s *Source) {
 	files.Log.ReserveMemory(finding.StartOfFile(s.Name), len(s.Data)+finding.EstimateSize(s.Documents...))
 }
@@ -224,13 +225,14 @@ func (files *Files) OpenReferencedFile(name string) (*Source, error) {
 	return s, nil
 }
 
+// ReportFileSyntaxError records the syntax error of a file.
 func (files *Files) ReportFileSyntaxError(s *Source) {
 	ReportSyntaxError(files.Log, finding.StartOfFile(s.Name), s.Err)
 }
 
 // ReportSyntaxError records a syntax error in YAML text that starts at the given node. The position in err is
 // relative to that text.
-func ReportSyntaxError(log *finding.Log, at *tree.Node, err *syntaxError) {
+func ReportSyntaxError(log *finding.Log, at *tree.Node, err *SyntaxError) {
 	n := &tree.Node{Position: tree.Position{File: at.File, Line: at.Line - 1 + err.Line, Column: at.Column - 1 + err.Column}}
 	log.Report(finding.Syntax, n, finding.Error, err.Instead, "%s", err.Reason)
 }

@@ -141,8 +141,10 @@ func isOmniTemplate(s *Source) bool {
 	})
 }
 
+// OmniKinds lists the document kinds of an Omni cluster template.
 var OmniKinds = []string{"Cluster", "ControlPlane", "Workers", "Machine"}
 
+// IsJSONPatch reports whether a document is a list of JSON patch operations.
 func IsJSONPatch(d *tree.Node) bool {
 	items := d.Items()
 	return len(items) > 0 && items[0].Get("op").Exists() && items[0].Get("path").Exists()

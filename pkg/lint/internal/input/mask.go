@@ -68,7 +68,7 @@ func (s *Source) readAsTemplate() {
 
 // isLiteralError reports whether every rendering of a Talos template has the YAML error of its masked text. The parser
 // can stop one line after a mistake, so masking must have changed neither the error's line nor the preceding line.
-func (s *Source) isLiteralError(err *syntaxError, marked, masked string) bool {
+func (s *Source) isLiteralError(err *SyntaxError, marked, masked string) bool {
 	name := path.Base(s.Name)
 	isYAML := strings.Contains(name, ".yaml") || strings.Contains(name, ".yml")
 	if err == nil || err.IsTemplate || !isYAML || !talosContentPattern().Match(s.Data) {

@@ -32,22 +32,22 @@ const (
 // key.
 var unicodeSpacePattern = text.LazyRegexp(`^(\w+:)?[\x{00a0}\x{2000}-\x{200b}\x{202f}\x{3000}]|[\x{00a0}\x{2000}-\x{200b}\x{202f}\x{3000}]$`)
 
-// syntaxError describes why a file cannot be parsed.
-type syntaxError struct {
+// SyntaxError describes why a file cannot be parsed.
+type SyntaxError struct {
 	notyaml.Problem
 	IsTemplate bool // the file is a template that must be rendered first
 }
 
-func newSyntaxError(line, column int, fix, reason string, values ...any) *syntaxError {
-	return &syntaxError{Problem: notyaml.Problem{Line: max(line, 1), Column: max(column, 1), Reason: fmt.Sprintf(reason, values...), Instead: fix}}
+func newSyntaxError(line, column int, fix, reason string, values ...any) *SyntaxError {
+	return &SyntaxError{Problem: notyaml.Problem{Line: max(line, 1), Column: max(column, 1), Reason: fmt.Sprintf(reason, values...), Instead: fix}}
 }
 
 // Parse parses the YAML documents in a file. On error, it also returns the documents that precede the error.
-func Parse(name string, data []byte) (documents []*tree.Node, err *syntaxError) {
+func Parse(name string, data []byte) (documents []*tree.Node, err *SyntaxError) {
 	defer func() {
 		if p := recover(); p != nil {
 			var known bool
-			if err, known = p.(*syntaxError); !known { // the YAML library is a release candidate and may panic
+			if err, known = p.(*SyntaxError); !known { // the YAML library is a release candidate and may panic
 				err = newSyntaxError(1, 1, "", "the file is not valid YAML")
 			}
 		}
@@ -68,7 +68,7 @@ func Parse(name string, data []byte) (documents []*tree.Node, err *syntaxError) 
 			if template := detectTemplate(name, data); template != nil {
 				return documents, template
 			}
-			return documents, &syntaxError{Problem: notyaml.Explain(err, data)}
+			return documents, &SyntaxError{Problem: notyaml.Explain(err, data)}
 		}
 		p.anchors = make(map[*yaml.Node]*tree.Node)
 		for _, y := range document.Content {
@@ -134,7 +134,7 @@ func (p *parser) failWithCause(at *yaml.Node, symptom string) {
 		panic(template)
 	}
 	if usual := notyaml.FindCommonMistake(p.data, max(at.Line, 1)); usual != nil {
-		panic(&syntaxError{Problem: *usual})
+		panic(&SyntaxError{Problem: *usual})
 	}
 	p.fail(at, "%s", symptom)
 }

@@ -14,7 +14,7 @@ import (
 type Source struct {
 	File
 	Documents  []*tree.Node
-	Err        *syntaxError
+	Err        *SyntaxError
 	Format     Format
 	Consumed   bool   // the file was read as one of the formats, or as a file that another file references
 	isReleased bool   // the file is unrelated to Talos, so its content was freed

@@ -49,7 +49,7 @@ func needsNoRendering(name string, data []byte) bool {
 
 // detectTemplate returns an error if the file is a template, and nil otherwise. The error points to the first
 // template syntax and suggests a command that renders the file.
-func detectTemplate(name string, data []byte) *syntaxError {
+func detectTemplate(name string, data []byte) *SyntaxError {
 	isNamed, begin := IsTemplate(name), templateSyntaxPattern().FindIndex(data)
 	i := slices.IndexFunc(templateLanguages, func(t language) bool {
 		return begin != nil && t.marker != nil && (isNamed || !t.needsExtension) && t.marker().Match(data)

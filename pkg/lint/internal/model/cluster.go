@@ -45,6 +45,7 @@ func (c *Cluster) SharesIdentifier(m *Machine) bool {
 // IsSharedPatch reports whether m is a patch that is not specific to one node.
 func (m *Machine) IsSharedPatch() bool { return m.IsPatch && !m.IsPerNode }
 
+// Location returns the directory or generator file that contains the cluster.
 func (c *Cluster) Location() string { return c.Machines[0].Location }
 
 // Name returns the cluster name, or "" if no file sets it.
@@ -110,6 +111,7 @@ func (m *Machine) isNumberedSibling(o *Machine) bool {
 	return (m.Name != o.Name && a.nameSeries == b.nameSeries) || (a.stem != b.stem && a.stemSeries == b.stemSeries)
 }
 
+// DigitStripper removes all digits, so that names such as cp-1 and cp-2 become equal.
 var DigitStripper = strings.NewReplacer("0", "", "1", "", "2", "", "3", "", "4", "", "5", "", "6", "", "7", "", "8", "", "9", "")
 
 // deriveSettingsFromMachines derives the cluster's VIPs, subnets and control plane nodes from its machines.

@@ -7,8 +7,10 @@ import (
 	"strings"
 )
 
+// EndpointHost returns the host of the cluster endpoint, or "".
 func (m *Machine) EndpointHost() string { return ExtractHost(m.Endpoint.Text()) }
 
+// ExtractHost returns the host of a URL, of a host with a port, or of a bare IP address.
 func ExtractHost(endpoint string) string {
 	host, _ := SplitEndpoint(endpoint)
 	return host
@@ -45,6 +47,7 @@ func NormalizeEndpoint(text string) string {
 	return HTTPSURL(strings.Trim(addr, "[]"), port)
 }
 
+// HTTPSURL returns the URL for a host and a port, with brackets around an IPv6 address.
 func HTTPSURL(host, port string) string {
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"

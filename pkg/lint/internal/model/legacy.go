@@ -8,15 +8,15 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// legacyConflict is a key of the legacy document that Talos rejects in combination with other documents.
-type legacyConflict struct {
+// LegacyConflict is a key of the legacy document that Talos rejects in combination with other documents.
+type LegacyConflict struct {
 	Path         string
 	At           *tree.Node
 	Replacements []string
 }
 
 // FindLegacyConflicts returns the machine's legacy keys that conflict with its documents.
-func (m *Machine) FindLegacyConflicts() (conflicts []legacyConflict) {
+func (m *Machine) FindLegacyConflicts() (conflicts []LegacyConflict) {
 	legacy := m.Document("")
 	for path, names := range schema.Latest.Refused {
 		at := legacy.Get(strings.Split(path, ".")...)
@@ -26,7 +26,7 @@ func (m *Machine) FindLegacyConflicts() (conflicts []legacyConflict) {
 		}
 		replacements := slices.DeleteFunc(strings.Fields(names), func(name string) bool { return !m.hasDocument(name) })
 		if len(replacements) > 0 {
-			conflicts = append(conflicts, legacyConflict{Path: path, At: at, Replacements: replacements})
+			conflicts = append(conflicts, LegacyConflict{Path: path, At: at, Replacements: replacements})
 		}
 	}
 	return conflicts

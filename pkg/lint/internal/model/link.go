@@ -42,6 +42,7 @@ type Address struct {
 	At *tree.Node
 }
 
+// Route is a static route of a link.
 type Route struct {
 	Network netip.Prefix
 	Gateway netip.Addr
@@ -97,6 +98,7 @@ func (l *Link) String() string {
 	}
 }
 
+// HasDHCP reports whether any entry that may describe the interface enables DHCP.
 func (l *Link) HasDHCP() bool {
 	return slices.ContainsFunc(l.Equivalents, func(l *Link) bool { return l.DHCP })
 }

@@ -122,11 +122,13 @@ const (
 	vipCategory  = "VIP"
 )
 
+// DocumentCategories maps each kind of network document to its category.
 var DocumentCategories = map[string]string{
 	"LinkConfig": LinkCategory, "BondConfig": LinkCategory, "BridgeConfig": LinkCategory, "VLANConfig": LinkCategory, "DummyLinkConfig": LinkCategory, "WireguardConfig": LinkCategory,
 	"VRFConfig": LinkCategory, "VethConfig": LinkCategory, "DHCPv4Config": DHCPCategory, "DHCPv6Config": DHCPCategory, "Layer2VIPConfig": vipCategory, "HCloudVIPConfig": vipCategory,
 }
 
+// FileStem returns the name of a file without its directory and its last extension.
 func FileStem(file string) string { return strings.TrimSuffix(path.Base(file), path.Ext(file)) }
 
 // ReadMachine extracts a machine from the documents of a configuration that starts at the given node.

@@ -28,6 +28,7 @@ var knownKeyPaths = strings.Fields(`
 // LinkDocumentKeys lists the keys that users confuse between the kinds of network documents.
 var LinkDocumentKeys = strings.Fields(`name link links addresses parent vlanID hostname`)
 
+// LastKey returns the last key of a dotted path.
 func LastKey(path string) string { return path[strings.LastIndex(path, ".")+1:] }
 
 // ParentPath returns the path without its last key. The trailing dot is kept.

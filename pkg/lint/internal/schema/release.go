@@ -80,6 +80,7 @@ var Latest struct {
 	Values  map[string]string // space-separated enum values, by Go type
 }
 
+// KnownKinds lists the document kinds of the latest release, in alphabetical order.
 var KnownKinds = loadLatestSchema()
 
 func loadLatestSchema() []string {

@@ -113,6 +113,7 @@ func yamlName(field reflect.StructField) (name string, inline bool) {
 	return cmp.Or(name, strings.ToLower(field.Name)), options == "inline"
 }
 
+// DerefType returns the type that remains after following all pointers.
 func DerefType(t reflect.Type) reflect.Type {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
