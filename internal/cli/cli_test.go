@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
 func TestCodeOf(t *testing.T) {
@@ -21,10 +22,10 @@ func TestCodeOf(t *testing.T) {
 	}{
 		{name: "no error", want: cli.ExitOK},
 		{name: "any error", err: io.ErrUnexpectedEOF, want: cli.ExitFailed},
-		{name: "a usage error", err: cli.Usagef("unknown mode %q", "soft-ish"), want: cli.ExitUsage},
+		{name: "a usage error", err: usererr.Usagef("unknown mode %q", "soft-ish"), want: cli.ExitUsage},
 		{
 			name: "a usage error with a hint, wrapped",
-			err:  fmt.Errorf("config: %w", cli.WithHint(cli.Usagef("bad key"), "see docs")),
+			err:  fmt.Errorf("config: %w", usererr.WithHint(usererr.Usagef("bad key"), "see docs")),
 			want: cli.ExitUsage,
 		},
 		{name: "a bare code", err: cli.Exit(cli.ExitProblemFound), want: cli.ExitProblemFound},
@@ -35,7 +36,7 @@ func TestCodeOf(t *testing.T) {
 		},
 		{
 			name: "a code takes precedence over the usage error that it wraps",
-			err:  &cli.CodeError{Code: cli.ExitRefused, Err: cli.Usagef("x")},
+			err:  &cli.CodeError{Code: cli.ExitRefused, Err: usererr.Usagef("x")},
 			want: cli.ExitRefused,
 		},
 		{name: "ExitOK is not an error", err: cli.Exit(cli.ExitOK), want: cli.ExitOK},
@@ -49,8 +50,8 @@ func TestCodeOf(t *testing.T) {
 
 func TestErrorWrappersSupportErrorsIs(t *testing.T) {
 	for _, err := range []error{
-		cli.Usagef("reading: %w", io.EOF),
-		cli.WithHint(io.EOF, "try again"),
+		usererr.Usagef("reading: %w", io.EOF),
+		usererr.WithHint(io.EOF, "try again"),
 		&cli.CodeError{Code: cli.ExitProblemFound, Err: io.EOF},
 	} {
 		if !errors.Is(err, io.EOF) {
@@ -99,12 +100,12 @@ func TestReport(t *testing.T) {
 		},
 		{
 			name: "a hint",
-			err:  cli.WithHint(errors.New("no nodes"), "use %s", "--nodes"),
+			err:  usererr.WithHint(errors.New("no nodes"), "use %s", "--nodes"),
 			want: "error: no nodes\nhint: use --nodes\n",
 		},
 		{
 			name: "the outermost of two hints",
-			err:  cli.WithHint(cli.WithHint(errors.New("no nodes"), "inner"), "outer"),
+			err:  usererr.WithHint(usererr.WithHint(errors.New("no nodes"), "inner"), "outer"),
 			want: "error: no nodes\nhint: outer\n",
 		},
 		{
@@ -114,10 +115,10 @@ func TestReport(t *testing.T) {
 		},
 		{
 			name: "a hint that ends in a command",
-			err:  cli.WithCommandHint(errors.New("no nodes"), "list them", "vipctl owner"),
+			err:  usererr.WithCommandHint(errors.New("no nodes"), "list them", "vipctl owner"),
 			want: "error: no nodes\nhint: list them:\n  $ vipctl owner\n",
 		},
-		{name: "no hint without an error", err: cli.WithHint(nil, "nothing"), want: ""},
+		{name: "no hint without an error", err: usererr.WithHint(nil, "nothing"), want: ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -165,7 +166,7 @@ func TestReportWritesOneLineEachForErrorAndHint(t *testing.T) {
 	var stderr strings.Builder
 	streams := &cli.Streams{Err: &stderr}
 	joined := errors.Join(errors.New("open a\nhint: forged"), errors.New("timed out"))
-	streams.Report(cli.WithHint(fmt.Errorf("save: %w", joined), "remove %s", "a\nb"))
+	streams.Report(usererr.WithHint(fmt.Errorf("save: %w", joined), "remove %s", "a\nb"))
 	if want := "error: save: open a\\nhint: forged; timed out\nhint: remove a\\nb\n"; stderr.String() != want {
 		t.Errorf("Report wrote %q, want %q", stderr.String(), want)
 	}

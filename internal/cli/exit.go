@@ -3,6 +3,8 @@ package cli
 import (
 	"errors"
 	"fmt"
+
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
 // ExitCode is vipctl's exit code. Scripts rely on the codes, so they are never renumbered.
@@ -85,8 +87,8 @@ func (e *CodeError) Unwrap() error { return e.Err }
 func CodeOf(err error) ExitCode {
 	var (
 		code    *CodeError
-		usage   *UsageError
-		refused *RefusedError
+		usage   *usererr.UsageError
+		refused *usererr.RefusedError
 	)
 	switch {
 	case err == nil:

@@ -1,4 +1,4 @@
-// Package cli provides the streams, exit codes and error types that all commands share.
+// Package cli provides the streams and exit codes that all commands share.
 package cli
 
 import (
@@ -12,6 +12,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/internal/util/wrap"
 )
 
@@ -131,8 +132,8 @@ func (s *Streams) Report(err error) {
 	for _, line := range lines[1:] {
 		s.Errorf("%s", line)
 	}
-	hint := HintOf(err)
-	if withCommand, ok := errors.AsType[commandHinted](err); ok && withCommand.HintCommand() != "" {
+	hint := usererr.HintOf(err)
+	if withCommand, ok := errors.AsType[usererr.CommandHinted](err); ok && withCommand.HintCommand() != "" {
 		command := withCommand.HintCommand()
 		if advice, endsInCommand := strings.CutSuffix(hint, ": "+command); endsInCommand {
 			s.Errorf("hint: %s:", advice)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/collect"
 	"github.com/vipctl/vipctl/pkg/kube"
@@ -34,7 +34,7 @@ func (o *Observer) suggestEndpoint(ctx context.Context, nobody *collect.NoNodeAv
 		}
 		for _, addr := range cert.Addresses {
 			if addr.IsGlobalUnicast() && !slices.Contains(tried, addr) {
-				return cli.WithHint(nobody, "the certificate served on %s lists the node address %s; retry with --endpoints %[2]s, or run \"talosctl config endpoint %[2]s\"", server, addr)
+				return usererr.WithHint(nobody, "the certificate served on %s lists the node address %s; retry with --endpoints %[2]s, or run \"talosctl config endpoint %[2]s\"", server, addr)
 			}
 		}
 	}
@@ -58,11 +58,11 @@ func validateVIP(snap *cluster.Snapshot, addr netip.Addr) error {
 			}
 		}
 		if slices.Contains(n.NodeIPs.Value, addr) && !isConfigured {
-			return cli.WithHint(cli.Usagef("%s is the node address of %s, not a VIP", addr, n.Name), "omit --vip to list the VIPs")
+			return usererr.WithHint(usererr.Usagef("%s is the node address of %s, not a VIP", addr, n.Name), "omit --vip to list the VIPs")
 		}
 	}
 	if !isPlausible {
-		return cli.WithHint(cli.Usagef("no node has the VIP %s configured", addr), "configured VIPs: %s", cmp.Or(strings.Join(configured, ", "), "none"))
+		return usererr.WithHint(usererr.Usagef("no node has the VIP %s configured", addr), "configured VIPs: %s", cmp.Or(strings.Join(configured, ", "), "none"))
 	}
 	return nil
 }

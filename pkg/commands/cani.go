@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
@@ -78,7 +79,7 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 		}
 		doc, err := evaluatePermissions(f, assessment, action, args[1:])
 		if err != nil {
-			return &cli.UsageError{Err: err}
+			return &usererr.UsageError{Err: err}
 		}
 		running := refuseDuringDrill(ctx, live, assessment.Snapshot, doc.Items)
 		i := slices.IndexFunc(doc.Items, func(p checks.Permission) bool { return p.Answer != checks.Yes })
@@ -105,7 +106,7 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 		}
 		writeErr := f.WriteDocument(doc)
 		if running != nil {
-			f.Streams.Errorf("hint: %s", cli.HintOf(running))
+			f.Streams.Errorf("hint: %s", usererr.HintOf(running))
 		} else if action.Name == "upgrade" && live != nil {
 			f.Streams.WriteLines(live.KubeconfigHint(assessment.Snapshot, "check PodDisruptionBudgets"))
 		}
@@ -162,5 +163,5 @@ func parseAction(name string) (checks.Action, error) {
 		}
 		names = append(names, a.Name)
 	}
-	return checks.Action{}, &cli.UsageError{Err: &checks.UnknownNameError{What: "action", Name: name, Known: names}}
+	return checks.Action{}, &usererr.UsageError{Err: &checks.UnknownNameError{What: "action", Name: name, Known: names}}
 }

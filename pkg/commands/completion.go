@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
 // shells maps each shell to the writer of its completion script.
@@ -88,7 +88,7 @@ completes commands, flags and their values, including contexts, nodes and VIPs.`
 			if len(args) == 1 && shells[args[0]] != nil {
 				return nil
 			}
-			return cli.WithHint(cli.Usagef("completion requires exactly one supported shell"),
+			return usererr.WithHint(usererr.Usagef("completion requires exactly one supported shell"),
 				"specify bash, zsh, fish or powershell")
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {

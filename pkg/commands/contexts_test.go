@@ -16,6 +16,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/collect"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/kube"
@@ -76,7 +77,7 @@ func TestSeveralContexts(t *testing.T) {
 		},
 		{
 			name:         "one misconfigured context is not a usage error",
-			results:      map[string]any{"b": cli.Usagef("no endpoints")},
+			results:      map[string]any{"b": usererr.Usagef("no endpoints")},
 			wantContexts: []string{"a", "b", "c"},
 			wantFailed:   []string{"b"},
 			wantCode:     1,
@@ -134,7 +135,7 @@ func TestQueryWithAllNodesUnreachable(t *testing.T) {
 		h := newHarness(t)
 		h.F.Flags.Output, h.F.Flags.Timeout = format, time.Second
 		err := runQuery(t.Context(), h.F, report.KindStatus, func(context.Context, *factory.Factory) (*report.StatusReport, cli.ExitCode, error) {
-			return report.NewStatus([]report.ClusterStatus{{Context: "lab"}}), cli.ExitProblemFound, cli.WithHint(&collect.NoNodeAvailableError{}, "try again")
+			return report.NewStatus([]report.ClusterStatus{{Context: "lab"}}), cli.ExitProblemFound, usererr.WithHint(&collect.NoNodeAvailableError{}, "try again")
 		})
 		if got, _, _ := strings.Cut(h.Out.String(), " "); got != want || cli.CodeOf(err) != cli.ExitFailed {
 			t.Errorf("as %s: %q, %v; want %q and exit code 1", format, h.Out, err, want)

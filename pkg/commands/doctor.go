@@ -16,6 +16,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
@@ -99,19 +100,19 @@ expiry date.`,
 func (opts *doctorOptions) parse(cmd *cobra.Command) (err error) {
 	opts.FailOn = strings.ToLower(opts.FailOn) // accept FAIL and WARN, as the output spells them
 	if opts.FailOn != "warn" && opts.FailOn != "fail" {
-		return cli.WithHint(cli.Usagef("--fail-on: unknown status %q", opts.FailOn), "use warn or fail")
+		return usererr.WithHint(usererr.Usagef("--fail-on: unknown status %q", opts.FailOn), "use warn or fail")
 	}
 	if err := opts.validate(cmd); err != nil {
 		return err
 	}
 	if opts.selected, err = checks.Choose(opts.Choice); err != nil {
-		return &cli.UsageError{Err: err}
+		return &usererr.UsageError{Err: err}
 	}
 	if !cmd.Flags().Changed("since") {
 		return nil
 	}
 	if opts.period, err = factory.ParseAge("since", opts.Since); err == nil && opts.period == 0 {
-		return cli.WithHint(cli.Usagef("--since: the period must be longer than zero"), "use a value such as 30m, 24h or 7d")
+		return usererr.WithHint(usererr.Usagef("--since: the period must be longer than zero"), "use a value such as 30m, 24h or 7d")
 	}
 	return err
 }
@@ -127,7 +128,7 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 		ValidArgsFunction: cobrautil.CompleteArgs(1, completeCheckIDs),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if _, err := checks.Choose(checks.Choice{Only: args}); err != nil {
-				return &cli.UsageError{Err: err}
+				return &usererr.UsageError{Err: err}
 			}
 			for i, id := range checks.ResolveID(args[0]) {
 				if i > 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -63,7 +64,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 				if len(without) > 0 {
 					loss, err := assessment.Without(without...)
 					if err != nil {
-						return nil, 0, &cli.UsageError{Err: fmt.Errorf("--without: %w", err)}
+						return nil, 0, &usererr.UsageError{Err: fmt.Errorf("--without: %w", err)}
 					}
 					doc.Without = loss
 				}

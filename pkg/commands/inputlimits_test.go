@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/kube"
@@ -56,7 +56,7 @@ func TestYAMLInputsLimitAliases(t *testing.T) {
 	for name, load := range map[string]func(string) error{
 		"talosconfig": loadTalosconfig, "kubeconfig": loadKubeconfig, "configuration file": loadConfigFile,
 	} {
-		if err := load(path); err == nil || !strings.Contains(err.Error(), "250000 YAML values") || cli.HintOf(err) == "" {
+		if err := load(path); err == nil || !strings.Contains(err.Error(), "250000 YAML values") || usererr.HintOf(err) == "" {
 			t.Errorf("%s: got %v, want the limit and a hint", name, err)
 		}
 	}
@@ -93,7 +93,7 @@ func TestSnapshotLimits(t *testing.T) {
 	} {
 		file := fmt.Sprintf(`{"apiVersion":%q,"kind":%q,%s}`, cluster.APIVersion, cluster.Kind, test.fields)
 		_, err := readSnapshot(t.Context(), strings.NewReader(file), "-")
-		if _, ok := errors.AsType[*snapshotLimitError](err); !ok || !strings.Contains(err.Error(), test.want) || cli.HintOf(err) == "" {
+		if _, ok := errors.AsType[*snapshotLimitError](err); !ok || !strings.Contains(err.Error(), test.want) || usererr.HintOf(err) == "" {
 			t.Errorf("%s: got %v, want a limit error with %s and a hint", name, err, test.want)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/lint"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -62,7 +63,7 @@ See docs/lint.md for a description of each rule.`,
 			snippet := cmd.Flags().Changed("vip") || cmd.Flags().Changed("link")
 			switch {
 			case snippet && len(args) > 0:
-				return cli.WithHint(cli.Usagef("--vip and --link cannot be combined with file arguments"), "omit both flags to check %s", args[0])
+				return usererr.WithHint(usererr.Usagef("--vip and --link cannot be combined with file arguments"), "omit both flags to check %s", args[0])
 			case snippet:
 				addrs, err := f.Flags.ParseVIPs()
 				if err != nil {
@@ -70,7 +71,7 @@ See docs/lint.md for a description of each rule.`,
 				}
 				return opts.printSnippet(f.Streams.Out, addrs)
 			case len(args) == 0:
-				return cli.WithHint(cli.Usagef("no files specified"), "pass files or a directory, or use --vip and --link to generate a patch")
+				return usererr.WithHint(usererr.Usagef("no files specified"), "pass files or a directory, or use --vip and --link to generate a patch")
 			}
 			return opts.run(f, args)
 		},
@@ -105,11 +106,11 @@ func (opts *lintOptions) validate() error {
 	}
 	for _, id := range opts.Skip {
 		if !slices.Contains(ids, id) {
-			return &cli.UsageError{Err: fmt.Errorf("--skip: %w", &checks.UnknownNameError{What: "rule", Name: id, Known: ids})}
+			return &usererr.UsageError{Err: fmt.Errorf("--skip: %w", &checks.UnknownNameError{What: "rule", Name: id, Known: ids})}
 		}
 	}
 	if opts.Talos != "" && !lint.IsRelease(opts.Talos) {
-		return cli.WithHint(cli.Usagef("invalid Talos version %q", opts.Talos), "specify a 1.x version, such as --talos v1.14")
+		return usererr.WithHint(usererr.Usagef("invalid Talos version %q", opts.Talos), "specify a 1.x version, such as --talos v1.14")
 	}
 	return nil
 }
@@ -133,7 +134,7 @@ func (opts *lintOptions) run(f *factory.Factory, args []string) error {
 	}
 	warnAboutSkippedFiles(f.Streams, result.Left)
 	if len(result.Judged) == 0 {
-		return cli.WithHint(cli.Usagef("no readable Talos configuration found in %s", strings.Join(args, ", ")), "pass a machine configuration, such as controlplane.yaml")
+		return usererr.WithHint(usererr.Usagef("no readable Talos configuration found in %s", strings.Join(args, ", ")), "pass a machine configuration, such as controlplane.yaml")
 	}
 	has := func(is func(lint.Finding) bool) bool { return slices.ContainsFunc(result.Findings, is) }
 	hasSyntaxError := has(func(found lint.Finding) bool { return found.ID == lint.Syntax && found.Severity == lint.Error })
@@ -220,7 +221,7 @@ func (opts *lintOptions) readPatches() (patches []lint.File, err error) {
 			}
 			data, err := readFile(path)
 			if err != nil {
-				return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("%s: %w", flag.name, err)}, "pass an inline patch or a readable file, such as %s @patch.yaml", flag.name)
+				return nil, usererr.WithHint(&usererr.UsageError{Err: fmt.Errorf("%s: %w", flag.name, err)}, "pass an inline patch or a readable file, such as %s @patch.yaml", flag.name)
 			}
 			patches = append(patches, lint.File{Name: path, Data: data, Only: flag.only})
 		}
@@ -232,18 +233,18 @@ func (opts *lintOptions) readPatches() (patches []lint.File, err error) {
 func (opts *lintOptions) printSnippet(out io.Writer, addrs []netip.Addr) error {
 	switch {
 	case len(addrs) == 0 || opts.Link == "":
-		return cli.WithHint(cli.Usagef("--vip and --link must be used together"), "for example, --vip 10.5.0.50 --link eth0")
+		return usererr.WithHint(usererr.Usagef("--vip and --link must be used together"), "for example, --vip 10.5.0.50 --link eth0")
 	case opts.Style != lint.Documents && opts.Style != lint.Legacy:
-		return cli.WithHint(cli.Usagef("unknown patch style %q", opts.Style), "use --style %s or --style %s", lint.Documents, lint.Legacy)
+		return usererr.WithHint(usererr.Usagef("unknown patch style %q", opts.Style), "use --style %s or --style %s", lint.Documents, lint.Legacy)
 	case opts.Style == lint.Legacy && len(addrs) > 1:
-		return cli.WithHint(cli.Usagef("the legacy patch style supports only one VIP per interface"), "use --style %s for multiple VIPs", lint.Documents)
+		return usererr.WithHint(usererr.Usagef("the legacy patch style supports only one VIP per interface"), "use --style %s for multiple VIPs", lint.Documents)
 	case strings.ContainsAny(opts.Link, " \t\n:#'\"[]{},&*"), !text.IsStrictlyPrintable(opts.Link):
-		return cli.WithHint(cli.Usagef("invalid interface name %q for --link", opts.Link), `run "talosctl get links" to list the interfaces`)
+		return usererr.WithHint(usererr.Usagef("invalid interface name %q for --link", opts.Link), `run "talosctl get links" to list the interfaces`)
 	}
 	var snippets []string
 	for _, addr := range addrs {
 		if !addr.IsGlobalUnicast() {
-			return cli.WithHint(cli.Usagef("VIP %s is not a routable unicast address", addr), "set --vip to an unused address in the subnet of the nodes")
+			return usererr.WithHint(usererr.Usagef("VIP %s is not a routable unicast address", addr), "set --vip to an unused address in the subnet of the nodes")
 		}
 		snippets = append(snippets, lint.Snippet(opts.Style, addr, opts.Link))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/internal/util/userfile"
 	"github.com/vipctl/vipctl/pkg/lint"
 )
@@ -46,7 +47,7 @@ func explainUnreadableArgument(err error) error {
 	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		err = fmt.Errorf("%s: %w", path.Path, path.Err)
 	}
-	return cli.WithHint(&cli.UsageError{Err: err}, "pass a readable configuration file, or the directory that contains it")
+	return usererr.WithHint(&usererr.UsageError{Err: err}, "pass a readable configuration file, or the directory that contains it")
 }
 
 func (in *lintInput) addPath(path string) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -90,12 +91,12 @@ func (opts *ownerOptions) validate(cmd *cobra.Command) error {
 	}
 	for _, name := range []string{"watch", "election", "save"} {
 		if opts.History && cmd.Flags().Changed(name) {
-			return cli.WithHint(cli.Usagef("--history cannot be combined with --%s", name), "remove one of the two flags")
+			return usererr.WithHint(usererr.Usagef("--history cannot be combined with --%s", name), "remove one of the two flags")
 		}
 	}
 	for _, name := range []string{"from", "save", "all-contexts", "election"} {
 		if opts.Watch && cmd.Flags().Changed(name) {
-			return cli.WithHint(cli.Usagef("--watch cannot be combined with --%s", name), "remove --watch or --%s", name)
+			return usererr.WithHint(usererr.Usagef("--watch cannot be combined with --%s", name), "remove --watch or --%s", name)
 		}
 	}
 	return nil
@@ -167,7 +168,7 @@ func filterVIPs(g *factory.Flags, a *checks.Assessment) (*checks.Assessment, err
 	}
 	for _, addr := range requested {
 		if !slices.Contains(have, addr.String()) { // only with --from: live collection has already rejected the address
-			return nil, cli.WithHint(cli.Usagef("--vip: VIP %s is not in the vipctl snapshot", addr), "VIPs in the snapshot: %s", strings.Join(have, ", "))
+			return nil, usererr.WithHint(usererr.Usagef("--vip: VIP %s is not in the vipctl snapshot", addr), "VIPs in the snapshot: %s", strings.Join(have, ", "))
 		}
 	}
 	chosen := *a.Snapshot

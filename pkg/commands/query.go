@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/collect"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -71,7 +72,7 @@ func queryContexts[D any](ctx context.Context, f *factory.Factory, query queryFu
 			doc, code, err := query(ctx, open(name))
 			if err != nil {
 				code = cli.ExitFailed
-				items[i].Failure = report.NewError(err.Error(), factory.AnnotateSingleContextFlags(cli.HintOf(err)), int(cli.CodeOf(err)))
+				items[i].Failure = report.NewError(err.Error(), factory.AnnotateSingleContextFlags(usererr.HintOf(err)), int(cli.CodeOf(err)))
 				items[i].Failure.Context = name
 			} else {
 				items[i].Document = doc

@@ -19,6 +19,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/monitor/web"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
@@ -116,11 +117,11 @@ func TestTyposNeverSuggestDisruptiveCommands(t *testing.T) {
 		cmd.SuggestFor = append(cmd.SuggestFor, "synonym")
 		for _, typo := range typosOf(cmd) {
 			err := cmd.Parent().ValidateArgs([]string{typo})
-			suggested := strings.Fields(strings.TrimSuffix(cli.HintOf(err), "?"))
-			pointsToHelp := strings.HasSuffix(cli.HintOf(err), ` --help"`)
+			suggested := strings.Fields(strings.TrimSuffix(usererr.HintOf(err), "?"))
+			pointsToHelp := strings.HasSuffix(usererr.HintOf(err), ` --help"`)
 			if cli.CodeOf(err) != cli.ExitUsage || (slices.Contains(suggested, cmd.Name()) && !pointsToHelp) {
 				t.Errorf("%s %s: error %v, hint %q; want a usage error that does not suggest %s",
-					cmd.Parent().CommandPath(), typo, err, cli.HintOf(err), cmd.Name())
+					cmd.Parent().CommandPath(), typo, err, usererr.HintOf(err), cmd.Name())
 			}
 		}
 	})

@@ -11,11 +11,11 @@ import (
 	"github.com/google/renameio/v2/maybe"
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/internal/util/userfile"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -43,24 +43,24 @@ func (s *snapshotFlags) validate(cmd *cobra.Command) error {
 	for _, name := range []string{"save", "from"} {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed && flag.Value.String() == "" {
 			// An empty value usually comes from an unset shell variable.
-			return cli.WithHint(cli.Usagef("--%s requires a file name", name), "for example, --%s snapshot.json", name)
+			return usererr.WithHint(usererr.Usagef("--%s requires a file name", name), "for example, --%s snapshot.json", name)
 		}
 	}
 	if s.Save == "-" {
-		return cli.WithHint(cli.Usagef("--save cannot write to stdout"), "specify a file, such as --save snapshot.json")
+		return usererr.WithHint(usererr.Usagef("--save cannot write to stdout"), "specify a file, such as --save snapshot.json")
 	}
 	if s.From == "" {
 		return nil
 	}
 	if s.Save != "" {
-		return cli.WithHint(cli.Usagef("--save cannot be combined with --from"), "to duplicate a vipctl snapshot, copy the file")
+		return usererr.WithHint(usererr.Usagef("--save cannot be combined with --from"), "to duplicate a vipctl snapshot, copy the file")
 	}
 	for _, name := range liveOnlyFlags {
 		if name == "vip" && cmd.Name() == "owner" {
 			continue // for owner, --vip also filters the output
 		}
 		if cmd.Flags().Changed(name) {
-			return cli.WithHint(cli.Usagef("--%s cannot be combined with --from, which does not contact the cluster", name),
+			return usererr.WithHint(usererr.Usagef("--%s cannot be combined with --from, which does not contact the cluster", name),
 				"remove --%s, or remove --from to query the live cluster", name)
 		}
 	}
@@ -99,9 +99,9 @@ func (s *snapshotFlags) collectOrLoad(ctx context.Context, f *factory.Factory, q
 
 func explainSaveError(err error) error {
 	if exceeded, ok := errors.AsType[*snapshotLimitError](err); ok {
-		return cli.WithHint(fmt.Errorf("--save: the cluster state %w", exceeded), "use -o json to keep the results instead")
+		return usererr.WithHint(fmt.Errorf("--save: the cluster state %w", exceeded), "use -o json to keep the results instead")
 	}
-	return cli.WithHint(fmt.Errorf("--save: %w", err), "specify a file in a writable directory")
+	return usererr.WithHint(fmt.Errorf("--save: %w", err), "specify a file in a writable directory")
 }
 
 // saveSnapshot atomically replaces the file at path with the snapshot. A special file, such as /dev/null, is
@@ -176,10 +176,10 @@ func readSnapshot(ctx context.Context, stdin io.Reader, path string) (*cluster.S
 }
 
 func invalidSnapshotError(err error) error {
-	if cli.HintOf(err) != "" {
-		return &cli.UsageError{Err: err}
+	if usererr.HintOf(err) != "" {
+		return &usererr.UsageError{Err: err}
 	}
-	return cli.WithHint(&cli.UsageError{Err: err}, `create a vipctl snapshot with "vipctl doctor --save FILE"`)
+	return usererr.WithHint(&usererr.UsageError{Err: err}, `create a vipctl snapshot with "vipctl doctor --save FILE"`)
 }
 
 // readUpTo reads at most limit+1 bytes, so that the caller can detect oversized input. Input within the limit

@@ -23,6 +23,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -371,7 +372,7 @@ func TestWaitingForASnapshotCanBeInterrupted(t *testing.T) {
 	if code := h.RunContext(ctx, "owner", "--from", "-"); code != 130 || h.Err.String() != "error: interrupted\n" {
 		t.Errorf("owner --from -, interrupted = exit code %d, %q; want 130 and an interruption error", code, h.Err)
 	}
-	if _, err := readSnapshot(ctx, h.F.Streams.In, "-"); !errors.Is(err, context.Canceled) || cli.HintOf(err) != "" {
+	if _, err := readSnapshot(ctx, h.F.Streams.In, "-"); !errors.Is(err, context.Canceled) || usererr.HintOf(err) != "" {
 		t.Errorf("readSnapshot(interrupted) = %v; want context.Canceled without a hint", err)
 	}
 }

@@ -9,14 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
-// NoArgs is like cobra.NoArgs, but returns a cli.UsageError.
+// NoArgs is like cobra.NoArgs, but returns a usererr.UsageError.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		got, _, _ := strings.Cut(args[0], "://") // the rest of a URL can be a secret
-		return cli.WithHint(cli.Usagef("%s takes no arguments, got %q", cmd.CommandPath(), got),
+		return usererr.WithHint(usererr.Usagef("%s takes no arguments, got %q", cmd.CommandPath(), got),
 			`run "%s --help" for usage`, cmd.CommandPath())
 	}
 	return nil
@@ -28,7 +28,7 @@ func RangeArgs(minArgs, maxArgs int, expected, example string) cobra.PositionalA
 	return func(cmd *cobra.Command, args []string) error {
 		tooMany := maxArgs >= 0 && len(args) > maxArgs
 		if len(args) < minArgs || tooMany {
-			return cli.WithHint(cli.Usagef("wrong number of arguments: %s expects %s", cmd.CommandPath(), expected),
+			return usererr.WithHint(usererr.Usagef("wrong number of arguments: %s expects %s", cmd.CommandPath(), expected),
 				"for example: %s %s", cmd.CommandPath(), example)
 		}
 		return nil
@@ -42,10 +42,10 @@ func RejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	err := cli.Usagef("unknown command %q", args[0])
+	err := usererr.Usagef("unknown command %q", args[0])
 	for _, sub := range cmd.Commands() {
 		if slices.Contains(sub.SuggestFor, args[0]) {
-			return cli.WithHint(err, `see "%s --help"`, sub.CommandPath())
+			return usererr.WithHint(err, `see "%s --help"`, sub.CommandPath())
 		}
 	}
 	similar := slices.Compact(cmd.SuggestionsFor(args[0]))
@@ -53,9 +53,9 @@ func RejectUnknownCommand(cmd *cobra.Command, args []string) error {
 		return slices.Contains(similar, sub.Name()) && isDisruptive(sub)
 	})
 	if len(similar) == 0 || anyDisruptive {
-		return cli.WithHint(err, `run "%s --help" to list the commands`, cmd.CommandPath())
+		return usererr.WithHint(err, `run "%s --help" to list the commands`, cmd.CommandPath())
 	}
-	return cli.WithHint(err, "did you mean %s?", strings.Join(similar, " or "))
+	return usererr.WithHint(err, "did you mean %s?", strings.Join(similar, " or "))
 }
 
 const disruptiveAnnotation = "vipctl.dev/disruptive"

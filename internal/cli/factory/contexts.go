@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -22,7 +23,7 @@ const MaxParallel = 32
 func (f *Factory) Contexts() (names []string, open func(name string) *Factory, err error) {
 	file, err := RunInterruptibly(f.Interrupts.First, func() (*talos.File, error) { return talos.Open(f.Flags.Talosconfig) })
 	if err != nil {
-		return nil, nil, &cli.UsageError{Err: err}
+		return nil, nil, &usererr.UsageError{Err: err}
 	}
 	names = f.Flags.uniqueContexts()
 	if f.Flags.AllContexts {
@@ -30,7 +31,7 @@ func (f *Factory) Contexts() (names []string, open func(name string) *Factory, e
 	}
 	for _, name := range names {
 		if err := file.Check(name); err != nil {
-			return nil, nil, &cli.UsageError{Err: err}
+			return nil, nil, &usererr.UsageError{Err: err}
 		}
 	}
 	cfg, err := f.Config()
@@ -98,14 +99,14 @@ func AnnotateSingleContextFlags(hint string) string {
 // multiple contexts.
 func (g *Flags) ValidateContextFlags(cmd *cobra.Command) error {
 	if g.AllContexts && len(g.Contexts) > 0 {
-		return cli.WithHint(cli.Usagef("--all-contexts cannot be combined with --context"), "repeat --context to select several contexts")
+		return usererr.WithHint(usererr.Usagef("--all-contexts cannot be combined with --context"), "repeat --context to select several contexts")
 	}
 	if !g.HasMultipleContexts() {
 		return nil
 	}
 	for _, name := range singleClusterFlags {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed {
-			return cli.WithHint(cli.Usagef("--%s cannot be used with multiple contexts", name), "select a single context with --context")
+			return usererr.WithHint(usererr.Usagef("--%s cannot be used with multiple contexts", name), "select a single context with --context")
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -51,7 +52,7 @@ func (f *Factory) writeErrorDocument(format string, err error) {
 	if !isJSONOrYAML(format) {
 		return
 	}
-	doc := report.NewError(err.Error(), cli.HintOf(err), int(cli.CodeOf(err)))
+	doc := report.NewError(err.Error(), usererr.HintOf(err), int(cli.CodeOf(err)))
 	if f.stdout.isStream.Load() {
 		_ = f.WriteStreamDocument(format, doc)
 		return

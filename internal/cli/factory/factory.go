@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/config"
@@ -64,7 +65,7 @@ func New(streams *cli.Streams, interrupts *Interrupts) *Factory {
 		case errors.Is(err, context.Canceled):
 			return nil, err
 		case err != nil && f.Flags.Kubeconfig != "":
-			return nil, &cli.UsageError{Err: err}
+			return nil, &usererr.UsageError{Err: err}
 		case err != nil: // $KUBECONFIG may not be meant for vipctl
 			f.Streams.Errorf("warning: ignoring the kubeconfig and relying on the kubelets for kube-apiserver readiness: %v", err)
 			cfg = kube.Without(err)
@@ -119,7 +120,7 @@ func (f *Factory) MakeInterruptible(cmd *cobra.Command) *cobra.Command {
 func classifyConfigError(err error) error {
 	var expired *talos.CertificateError
 	if !errors.As(err, &expired) && !errors.Is(err, context.Canceled) {
-		return &cli.UsageError{Err: err}
+		return &usererr.UsageError{Err: err}
 	}
 	return err
 }
@@ -143,10 +144,10 @@ func loadConfig(flag string) (*config.Config, error) {
 		return cfg, nil
 	case !named && errors.Is(err, fs.ErrNotExist):
 		return &config.Config{}, nil
-	case cli.HintOf(err) == "":
-		return nil, cli.WithHint(&cli.UsageError{Err: err}, "specify a different file with --config or VIPCTL_CONFIG")
+	case usererr.HintOf(err) == "":
+		return nil, usererr.WithHint(&usererr.UsageError{Err: err}, "specify a different file with --config or VIPCTL_CONFIG")
 	default:
-		return nil, &cli.UsageError{Err: err}
+		return nil, &usererr.UsageError{Err: err}
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -97,7 +97,7 @@ func (g *Flags) ParseVIPs() ([]netip.Addr, error) {
 	for _, s := range g.VIPs {
 		addr, err := netip.ParseAddr(strings.TrimSpace(s))
 		if err != nil {
-			return nil, cli.WithHint(cli.Usagef("--vip: %q is not an IP address", s), "specify an address without a prefix length or port, such as 10.5.0.50")
+			return nil, usererr.WithHint(usererr.Usagef("--vip: %q is not an IP address", s), "specify an address without a prefix length or port, such as 10.5.0.50")
 		}
 		list = append(list, addr.Unmap().WithZone("")) // match the form that nodes report
 	}
@@ -135,7 +135,7 @@ func (g *Flags) ResolveNodes(ctx context.Context, snap *cluster.Snapshot, saved 
 		case at >= 0:
 			nodes[i] = snap.Nodes[at].Name
 		case !slices.ContainsFunc(snap.Nodes, isNameless):
-			return &cli.UsageError{Err: fmt.Errorf("--nodes: %w", &checks.UnknownNameError{What: "control plane node", Name: name, Known: known})}
+			return &usererr.UsageError{Err: fmt.Errorf("--nodes: %w", &checks.UnknownNameError{What: "control plane node", Name: name, Known: known})}
 		}
 	}
 	g.Nodes = nodes
@@ -146,10 +146,10 @@ func (g *Flags) ResolveNodes(ctx context.Context, snap *cluster.Snapshot, saved 
 // is not positive.
 func (f *Factory) OutputFormat(doc any) (string, error) {
 	if err := report.CheckFormat(f.Flags.Output, doc); err != nil {
-		return "", &cli.UsageError{Err: fmt.Errorf("--output: %w", err)}
+		return "", &usererr.UsageError{Err: fmt.Errorf("--output: %w", err)}
 	}
 	if f.Flags.Timeout <= 0 {
-		return "", cli.WithHint(cli.Usagef("--timeout: %s is not a positive duration", f.Flags.Timeout), "for example: --timeout 5s")
+		return "", usererr.WithHint(usererr.Usagef("--timeout: %s is not a positive duration", f.Flags.Timeout), "for example: --timeout 5s")
 	}
 	return f.Flags.Output, nil
 }
@@ -167,7 +167,7 @@ func RejectEmpty(fs *pflag.FlagSet, names ...string) error {
 			values = list.GetSlice()
 		}
 		if !slices.ContainsFunc(values, func(v string) bool { return strings.TrimSpace(v) != "" }) {
-			return cli.WithHint(cli.Usagef("--%s has no value", name), "check for an unset shell variable, or omit --%s", name)
+			return usererr.WithHint(usererr.Usagef("--%s has no value", name), "check for an unset shell variable, or omit --%s", name)
 		}
 	}
 	return nil
@@ -192,7 +192,7 @@ func (g *Flags) uniqueContexts() []string {
 func (g *Flags) singleContextOptions() (talos.Options, error) {
 	opts, names := g.Options, g.uniqueContexts()
 	if len(names) > 1 {
-		return opts, cli.WithHint(cli.Usagef("this command supports only one context, got %d", len(names)), "select a single context with --context")
+		return opts, usererr.WithHint(usererr.Usagef("this command supports only one context, got %d", len(names)), "select a single context with --context")
 	}
 	if len(names) == 1 {
 		opts.Context = names[0]
@@ -254,7 +254,7 @@ func ParseAge(flag, value string) (time.Duration, error) {
 		age = time.Duration(n) * 24 * time.Hour
 	}
 	if err != nil || age < 0 {
-		return 0, cli.WithHint(cli.Usagef("--%s: %q is not a valid duration", flag, value), "use a value such as 90d or 12h")
+		return 0, usererr.WithHint(usererr.Usagef("--%s: %q is not a valid duration", flag, value), "use a value such as 90d or 12h")
 	}
 	return age, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
@@ -31,7 +32,7 @@ func (f *Factory) ConfigureRoot(root *cobra.Command, commands ...*cobra.Command)
 	root.SetOut(f.Streams.Out)
 	root.SetErr(f.Streams.Err)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return cli.WithHint(&cli.UsageError{Err: err}, "%s", flagHint(cmd, err))
+		return usererr.WithHint(&usererr.UsageError{Err: err}, "%s", flagHint(cmd, err))
 	})
 	f.Flags.bindOutput(root)
 
@@ -110,7 +111,7 @@ func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []strin
 		err = &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("interrupted")}
 	}
 	if _, none := errors.AsType[*talos.MissingError](err); none && f.LabExec() != "" {
-		err = cli.WithCommandHint(err, "to use the lab that is running on this machine, run", f.LabExec()+" vipctl "+text.ShellJoin(args))
+		err = usererr.WithCommandHint(err, "to use the lab that is running on this machine, run", f.LabExec()+" vipctl "+text.ShellJoin(args))
 	}
 	code := cli.CodeOf(err)
 	var silent *cli.CodeError

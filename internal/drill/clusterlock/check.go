@@ -6,10 +6,10 @@ import (
 	"net/netip"
 	"os"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
 )
@@ -30,7 +30,7 @@ func CheckAvailable(ctx context.Context, client *kube.Client, snapshot *cluster.
 	err = client.CheckLease(ctx, observer.ReachableAPIServers(snapshot))
 	switch held, isHeld := errors.AsType[*kube.HeldError](err); {
 	case isHeld && held.Holder != deadHolder:
-		return "", &cli.RefusedError{Err: held}
+		return "", &usererr.RefusedError{Err: held}
 	case err != nil && !isHeld:
 		return err.Error(), nil
 	}
@@ -45,7 +45,7 @@ func CheckNoDrillRunning(ctx context.Context, client *kube.Client, snapshot *clu
 		return nil
 	}
 	_, err := CheckAvailable(ctx, client, snapshot, netip.Addr{})
-	if refused, ok := errors.AsType[*cli.RefusedError](err); ok {
+	if refused, ok := errors.AsType[*usererr.RefusedError](err); ok {
 		return refused
 	}
 	if err != nil { // the host lock is unreadable, possibly because another user holds it

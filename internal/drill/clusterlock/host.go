@@ -7,9 +7,9 @@ import (
 	"net/netip"
 	"os"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
@@ -44,10 +44,10 @@ func hostLockError(err error) error {
 	}
 	for run, u := range runstate.UnfinishedRuns() {
 		if u.Holder == busy.Holder {
-			return &cli.RefusedError{Err: cli.WithHint(busy, "%s. The run directory is %s", busy.Hint(), run.Path)}
+			return &usererr.RefusedError{Err: usererr.WithHint(busy, "%s. The run directory is %s", busy.Hint(), run.Path)}
 		}
 	}
-	return &cli.RefusedError{Err: busy}
+	return &usererr.RefusedError{Err: busy}
 }
 
 // checkLegacyRollCommand refuses while the command of a killed roll from an older release is still running. Those
@@ -58,7 +58,7 @@ func checkLegacyRollCommand(clusterID string) error {
 			continue
 		}
 		if log := runstate.CommandLogPath(run.Path, roll.Current.Name); hostlock.IsLocked(log) {
-			return cli.WithHint(cli.Refusef("the command that roll %s started for %s is still running", run.ID, roll.Current.Name),
+			return usererr.WithHint(usererr.Refusef("the command that roll %s started for %s is still running", run.ID, roll.Current.Name),
 				"wait for the command to exit. The command's output is in %s", log)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"net/netip"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
@@ -43,7 +43,7 @@ func Acquire(ctx context.Context, client *kube.Client, snapshot *cluster.Snapsho
 	}
 	if isHeld {
 		host.Release()
-		return nil, &cli.RefusedError{Err: held}
+		return nil, &usererr.RefusedError{Err: held}
 	}
 	if err != nil {
 		return &Lock{Host: host, LeaseFailure: err.Error()}, nil //nolint:nilerr // the plan warns about the missing Lease
@@ -67,10 +67,10 @@ func (l *Lock) Renew(ctx context.Context) error {
 	}
 	err := l.lease.Renew(ctx)
 	if held, isHeld := errors.AsType[*kube.HeldError](err); isHeld {
-		return cli.Refusef("this run lost its Kubernetes Lease, possibly because this host was suspended: %w", held)
+		return usererr.Refusef("this run lost its Kubernetes Lease, possibly because this host was suspended: %w", held)
 	}
 	if err != nil {
-		return cli.WithCommandHint(cli.Refusef("cannot renew the Kubernetes Lease: %w", err),
+		return usererr.WithCommandHint(usererr.Refusef("cannot renew the Kubernetes Lease: %w", err),
 			"another drill or roll may have started. To check the cluster, run", "vipctl doctor")
 	}
 	return nil

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"net/netip"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -35,7 +35,7 @@ func AcquireForPowerCut(ctx context.Context, client *kube.Client, snapshot *clus
 	for _, other := range snapshot.Nodes {
 		if other.Name != node && HasRestorer(runstate.ClusterID(snapshot), other.Name) {
 			lock.Release()
-			return nil, powerCutError(cli.Refusef("vipctl is still restoring power to %s", other.Name), node)
+			return nil, powerCutError(usererr.Refusef("vipctl is still restoring power to %s", other.Name), node)
 		}
 	}
 	return lock, nil
@@ -43,10 +43,10 @@ func AcquireForPowerCut(ctx context.Context, client *kube.Client, snapshot *clus
 
 // powerCutError explains how to override the lock. A refusal becomes an overridable blocker.
 func powerCutError(err error, node string) error {
-	if _, isRefused := errors.AsType[*cli.RefusedError](err); !isRefused {
-		return cli.WithHint(err, "to cut power to %s without the cluster lock, add --accept %s", node, checks.BlockerDrill)
+	if _, isRefused := errors.AsType[*usererr.RefusedError](err); !isRefused {
+		return usererr.WithHint(err, "to cut power to %s without the cluster lock, add --accept %s", node, checks.BlockerDrill)
 	}
 	running := checks.Blocker{ID: checks.BlockerDrill, Reason: err.Error(), Certain: true, Overridable: true}
-	refusal := &cli.RefusedError{Err: &checks.BlockedError{Blockers: []checks.Blocker{running}}}
-	return cli.WithHint(refusal, "cutting power to %s now could take two nodes down at once", node)
+	refusal := &usererr.RefusedError{Err: &checks.BlockedError{Blockers: []checks.Blocker{running}}}
+	return usererr.WithHint(refusal, "cutting power to %s now could take two nodes down at once", node)
 }

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/probe"
@@ -73,10 +73,10 @@ func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
 		}
 	}
 	if len(vips) == 0 {
-		return cli.WithCommandHint(cli.Refusef("no node has a VIP configured"), "to check the configuration, run", "vipctl doctor")
+		return usererr.WithCommandHint(usererr.Refusef("no node has a VIP configured"), "to check the configuration, run", "vipctl doctor")
 	}
 	if len(vips) > 1 && !allVIPs {
-		return cli.WithHint(cli.Usagef("the cluster has %d VIPs, but a drill tests only one", len(vips)), "select a VIP, for example --vip %s", vips[0])
+		return usererr.WithHint(usererr.Usagef("the cluster has %d VIPs, but a drill tests only one", len(vips)), "select a VIP, for example --vip %s", vips[0])
 	}
 	e.VIP, e.OtherVIPs = vips[0], vips[1:]
 	return nil

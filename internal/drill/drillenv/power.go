@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/power"
@@ -18,7 +18,7 @@ import (
 func (e *Env) openPowerController(ctx context.Context, node cluster.Node) (chaos.PowerSwitch, error) {
 	p := e.Settings.Nodes[node.Name].Power
 	if p == nil {
-		return nil, cli.WithHint(cli.Refusef("no power controller is configured for %s", node.Name),
+		return nil, usererr.WithHint(usererr.Refusef("no power controller is configured for %s", node.Name),
 			"add nodes.%s.power to the config file (--config), or choose a --mode that does not need a power controller", node.Name)
 	}
 	sw, err := powerctl.Open(node.Name, p)
@@ -27,7 +27,7 @@ func (e *Env) openPowerController(ctx context.Context, node cluster.Node) (chaos
 	}
 	state, err := sw.Read(ctx)
 	if err != nil {
-		return nil, cli.Refusef("cannot query the power controller for %s: %w", node.Name, err)
+		return nil, usererr.Refusef("cannot query the power controller for %s: %w", node.Name, err)
 	}
 	if power.TakesFailureForOff(ctx, sw) {
 		return nil, powerctl.VerificationError(node.Name, powerctl.UnreliableStatus)
@@ -36,7 +36,7 @@ func (e *Env) openPowerController(ctx context.Context, node cluster.Node) (chaos
 	case verdict == powerctl.Fail:
 		return nil, powerctl.VerificationError(node.Name, reason)
 	case verdict == powerctl.Unknown && e.Yes: // no user is present to verify the controller
-		return nil, cli.WithHint(cli.Refusef("cannot verify that the power controller belongs to %s: %s", node.Name, reason),
+		return nil, usererr.WithHint(usererr.Refusef("cannot verify that the power controller belongs to %s: %s", node.Name, reason),
 			"omit --yes to confirm interactively, or check the controller manually and set nodes.%s.power.verified to true in the config file", node.Name)
 	case verdict == powerctl.Unknown:
 		e.UnverifiedNodes = text.AppendUnique(e.UnverifiedNodes, node.Name)

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
@@ -18,7 +18,7 @@ func ErrorForBlockers(blockers []checks.Blocker) error {
 	if len(blockers) == 0 {
 		return nil
 	}
-	return &cli.RefusedError{Err: &checks.BlockedError{Blockers: blockers}}
+	return &usererr.RefusedError{Err: &checks.BlockedError{Blockers: blockers}}
 }
 
 // policyRequest returns the safety policy request for a drill on the target.
@@ -38,7 +38,7 @@ func (e *Env) InitialState(ctx context.Context) (chaos.State, error) {
 		return chaos.State{}, err
 	}
 	now, err := e.stateFromAssessment(assessment)
-	if _, isRefused := errors.AsType[*cli.RefusedError](err); isRefused {
+	if _, isRefused := errors.AsType[*usererr.RefusedError](err); isRefused {
 		_, remaining := checks.Override(assessment.Blockers(e.policyRequest("", "")), e.Accept)
 		return now, ErrorForBlockers(remaining) // never nil: the owner blocker is not overridable
 	}
@@ -87,7 +87,7 @@ func (e *Env) checkTargetInNodesFlag(now chaos.State, target string) error {
 	if slices.Contains(e.namedNodes, n.Name) || slices.Contains(e.namedNodes, n.Hostname.Value) || slices.Contains(e.namedNodes, n.At()) {
 		return nil
 	}
-	return cli.WithHint(cli.Refusef("the target node %s is not listed in --nodes", n.Name), "omit --nodes, which does not select the node to disrupt")
+	return usererr.WithHint(usererr.Refusef("the target node %s is not listed in --nodes", n.Name), "omit --nodes, which does not select the node to disrupt")
 }
 
 // CheckDrills runs the preflight checks of all drills before the plan is shown, and opens the power controllers that the
@@ -97,7 +97,7 @@ func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.D
 	for i, d := range drills {
 		target, err := chaos.SelectTarget(d, now)
 		if err != nil {
-			return nil, cli.Refusef("%w", err)
+			return nil, usererr.Refusef("%w", err)
 		}
 		if err := e.checkTargetInNodesFlag(now, target.Name); err != nil {
 			return nil, err
@@ -134,10 +134,10 @@ func (e *Env) CheckRole(drills []chaos.Drill) error {
 	isAdmin, movesLeader := observer.HasRole(e.Talosconfig, "os:admin"), func(d chaos.Drill) bool { return d.Mode.OnLeader }
 	switch roles := strings.Join(e.Talosconfig.Roles(), ", "); {
 	case !isAdmin && !observer.HasRole(e.Talosconfig, "os:operator"):
-		return cli.WithCommandHint(cli.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
+		return usererr.WithCommandHint(usererr.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
 			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:operator")
 	case !isAdmin && slices.ContainsFunc(drills, movesLeader):
-		return cli.WithCommandHint(cli.Refusef("transferring etcd leadership requires the os:admin role (current roles: %s)", roles),
+		return usererr.WithCommandHint(usererr.Refusef("transferring etcd leadership requires the os:admin role (current roles: %s)", roles),
 			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:admin")
 	}
 	return nil

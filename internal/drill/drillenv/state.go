@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -27,16 +27,16 @@ func (e *Env) collectState(ctx context.Context) (chaos.State, error) {
 func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
 	i := slices.IndexFunc(now.VIPs, func(v checks.VIP) bool { return v.Addr == e.VIP })
 	if i < 0 {
-		return chaos.State{}, cli.Refusef("VIP %s was not found on any node", e.VIP)
+		return chaos.State{}, usererr.Refusef("VIP %s was not found on any node", e.VIP)
 	}
 	switch v := now.VIPs[i]; v.Verdict {
 	case vip.Owned:
 		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(e.VIP)}, nil
 	case vip.SplitBrain:
-		err := &cli.CodeError{Code: cli.ExitSplitBrain, Err: fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)}
-		return chaos.State{}, cli.WithCommandHint(err, "for details, run", "vipctl owner")
+		err := fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)
+		return chaos.State{}, usererr.WithCommandHint(err, "for details, run", "vipctl owner")
 	default:
-		return chaos.State{}, cli.WithCommandHint(cli.Refusef("%s: %s", e.VIP, v.Reason), "for details, run", "vipctl owner")
+		return chaos.State{}, usererr.WithCommandHint(usererr.Refusef("%s: %s", e.VIP, v.Reason), "for details, run", "vipctl owner")
 	}
 }
 

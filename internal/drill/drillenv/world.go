@@ -5,11 +5,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/drill/restorer"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -59,10 +59,10 @@ func (e *Env) World(r Recorder) chaos.World {
 func (e *Env) moveLeader(ctx context.Context, now chaos.State, to string) error {
 	leader := now.Snapshot.Node(now.Leader)
 	if leader == nil {
-		return cli.Refusef("cannot determine the etcd leader")
+		return usererr.Refusef("cannot determine the etcd leader")
 	}
 	if err := e.Etcd().MoveLeader(ctx, leader.Addr, now.Snapshot.Node(to).Etcd.Value.MemberID); err != nil {
-		return cli.WithHint(cli.Refusef("cannot transfer etcd leadership to %s: %w", to, err), "--leader requires the os:admin role and access to port 2379 on the nodes")
+		return usererr.WithHint(usererr.Refusef("cannot transfer etcd leadership to %s: %w", to, err), "--leader requires the os:admin role and access to port 2379 on the nodes")
 	}
 	return nil
 }

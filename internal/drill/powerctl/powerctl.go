@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/power"
@@ -15,7 +15,7 @@ import (
 func Open(node string, settings *config.Power) (power.Switch, error) {
 	sw, err := settings.Switch()
 	if err != nil {
-		return nil, cli.Usagef("invalid power controller settings for %s: %w", node, err)
+		return nil, usererr.Usagef("invalid power controller settings for %s: %w", node, err)
 	}
 	return sw, nil
 }

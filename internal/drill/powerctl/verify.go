@@ -1,8 +1,8 @@
 package powerctl
 
 import (
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/power"
 )
@@ -41,5 +41,5 @@ func Verify(s power.State, verified bool, node cluster.Node) (verdict, reason st
 
 // VerificationError returns the error for a power controller that failed verification.
 func VerificationError(node, reason string) error {
-	return cli.WithCommandHint(cli.Refusef("cannot use the power controller for %s: %s", node, reason), "for details, run", "vipctl power test "+text.ShellQuote(node))
+	return usererr.WithCommandHint(usererr.Refusef("cannot use the power controller for %s: %s", node, reason), "for details, run", "vipctl power test "+text.ShellQuote(node))
 }

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -15,7 +14,7 @@ import (
 
 // DismissUnfinishedRun reports what a run left behind and stops the warnings about it, without changing the
 // cluster. It refuses if the drill is still running.
-func DismissUnfinishedRun(streams *cli.Streams, run *runs.Run) error {
+func DismissUnfinishedRun(logf Logf, run *runs.Run) error {
 	fault, open, err := run.LastFault()
 	if err != nil {
 		return err
@@ -26,7 +25,7 @@ func DismissUnfinishedRun(streams *cli.Streams, run *runs.Run) error {
 	case err != nil:
 		open = true
 	case u.Mode == runstate.PowerCycleMode:
-		streams.Errorf("Dismissed the unfinished power cycle of %s. The node may still be powered off.", u.Target)
+		logf("Dismissed the unfinished power cycle of %s. The node may still be powered off.", u.Target)
 		return u.MarkUndone(run)
 	default:
 		lock, err := clusterlock.AcquireHostLock(u.Before, u.VIP)
@@ -37,7 +36,7 @@ func DismissUnfinishedRun(streams *cli.Streams, run *runs.Run) error {
 		fault, open = runs.Fault{Mode: u.Mode, Target: u.Target}, true
 	}
 	if !open {
-		streams.Errorf("Nothing to recover for run %s.", run.ID)
+		logf("Nothing to recover for run %s.", run.ID)
 		return nil
 	}
 	action := "disrupt a node"
@@ -46,7 +45,7 @@ func DismissUnfinishedRun(streams *cli.Streams, run *runs.Run) error {
 	}
 	message := fmt.Sprintf("Dismissed run %s from %s. The run's last action was to %s. The node may still be down.",
 		run.ID, run.Began().Local().Format("2006-01-02 15:04"), action)
-	streams.Errorf("%s", message)
+	logf("%s", message)
 	event := chaos.Event{
 		RunSeconds: time.Since(run.Began()).Seconds(), Mode: fault.Mode, Target: fault.Target,
 		Phase: chaos.NotRecovered, Kind: chaos.KindForgotten, Detail: message,

@@ -5,17 +5,17 @@ import (
 	"context"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
 // AwaitPendingCuts waits until no earlier drill or power cycle can still cut power to a node of the cluster, because
 // etcd would lose quorum with two nodes off. It then waits for the power restorers of other users.
-func AwaitPendingCuts(ctx context.Context, streams *cli.Streams, snapshot *cluster.Snapshot) error {
+func AwaitPendingCuts(ctx context.Context, logf Logf, snapshot *cluster.Snapshot) error {
 	clusterID := runstate.ClusterID(snapshot)
 	for run, u := range runstate.UnfinishedRuns() {
 		runCluster := cmp.Or(u.Cluster, runstate.ClusterID(u.Before))
@@ -24,14 +24,14 @@ func AwaitPendingCuts(ctx context.Context, streams *cli.Streams, snapshot *clust
 		if isOtherCluster || u.LeaveOff || until.IsZero() {
 			continue
 		}
-		if err := awaitPendingCut(ctx, streams, run, u, until); err != nil {
+		if err := awaitPendingCut(ctx, logf, run, u, until); err != nil {
 			return err
 		}
 	}
 	for _, n := range snapshot.Nodes {
 		for attempt := 0; clusterlock.HasRestorer(clusterID, n.Name); attempt++ {
 			if attempt == 1 { // a restorer that was about to finish has exited by now
-				streams.Errorf("Waiting for another process to restore power to %s", n.Name)
+				logf("Waiting for another process to restore power to %s", n.Name)
 			}
 			if err := pause.For(ctx, time.Second); err != nil {
 				return err
@@ -44,12 +44,12 @@ func AwaitPendingCuts(ctx context.Context, streams *cli.Streams, snapshot *clust
 // awaitPendingCut waits until the run's power-off request can no longer take effect. If power is cut, it powers the node
 // on, in case the power restorer has exited, and refuses the new drill: the node is booting, and the VIP may have moved
 // to a node that the user has not confirmed.
-func awaitPendingCut(ctx context.Context, streams *cli.Streams, run *runs.Run, u runstate.Undo, until time.Time) error {
+func awaitPendingCut(ctx context.Context, logf Logf, run *runs.Run, u runstate.Undo, until time.Time) error {
 	controller, err := u.OpenPowerController()
 	if err != nil {
 		return err
 	}
-	reportPendingCut(streams, u.Target, until)
+	reportPendingCut(logf, u.Target, until)
 	waiting, cancel := context.WithCancel(ctx)
 	go func() {
 		for waiting.Err() == nil {
@@ -59,7 +59,7 @@ func awaitPendingCut(ctx context.Context, streams *cli.Streams, run *runs.Run, u
 			time.Sleep(time.Second)
 		}
 	}()
-	err = controller.Settle(waiting, func() { streams.Errorf("Powering on %s", u.Target) })
+	err = controller.Settle(waiting, func() { logf("Powering on %s", u.Target) })
 	cancel()
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -68,12 +68,12 @@ func awaitPendingCut(ctx context.Context, streams *cli.Streams, run *runs.Run, u
 		_ = u.MarkUndone(run)
 	}
 	if time.Now().Before(until) {
-		return cli.WithHint(cli.Refusef("%s was just powered back on after a delayed power cut from an earlier run", u.Target),
+		return usererr.WithHint(usererr.Refusef("%s was just powered back on after a delayed power cut from an earlier run", u.Target),
 			"retry when \"vipctl doctor\" reports no problems")
 	}
 	return nil
 }
 
-func reportPendingCut(streams *cli.Streams, node string, until time.Time) {
-	streams.Errorf("Waiting until %s in case an earlier power-off request for %s still takes effect", until.Format(time.TimeOnly), node)
+func reportPendingCut(logf Logf, node string, until time.Time) {
+	logf("Waiting until %s in case an earlier power-off request for %s still takes effect", until.Format(time.TimeOnly), node)
 }

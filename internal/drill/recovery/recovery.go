@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
@@ -21,10 +20,20 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
+// Logf receives one progress message per call.
+type Logf func(format string, args ...any)
+
+// NotRecoveredError indicates that a fault may still be in effect.
+type NotRecoveredError struct{ Err error }
+
+func (e *NotRecoveredError) Error() string { return e.Err.Error() }
+func (e *NotRecoveredError) Unwrap() error { return e.Err }
+
 // Recoverer undoes the fault of an unfinished run.
 type Recoverer struct {
-	// Streams receives progress messages.
-	Streams *cli.Streams
+	Logf Logf
+	// OnWait is called when a long wait begins, and the function that it returns is called when the wait ends.
+	OnWait func(message string) (done func())
 	// Timeout limits the wait for recovery.
 	Timeout time.Duration
 	// NewEnv opens the clients for the cluster of an undo record, or for the current context if the record is empty.
@@ -50,11 +59,11 @@ func (r Recoverer) Recover(ctx context.Context, run *runs.Run) error {
 		if err := cmp.Or(undoErr, journalErr); err != nil {
 			return err
 		}
-		r.Streams.Errorf("Nothing to recover for run %s.", run.ID)
+		r.Logf("Nothing to recover for run %s.", run.ID)
 		return nil
 	}
 	if undoErr != nil {
-		r.Streams.Errorf("warning: %v. Using the journal and the current context instead.", undoErr)
+		r.Logf("warning: %v. Using the journal and the current context instead.", undoErr)
 	}
 	u, err := r.undoFromJournal(ctx, run, fault)
 	if err != nil {
@@ -115,20 +124,20 @@ func (r Recoverer) recoverPowerCycle(ctx context.Context, run *runs.Run, u runst
 	}
 	waiting, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	defer r.Streams.Waiting("Waiting for " + u.Target)()
+	defer r.OnWait("Waiting for " + u.Target)()
 	if _, err := controller.Powered(waiting); err != nil {
-		r.Streams.Errorf("Waiting for the power controller: %v", err)
+		r.Logf("Waiting for the power controller: %v", err)
 	} else if until := controller.MayCutUntil(); !until.IsZero() {
-		reportPendingCut(r.Streams, u.Target, until)
+		reportPendingCut(r.Logf, u.Target, until)
 	}
-	err = controller.Settle(waiting, func() { r.Streams.Errorf("Powering on %s", u.Target) })
+	err = controller.Settle(waiting, func() { r.Logf("Powering on %s", u.Target) })
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		return &cli.CodeError{Code: cli.ExitNotRecovered, Err: fmt.Errorf("%s may still be powered off: %w", u.Target, err)}
+		return &NotRecoveredError{Err: fmt.Errorf("%s may still be powered off: %w", u.Target, err)}
 	}
-	r.Streams.Errorf("%s is powered on", u.Target)
+	r.Logf("%s is powered on", u.Target)
 	return u.MarkUndone(run)
 }
 
@@ -136,14 +145,14 @@ func (r Recoverer) recoverPowerCycle(ctx context.Context, run *runs.Run, u runst
 // did not involve a power controller.
 func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *runs.Run, u runstate.Undo, controller *chaos.TrackedSwitch) error {
 	note := func(phase chaos.Phase, detail string) {
-		r.Streams.Errorf("%s", detail)
+		r.Logf("%s", detail)
 		_ = run.Journal(chaos.Event{
 			RunSeconds: time.Since(u.Start).Seconds(), Mode: u.Mode, Target: u.Target, Phase: phase, Kind: chaos.KindPhase, Detail: detail,
 		})
 	}
 	waiting, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	defer r.Streams.Waiting("Waiting for the cluster to recover")()
+	defer r.OnWait("Waiting for the cluster to recover")()
 	var reported error
 	for {
 		var powerErr error
@@ -173,10 +182,10 @@ func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *run
 			return ctx.Err()
 		case waiting.Err() != nil:
 			err := fmt.Errorf("the cluster did not recover within %s: %w", text.ExactDuration(r.Timeout), cmp.Or(reported, pending))
-			return &cli.CodeError{Code: cli.ExitNotRecovered, Err: err}
+			return &NotRecoveredError{Err: err}
 		case reported == nil || pending.Error() != reported.Error():
 			reported = pending
-			r.Streams.Errorf("Waiting for recovery: %v", reported)
+			r.Logf("Waiting for recovery: %v", reported)
 		}
 		_ = pause.For(waiting, observer.PollInterval)
 	}

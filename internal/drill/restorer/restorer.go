@@ -9,16 +9,17 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/power"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -29,6 +30,9 @@ const CommandName = "guardian"
 
 // readyLine is the child's response once it has queried the power controller.
 const readyLine = "ready"
+
+// ErrNotReady indicates that Main could not query the power controller and has sent the reason to the parent.
+var ErrNotReady = errors.New("the power restorer is not ready")
 
 // PowerRestorer powers a node back on if the process that powered it off dies or hangs. It is passed on stdin, where no
 // other process can read the password.
@@ -49,7 +53,7 @@ func Main(stdin io.Reader, stdout io.Writer) error {
 		err = json.Unmarshal(first, &r)
 	}
 	if err != nil || r.Undo.Power == nil {
-		return cli.WithCommandHint(cli.Usagef("%s is an internal command that failover-test starts", CommandName),
+		return usererr.WithCommandHint(usererr.Usagef("%s is an internal command that failover-test starts", CommandName),
 			"to restore a node after an interrupted drill, run", "vipctl recover")
 	}
 	sw, err := power.New(r.Undo.Power.Settings, r.Password)
@@ -58,7 +62,7 @@ func Main(stdin io.Reader, stdout io.Writer) error {
 	}
 	if err != nil {
 		fmt.Fprintln(stdout, strings.ReplaceAll(err.Error(), "\n", " "))
-		return cli.Exit(cli.ExitFailed)
+		return ErrNotReady
 	}
 	if lock, err := hostlock.Acquire(r.Undo.Holder, clusterlock.RestorerLockName(r.Undo.Cluster, r.Undo.Target)); err == nil {
 		defer lock.Release() // other runs wait for this lock before they disrupt a node

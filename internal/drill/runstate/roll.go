@@ -6,16 +6,17 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
 // Progress is the state of a roll, from which "vipctl roll --continue" resumes.
 type Progress struct {
-	report.Roll          // the first entry of Roll.Left is the next node to process
-	Cluster     string   `json:"cluster"`           // the cluster ID
-	Command     []string `json:"command,omitempty"` // the command that runs for each node instead of a reboot
-	NoReboot    bool     `json:"noReboot,omitempty"`
+	Done     []string       `json:"done"`
+	Left     []string       `json:"left"` // the first entry is the next node to process
+	Versions []NodeVersions `json:"versions,omitempty"`
+	Cluster  string         `json:"cluster"`           // the cluster ID
+	Command  []string       `json:"command,omitempty"` // the command that runs for each node instead of a reboot
+	NoReboot bool           `json:"noReboot,omitempty"`
 	// Overrides is empty if the roll has no --accept flag, or an earlier release saved it.
 	Overrides Overrides `json:"overrides,omitzero"`
 	// Current is the state of the node in progress, recorded before the fault. The node counts as done if it
@@ -23,6 +24,13 @@ type Progress struct {
 	Current *cluster.Node `json:"current,omitempty"`
 	// LongestTurn is the number of seconds that the slowest node took, or 0 until the first node has finished.
 	LongestTurn float64 `json:"longestTurnSeconds,omitempty"`
+}
+
+// NodeVersions are the Talos versions of a node before and after a roll.
+type NodeVersions struct {
+	Node   string `json:"node"`
+	Before string `json:"before"`
+	After  string `json:"after"`
 }
 
 // RollsOfCluster yields the runs in runIDs that are rolls of the cluster, in reverse order.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -24,7 +24,7 @@ func ClusterID(snapshot *cluster.Snapshot) (id string) {
 
 // WrapSaveError wraps an error from writing to a run directory.
 func WrapSaveError(err error) error {
-	return cli.WithHint(fmt.Errorf("cannot save the state of the run: %w", err), "set XDG_STATE_HOME to a writable directory")
+	return usererr.WithHint(fmt.Errorf("cannot save the state of the run: %w", err), "set XDG_STATE_HOME to a writable directory")
 }
 
 // NodeAddresses returns the known node addresses of a snapshot, at which a run reaches the Kubernetes API.

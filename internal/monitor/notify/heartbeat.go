@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
 // Heartbeat is a URL that is requested periodically while the monitor is healthy. The receiving service
@@ -31,7 +31,7 @@ const (
 func ParseHeartbeat(raw string) (*Heartbeat, error) {
 	u, err := url.Parse(raw)
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
-		return nil, cli.WithHint(errors.New("invalid HTTP or HTTPS URL"), "use a URL such as https://hc-ping.com/UUID")
+		return nil, usererr.WithHint(errors.New("invalid HTTP or HTTPS URL"), "use a URL such as https://hc-ping.com/UUID")
 	}
 	return &Heartbeat{u, heartbeatInterval, newSecretMasker(u, true)}, nil
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/specialized/generic"
 	"github.com/nicholas-fedor/shoutrrr/pkg/types"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
 // provider describes a supported type of notification service.
@@ -72,12 +72,12 @@ type Service struct {
 func ParseServices(raw string) (services []*Service, err error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, cli.WithHint(errors.New("invalid URL"), "use a URL such as %s. In a password, encode # as %%23 and %% as %%25", providers["ntfy"].format)
+		return nil, usererr.WithHint(errors.New("invalid URL"), "use a URL such as %s. In a password, encode # as %%23 and %% as %%25", providers["ntfy"].format)
 	}
 	scheme, _, custom := strings.Cut(u.Scheme, "+")
 	k, known := providers[scheme]
 	if !known || (custom && scheme != "generic") {
-		return nil, cli.WithHint(errors.New("unsupported notification service"), "use a URL such as %s, or prefix a webhook URL with generic+", providers["ntfy"].format)
+		return nil, usererr.WithHint(errors.New("unsupported notification service"), "use a URL such as %s, or prefix a webhook URL with generic+", providers["ntfy"].format)
 	}
 	for _, address := range splitRecipients(withDefaults(*u, k.defaults)) {
 		s := &Service{Name: scheme, provider: k, sender: k.newService(), secrets: newSecretMasker(address, k.hasServerHost)}
@@ -91,7 +91,7 @@ func ParseServices(raw string) (services []*Service, err error) {
 			address, err = (&generic.Service{}).GetServiceURLFromCustom(address)
 		}
 		if err != nil || u.Hostname() == "" || s.sender.Initialize(address, nil) != nil {
-			return nil, cli.WithHint(errors.New("incomplete or invalid "+scheme+" URL"), "the expected format is %s", k.format)
+			return nil, usererr.WithHint(errors.New("incomplete or invalid "+scheme+" URL"), "the expected format is %s", k.format)
 		}
 		services = append(services, s)
 	}

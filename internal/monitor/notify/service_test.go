@@ -17,7 +17,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
 // delivery is a request that a test server received. For mail, path holds the recipient.
@@ -125,7 +125,7 @@ func send(t *testing.T, url string) error {
 	t.Helper()
 	services, err := ParseServices(url)
 	if err != nil {
-		t.Fatalf("%s: %v; %s", url, err, cli.HintOf(err))
+		t.Fatalf("%s: %v; %s", url, err, usererr.HintOf(err))
 	}
 	for _, s := range services {
 		if strings.Contains(s.Name, "hunter2") {
@@ -311,7 +311,7 @@ func TestParseRejectsInvalidURLs(t *testing.T) {
 		"ntfy://host/hunter2?priority=hunt":  "ntfy URL",
 	} {
 		_, err := ParseServices(raw)
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error()+cli.HintOf(err), "hunter2") || cli.HintOf(err) == "" {
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error()+usererr.HintOf(err), "hunter2") || usererr.HintOf(err) == "" {
 			t.Errorf("ParseServices(%q) = %v; want %q, a hint, and no secret", raw, err, want)
 		}
 	}

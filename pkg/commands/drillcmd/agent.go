@@ -10,6 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/failover/agentd"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
 func newAgentCommand(f *factory.Factory) *cobra.Command {
@@ -41,7 +42,7 @@ To install the agent, run:
 				return printAgentReadiness(cmd, f)
 			}
 			if err := agentd.Run(cmd.Context(), options, f.Streams.Errorf); err != nil {
-				return &cli.UsageError{Err: err}
+				return &usererr.UsageError{Err: err}
 			}
 			return nil
 		},

@@ -8,6 +8,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -50,7 +51,7 @@ func statusForDrill(d report.Drill) exitStatus {
 
 // statusForError returns the exit status of a run that ended with err.
 func statusForError(err error) exitStatus {
-	_, isRefused := errors.AsType[*cli.RefusedError](err)
+	_, isRefused := errors.AsType[*usererr.RefusedError](err)
 	_, isLate := errors.AsType[windowError](err)
 	switch {
 	case isLate:
@@ -90,7 +91,7 @@ func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, er
 		if errors.Is(err, context.Canceled) {
 			err = errors.New(interruptMessage(doc.Drills))
 		}
-		doc.Error, doc.Hint = err.Error(), cli.HintOf(err)
+		doc.Error, doc.Hint = err.Error(), usererr.HintOf(err)
 	}
 	doc.FinishedAt, doc.Result = time.Now(), worst.result
 	failed := run.Report(doc)
@@ -110,7 +111,7 @@ func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, er
 	if !isOneScreen {
 		for _, d := range doc.Drills {
 			if d.Error != "" && (!forPeople || d.Result == chaos.ResultNotRecovered) { // text output already includes the other errors
-				f.Streams.Report(cli.WithHint(errors.New(d.Error), "%s", d.Hint))
+				f.Streams.Report(usererr.WithHint(errors.New(d.Error), "%s", d.Hint))
 			}
 		}
 		failed = errors.Join(err, failed)

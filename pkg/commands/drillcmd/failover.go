@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -58,7 +58,7 @@ const suggestFailoverTest = `did you mean "vipctl failover-test"?`
 // validateFailoverArgs rejects all arguments, and suggests failover-test for "failover test".
 func validateFailoverArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 && args[0] == "test" {
-		return cli.WithHint(cli.Usagef("unknown command %q for %q", args[0], cmd.CommandPath()), suggestFailoverTest)
+		return usererr.WithHint(usererr.Usagef("unknown command %q for %q", args[0], cmd.CommandPath()), suggestFailoverTest)
 	}
 	return cobrautil.NoArgs(cmd, args)
 }
@@ -67,7 +67,7 @@ func validateFailoverArgs(cmd *cobra.Command, args []string) error {
 func failoverFlagError(cmd *cobra.Command, err error) error {
 	unknown, isUnknown := errors.AsType[*pflag.NotExistError](err)
 	if isUnknown && slices.Contains([]string{"mode", "m", "rounds", "max-outage"}, unknown.GetSpecifiedName()) {
-		return cli.WithHint(&cli.UsageError{Err: err}, suggestFailoverTest)
+		return usererr.WithHint(&usererr.UsageError{Err: err}, suggestFailoverTest)
 	}
 	return cmd.Parent().FlagErrorFunc()(cmd, err)
 }
@@ -76,7 +76,7 @@ func failoverFlagError(cmd *cobra.Command, err error) error {
 // owner.
 func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	if !yes && !f.Streams.Interactive {
-		return cli.WithHint(cli.Usagef("--yes is required when not running interactively"), "add --yes to move the VIP without a prompt")
+		return usererr.WithHint(usererr.Usagef("--yes is required when not running interactively"), "add --yes to move the VIP without a prompt")
 	}
 	if err := checkFailoverRole(f); err != nil {
 		return err
@@ -97,7 +97,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	}
 	stop()
 	if len(moves) == 0 {
-		return cli.Refusef("no node has a VIP configured")
+		return usererr.Refusef("no node has a VIP configured")
 	}
 	for _, m := range moves {
 		f.Streams.Errorf("This will move %s from %s to %s. Open connections to the VIP will be dropped.", m.vip.Addr(), m.from, cmp.Or(m.to, "another node"))
@@ -111,7 +111,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 			return err
 		}
 		if !slices.Contains([]string{"y", "yes"}, strings.ToLower(answer)) {
-			return cli.WithHint(cli.Refusef("not confirmed"), "no changes were made. To move the VIP, run the command again and type yes")
+			return usererr.WithHint(usererr.Refusef("not confirmed"), "no changes were made. To move the VIP, run the command again and type yes")
 		}
 	}
 	doc := report.NewFailover()
@@ -145,7 +145,7 @@ func planMoves(o *observer.Observer, assessment *checks.Assessment) ([]*vipMove,
 			return nil, err
 		}
 		if len(moves) > 0 && len(o.NamedVIPs) == 0 && m.from != moves[0].from {
-			return nil, cli.WithHint(cli.Usagef("the VIPs have different owners: %s and %s", moves[0].from, m.from), "select the VIP to move, for example --vip %s", v.Addr)
+			return nil, usererr.WithHint(usererr.Usagef("the VIPs have different owners: %s and %s", moves[0].from, m.from), "select the VIP to move, for example --vip %s", v.Addr)
 		}
 		moves = append(moves, m)
 	}
@@ -160,7 +160,7 @@ func checkFailoverRole(f *factory.Factory) error {
 		return err
 	}
 	if !observer.HasRole(cfg, "os:admin") && !observer.HasRole(cfg, "os:operator") {
-		return cli.WithHint(cli.Refusef("failover requires the os:admin or os:operator role, but context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
+		return usererr.WithHint(usererr.Refusef("failover requires the os:admin or os:operator role, but context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
 			"select a different talosconfig with --talosconfig FILE")
 	}
 	return nil

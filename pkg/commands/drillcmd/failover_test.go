@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -48,8 +48,8 @@ func TestHintWhenVIPHasNoOwner(t *testing.T) {
 		now.Snapshot.Nodes[i].Addresses.Value = nil
 	}
 	assessment := checks.Assess(now.Snapshot)
-	if _, err := planMove(&observer.Observer{Talosconfig: &talos.Config{}}, assessment, assessment.VIPs[0]); err == nil || cli.HintOf(err) != "vipctl doctor" {
-		t.Errorf("planMove = %v, with the hint %q; want vipctl doctor", err, cli.HintOf(err))
+	if _, err := planMove(&observer.Observer{Talosconfig: &talos.Config{}}, assessment, assessment.VIPs[0]); err == nil || usererr.HintOf(err) != "vipctl doctor" {
+		t.Errorf("planMove = %v, with the hint %q; want vipctl doctor", err, usererr.HintOf(err))
 	}
 }
 

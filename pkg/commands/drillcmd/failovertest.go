@@ -10,13 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/internal/util/wrap"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -115,7 +115,7 @@ var nonEmptyFlags = []string{"talosconfig", "context", "nodes", "endpoints", "cl
 // validateAndDerive validates the flags and sets the fields that are derived from them.
 func (o *failoverOptions) validateAndDerive() error {
 	if len(o.ModeNames) == 0 {
-		return cli.WithHint(cli.Usagef("--mode is required"), "for example, --mode graceful reboots the VIP owner. See --help for all modes")
+		return usererr.WithHint(usererr.Usagef("--mode is required"), "for example, --mode graceful reboots the VIP owner. See --help for all modes")
 	}
 	for _, name := range o.ModeNames {
 		mode, isKnown := chaos.ModeNamed(name)
@@ -125,7 +125,7 @@ func (o *failoverOptions) validateAndDerive() error {
 		o.Modes = append(o.Modes, mode)
 	}
 	if o.Rounds < 1 {
-		return cli.WithHint(cli.Usagef("--rounds must be at least 1, got %d", o.Rounds), "for example, --rounds 3")
+		return usererr.WithHint(usererr.Usagef("--rounds must be at least 1, got %d", o.Rounds), "for example, --rounds 3")
 	}
 	for _, d := range []struct {
 		flag         string
@@ -136,7 +136,7 @@ func (o *failoverOptions) validateAndDerive() error {
 		{"drill-timeout", o.Outage, time.Second}, {"recovery-timeout", o.Recovery, time.Second},
 	} {
 		if d.value < d.least {
-			return cli.WithHint(cli.Usagef("--%s: %s is too short", d.flag, text.ExactDuration(d.value)), "the minimum is %s", text.ExactDuration(d.least))
+			return usererr.WithHint(usererr.Usagef("--%s: %s is too short", d.flag, text.ExactDuration(d.value)), "the minimum is %s", text.ExactDuration(d.least))
 		}
 	}
 	if err := validateAcceptFlag(o.Accept, checks.Acceptable()); err != nil {
@@ -147,7 +147,7 @@ func (o *failoverOptions) validateAndDerive() error {
 		o.Leader = ""
 	case chaos.LeaderOwner, chaos.LeaderOther:
 	default:
-		return cli.WithHint(cli.Usagef("--leader must be owner, other or any, got %q", o.Leader), "for example, --leader other")
+		return usererr.WithHint(usererr.Usagef("--leader must be owner, other or any, got %q", o.Leader), "for example, --leader other")
 	}
 	o.Objectives = map[string]time.Duration{}
 	for _, limit := range o.MaxOutages {
@@ -157,7 +157,7 @@ func (o *failoverOptions) validateAndDerive() error {
 		}
 		d, err := time.ParseDuration(value)
 		if err != nil || d <= 0 {
-			return cli.WithHint(cli.Usagef("--max-outage: %q is not a positive duration", limit), "for example, 2s or hard=65s")
+			return usererr.WithHint(usererr.Usagef("--max-outage: %q is not a positive duration", limit), "for example, 2s or hard=65s")
 		}
 		if mode != "" && !slices.Contains(chaos.ModeNames(), mode) {
 			return unknownModeError("max-outage", mode)
@@ -171,14 +171,14 @@ func (o *failoverOptions) validateAndDerive() error {
 func validateAcceptFlag(names, acceptable []string) error {
 	for _, name := range names {
 		if !slices.Contains(acceptable, name) {
-			return cli.WithHint(cli.Usagef("--accept: %q is not an overridable blocker", name), "valid values are %s", strings.Join(acceptable, ", "))
+			return usererr.WithHint(usererr.Usagef("--accept: %q is not an overridable blocker", name), "valid values are %s", strings.Join(acceptable, ", "))
 		}
 	}
 	return nil
 }
 
 func unknownModeError(flag, name string) error {
-	return cli.WithHint(cli.Usagef("--%s: unknown mode %q", flag, name), "%s", typo.Hint(name, chaos.ModeNames()))
+	return usererr.WithHint(usererr.Usagef("--%s: unknown mode %q", flag, name), "%s", typo.Hint(name, chaos.ModeNames()))
 }
 
 // runFailoverTest runs the drills in sequence until all are done or a result stops the run. Between faults it

@@ -18,6 +18,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -38,7 +39,7 @@ func parseFailover(t *testing.T, args string) *failoverOptions {
 	if err := root.ExecuteContext(t.Context()); err == nil && got == nil {
 		t.Fatalf("failover-test %s did not run", args)
 	} else if err != nil {
-		t.Fatalf("failover-test %s: %v (hint: %s)", args, err, cli.HintOf(err))
+		t.Fatalf("failover-test %s: %v (hint: %s)", args, err, usererr.HintOf(err))
 	}
 	return got
 }
@@ -205,11 +206,11 @@ func TestStatusForError(t *testing.T) {
 		want exitStatus
 	}{
 		"a safety check refuses the drill": {
-			err:  cli.WithHint(cli.Refusef("the cluster is not ready for this"), "vipctl doctor"),
+			err:  usererr.WithHint(usererr.Refusef("the cluster is not ready for this"), "vipctl doctor"),
 			want: exitStatus{chaos.ResultRefused, 4},
 		},
 		"Ctrl-C": {
-			err:  cli.Refusef("cannot read the switch: %w", context.Canceled),
+			err:  usererr.Refusef("cannot read the switch: %w", context.Canceled),
 			want: exitStatus{chaos.ResultInterrupted, 130},
 		},
 		"two nodes own the VIP": {
@@ -221,7 +222,7 @@ func TestStatusForError(t *testing.T) {
 			want: exitStatus{chaos.ResultInconclusive, 1},
 		},
 		"the config is wrong": {
-			err:  cli.Usagef("no such VIP"),
+			err:  usererr.Usagef("no such VIP"),
 			want: exitStatus{chaos.ResultInconclusive, 2},
 		},
 	} {

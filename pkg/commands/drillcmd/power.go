@@ -17,6 +17,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/power"
@@ -108,7 +109,7 @@ func printPowerStates(ctx context.Context, f *factory.Factory, one bool, switche
 		queries.Go(func() {
 			state, err := sw.Read(ctx)
 			if doc.Items[i] = sw.toReport(state); err != nil {
-				doc.Items[i] = report.PowerState{Node: sw.node, Driver: sw.config.Driver, Error: err.Error(), Hint: cli.HintOf(err)}
+				doc.Items[i] = report.PowerState{Node: sw.node, Driver: sw.config.Driver, Error: err.Error(), Hint: usererr.HintOf(err)}
 			}
 		})
 	}
@@ -145,7 +146,7 @@ func openPowerController(f *factory.Factory, node string) (*powerController, err
 	}
 	p := cfg.Nodes[node].Power
 	if p == nil {
-		return nil, cli.WithHint(cli.Usagef("no power controller is configured for %s", node),
+		return nil, usererr.WithHint(usererr.Usagef("no power controller is configured for %s", node),
 			"add nodes.%s.power to the config file (--config). Configured nodes: %s", node, cmp.Or(strings.Join(nodesWithPowerController(cfg), ", "), "none"))
 	}
 	sw, err := powerctl.Open(node, p)

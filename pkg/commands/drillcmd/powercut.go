@@ -3,12 +3,12 @@ package drillcmd
 import (
 	"context"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
@@ -89,7 +89,7 @@ func (c *powerCut) check(ctx context.Context) ([]checks.Blocker, error) {
 			if n.Name == name {
 				node, warnings = n, assessment.Blockers(checks.Request{Action: checks.Reboot, Node: name})
 			} else if same, _ := state.Machine.Is(n.Machine.Value); same {
-				return nil, cli.WithCommandHint(cli.Refusef("the power controller configured for %s belongs to %s", name, n.Name),
+				return nil, usererr.WithCommandHint(usererr.Refusef("the power controller configured for %s belongs to %s", name, n.Name),
 					"for details, run", "vipctl power test "+text.ShellQuote(name))
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -47,7 +48,7 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerController, be
 	cutErr, restoreErr := chaos.PowerCycle(ctx, back, tracked)
 	end(restoreErr == nil) // call this before any output, because a write can block
 	if restoreErr != nil {
-		return cli.WithCommandHint(&cli.CodeError{Code: cli.ExitNotRecovered, Err: fmt.Errorf("%s may still be powered off: %w", sw.node, restoreErr)}, "to restore power, run", "vipctl power on "+text.ShellQuote(sw.node))
+		return usererr.WithCommandHint(&cli.CodeError{Code: cli.ExitNotRecovered, Err: fmt.Errorf("%s may still be powered off: %w", sw.node, restoreErr)}, "to restore power, run", "vipctl power on "+text.ShellQuote(sw.node))
 	}
 	if until := tracked.MayCutUntil(); !until.IsZero() {
 		f.Streams.Errorf("%s", pendingCutMessage(sw.node, until))
@@ -89,5 +90,5 @@ func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *clu
 			return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("the power cycle was interrupted. %s is powered on but may not have booted yet", node)}
 		}
 	}
-	return cli.WithHint(&cli.CodeError{Code: cli.ExitNotRecovered, Err: fmt.Errorf("%s did not boot within %s, although the power controller reports that power is on", node, text.ExactDuration(bootTimeout))}, "%s", chaos.MainsOnly)
+	return usererr.WithHint(&cli.CodeError{Code: cli.ExitNotRecovered, Err: fmt.Errorf("%s did not boot within %s, although the power controller reports that power is on", node, text.ExactDuration(bootTimeout))}, "%s", chaos.MainsOnly)
 }

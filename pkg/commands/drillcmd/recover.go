@@ -22,6 +22,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/statefile"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/power"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
@@ -55,13 +56,13 @@ stop the warnings about it. The run is not deleted.`,
 		Args: cobrautil.RangeArgs(0, 1, "at most one run", "01KTE2TTB1M9WZKXWGD4FDF6VN"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if forget && len(args) == 0 {
-				return cli.WithCommandHint(cli.Usagef("--forget requires a run ID"), "to find the ID, run", "vipctl runs list")
+				return usererr.WithCommandHint(usererr.Usagef("--forget requires a run ID"), "to find the ID, run", "vipctl runs list")
 			}
 			if len(args) == 0 {
 				return recoverLatestRun(cmd.Context(), f, wait)
 			}
 			if forget {
-				return withOpenRun(args[0], func(run *runs.Run) error { return recovery.DismissUnfinishedRun(f.Streams, run) })
+				return withOpenRun(args[0], func(run *runs.Run) error { return recovery.DismissUnfinishedRun(f.Streams.Errorf, run) })
 			}
 			err := recoverRun(cmd.Context(), f, args[0], wait)
 			return reportUnreadableRecords(f.Streams, err, checkRecoveryRecords(args[0]))
@@ -79,7 +80,7 @@ func withOpenRun(id string, do func(*runs.Run) error) error {
 		return err
 	}
 	if err != nil {
-		return cli.WithHint(&cli.UsageError{Err: err}, "specify a run ID or the path of a run directory")
+		return usererr.WithHint(&usererr.UsageError{Err: err}, "specify a run ID or the path of a run directory")
 	}
 	defer func() { _ = run.Close() }()
 	return do(run)
@@ -88,8 +89,8 @@ func withOpenRun(id string, do func(*runs.Run) error) error {
 // recoverRun undoes the fault of a run.
 func recoverRun(ctx context.Context, f *factory.Factory, id string, wait time.Duration) error {
 	return withOpenRun(id, func(run *runs.Run) error {
-		err := newRecoverer(f, wait).Recover(ctx, run)
-		_, isStillRunning := errors.AsType[*cli.RefusedError](err)
+		err := recoverOpenRun(ctx, f, run, wait)
+		_, isStillRunning := errors.AsType[*usererr.RefusedError](err)
 		if err != nil && !isStillRunning && !statefile.IsRefused(err) && ctx.Err() == nil {
 			f.Streams.Errorf("If the cluster no longer exists, dismiss this run with:")
 			f.Streams.WriteLines([]string{"$ vipctl recover " + text.ShellQuote(id) + " --forget"})
@@ -154,16 +155,22 @@ func reportUnreadableRecords(streams *cli.Streams, err error, unreadable []error
 	return err
 }
 
-// newRecoverer returns a Recoverer that connects with the files of the run, unless flags override them.
-func newRecoverer(f *factory.Factory, timeout time.Duration) recovery.Recoverer {
-	return recovery.Recoverer{
-		Streams: f.Streams,
+// recoverOpenRun undoes the fault of a run. It connects with the files of the run, unless flags override them.
+func recoverOpenRun(ctx context.Context, f *factory.Factory, run *runs.Run, timeout time.Duration) error {
+	recoverer := recovery.Recoverer{
+		Logf:    f.Streams.Errorf,
+		OnWait:  f.Streams.Waiting,
 		Timeout: timeout,
 		NewEnv: func(u runstate.Undo) (*drillenv.Env, error) {
 			applyUndoRecordDefaults(&f.Flags, u)
 			return newEnv(f)
 		},
 	}
+	err := recoverer.Recover(ctx, run)
+	if _, ok := errors.AsType[*recovery.NotRecoveredError](err); ok {
+		return &cli.CodeError{Code: cli.ExitNotRecovered, Err: err}
+	}
+	return err
 }
 
 // applyUndoRecordDefaults defaults the talosconfig, context and config file to the values that the run used,
@@ -209,7 +216,7 @@ func reportPoweredOffNodes(ctx context.Context, f *factory.Factory, allReadable 
 	}
 	switch {
 	case len(off) > 0:
-		return cli.WithCommandHint(&cli.CodeError{Code: cli.ExitProblemFound, Err: fmt.Errorf("%s %s powered off", text.List(off), text.SingularOrPlural(off, "is", "are"))},
+		return usererr.WithCommandHint(&cli.CodeError{Code: cli.ExitProblemFound, Err: fmt.Errorf("%s %s powered off", text.List(off), text.SingularOrPlural(off, "is", "are"))},
 			"to restore power, run", "vipctl power on "+text.ShellQuote(off[0]))
 	case len(unknown) > 0:
 		return &cli.CodeError{Code: cli.ExitInconclusive, Err: fmt.Errorf("cannot determine the power state of %s", text.List(unknown))}

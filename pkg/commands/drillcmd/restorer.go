@@ -1,8 +1,11 @@
 package drillcmd
 
 import (
+	"errors"
+
 	"github.com/spf13/cobra"
 
+	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/restorer"
@@ -16,7 +19,11 @@ func newRestorerCommand(f *factory.Factory) *cobra.Command {
 		Hidden: true,
 		Args:   cobrautil.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return restorer.Main(f.Streams.In, f.Streams.Out)
+			err := restorer.Main(f.Streams.In, f.Streams.Out)
+			if errors.Is(err, restorer.ErrNotReady) {
+				return cli.Exit(cli.ExitFailed)
+			}
+			return err
 		},
 	}
 }

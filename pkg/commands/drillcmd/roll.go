@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -106,7 +106,7 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 		{o.NodeTimeout < time.Second, "--node-timeout must be at least 1s", "for example, --node-timeout 30m"},
 	} {
 		if wrong.applies {
-			return cli.WithHint(cli.Usagef("%s", wrong.message), "%s", wrong.hint)
+			return usererr.WithHint(usererr.Usagef("%s", wrong.message), "%s", wrong.hint)
 		}
 	}
 	var err error
@@ -115,7 +115,7 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 	}
 	if hasCommand {
 		if _, err := exec.LookPath(o.Command[0]); err != nil {
-			return cli.WithHint(cli.Usagef("cannot run the command: %v", err), "to use shell syntax, write: -- sh -c '...'")
+			return usererr.WithHint(usererr.Usagef("cannot run the command: %v", err), "to use shell syntax, write: -- sh -c '...'")
 		}
 	}
 	if o.Continue {

@@ -25,10 +25,10 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
 	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
@@ -57,8 +57,6 @@ func TestRollUsage(t *testing.T) {
 		}
 	}
 }
-
-func rollWithRemaining(left ...string) report.Roll { return report.Roll{Left: left} }
 
 // healthyCluster returns the state of a three-node cluster in which one node owns the VIP.
 func healthyCluster(t *testing.T) (now chaos.State) {
@@ -91,29 +89,29 @@ func TestRollOrdersNodes(t *testing.T) {
 		"all": {opts: rollOptions{All: true}, wantLeft: 3},
 		"a node listed by both name and address": {
 			opts: rollOptions{
-				Progress: runstate.Progress{Roll: rollWithRemaining(now.Owner, other, now.Snapshot.Node(other).At())},
+				Progress: runstate.Progress{Left: []string{now.Owner, other, now.Snapshot.Node(other).At()}},
 			},
 			wantLeft: 2,
 		},
 		"the interrupted node has since rebooted": {
-			opts:     rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(names...), Current: &booted}},
+			opts:     rollOptions{Progress: runstate.Progress{Left: names, Current: &booted}},
 			wantDone: 1,
 			wantLeft: 2,
 		},
 		"a command that reboots no node": {
 			opts: rollOptions{
-				Progress: runstate.Progress{Roll: rollWithRemaining(names...), Current: &booted, NoReboot: true},
+				Progress: runstate.Progress{Left: names, Current: &booted, NoReboot: true},
 			},
 			wantLeft: 3,
 		},
 		"the interrupted node has not rebooted": {
 			opts: rollOptions{
-				Progress: runstate.Progress{Roll: rollWithRemaining(names...), Current: now.Snapshot.Node(other)},
+				Progress: runstate.Progress{Left: names, Current: now.Snapshot.Node(other)},
 			},
 			wantLeft: 3,
 		},
 		"the last node has already rebooted": {
-			opts:     rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(other), Current: &booted}},
+			opts:     rollOptions{Progress: runstate.Progress{Left: []string{other}, Current: &booted}},
 			wantDone: 1,
 		},
 	} {
@@ -134,11 +132,11 @@ func TestRollOrdersNodes(t *testing.T) {
 			t.Errorf("%s: %s is still marked as in progress and would be processed twice", name, o.Current.Name)
 		}
 	}
-	withRemovedNode := rollOptions{Continue: true, Progress: runstate.Progress{Roll: rollWithRemaining("cp-9", other)}}
+	withRemovedNode := rollOptions{Continue: true, Progress: runstate.Progress{Left: []string{"cp-9", other}}}
 	if err := withRemovedNode.orderNodes(checks.Assess(now.Snapshot)); err != nil || !slices.Equal(withRemovedNode.Left, []string{other}) {
 		t.Errorf("a node was removed since the roll began: left %v, %v; want %s", withRemovedNode.Left, err, other)
 	}
-	o := rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining("cp-9")}}
+	o := rollOptions{Progress: runstate.Progress{Left: []string{"cp-9"}}}
 	if _, unknown := errors.AsType[*checks.UnknownNameError](o.orderNodes(checks.Assess(now.Snapshot))); !unknown {
 		t.Error("orderNodes with an unknown node did not return an UnknownNameError")
 	}
@@ -155,7 +153,7 @@ func TestRollCanBeContinuedFromTheStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = run.Close() }()
-		o, refused := &rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining("cp-1", "cp-2")}}, errors.New("the VIP has no owner")
+		o, refused := &rollOptions{Progress: runstate.Progress{Left: []string{"cp-1", "cp-2"}}}, errors.New("the VIP has no owner")
 		out := o.rollNode(t.Context(), &drillenv.Env{}, run, chaos.Drill{DryRun: isDry, Round: 1, Target: "cp-1", World: chaos.World{
 			Look:    func(context.Context) (chaos.State, error) { return chaos.State{}, refused },
 			Journal: func(chaos.Event) error { return nil },
@@ -254,7 +252,7 @@ func TestRollStepResult(t *testing.T) {
 			wantLeft: 2,
 		},
 	} {
-		o := &rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining("cp-1", "cp-2"), Current: &cluster.Node{Name: "cp-1"}}}
+		o := &rollOptions{Progress: runstate.Progress{Left: []string{"cp-1", "cp-2"}, Current: &cluster.Node{Name: "cp-1"}}}
 		step := &rollStep{rollOptions: o, incomplete: tt.incomplete, commandErr: tt.commandErr}
 		out := step.finish(chaos.Drill{Round: 2, Target: "cp-1"}, tt.outcome)
 		if tt.commandErr != nil && !errors.Is(out.Err, tt.commandErr) {
@@ -422,7 +420,7 @@ func TestRollOfTwoVIPs(t *testing.T) {
 	for _, node := range h.SetUpCluster() {
 		node.ConfigureVIPs(factorytest.TheVIP, other)
 	}
-	if _, err := connectEnv(t.Context(), h.F, false); cli.CodeOf(err) != cli.ExitUsage || !strings.Contains(cli.HintOf(err), "--vip") {
+	if _, err := connectEnv(t.Context(), h.F, false); cli.CodeOf(err) != cli.ExitUsage || !strings.Contains(usererr.HintOf(err), "--vip") {
 		t.Errorf("a drill on two VIPs: %v; want a usage error that suggests --vip", err)
 	}
 	w, err := connectEnv(t.Context(), h.F, true)
@@ -448,7 +446,7 @@ func TestAcceptedBlockers(t *testing.T) {
 		n.EtcdConfig = cluster.Got(cluster.EtcdConfig{ExtraArgs: map[string]string{"quota-backend-bytes": quota}})
 		names = append(names, n.Name)
 	}
-	o := rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining(names...)}}
+	o := rollOptions{Progress: runstate.Progress{Left: names}}
 	accepted, err := w.CheckDrills(t.Context(), now, o.buildDrills())
 	if err != nil {
 		t.Fatal(err)

@@ -9,15 +9,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
@@ -39,7 +40,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 		if err := o.orderNodes(checks.Assess(d.initial.Snapshot)); err != nil {
 			return err
 		}
-		d.doc.Roll, d.progress.isRoll = &o.Roll, true
+		d.doc.Roll, d.progress.isRoll = rollReport(o.Progress), true
 		drills := o.buildDrills()
 		if len(drills) == 0 {
 			return nil
@@ -62,6 +63,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 				d.progress.stopTimer()
 				return ctx.Err()
 			}
+			d.doc.Roll = rollReport(o.Progress)
 			d.recordOutcome(out)
 			o.LongestTurn = max(o.LongestTurn, time.Since(begun).Seconds())
 			if out.Result != chaos.ResultPass {
@@ -74,6 +76,15 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 		}
 		return nil
 	})
+}
+
+// rollReport returns the part of a roll's progress that the report contains.
+func rollReport(p runstate.Progress) *report.Roll {
+	r := &report.Roll{Done: p.Done, Left: p.Left}
+	for _, v := range p.Versions {
+		r.Versions = append(r.Versions, report.NodeVersions(v))
+	}
+	return r
 }
 
 // resume loads the progress of the specified roll, or of the most recent roll on this cluster. If that roll
@@ -94,7 +105,7 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 		o.Progress = r
 		switch {
 		case len(r.Left) == 0:
-			return cli.WithCommandHint(cli.Usagef("roll %s has no remaining nodes", run.ID), "to resume an earlier roll, specify its ID from", "vipctl runs list")
+			return usererr.WithCommandHint(usererr.Usagef("roll %s has no remaining nodes", run.ID), "to resume an earlier roll, specify its ID from", "vipctl runs list")
 		case o.DryRun || !run.Unfinished():
 			return nil
 		}
@@ -102,12 +113,12 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 			return err
 		}
 		defer func() { _ = run.Close() }()
-		if err := newRecoverer(f, o.NodeTimeout).Recover(ctx, run); err != nil {
+		if err := recoverOpenRun(ctx, f, run, o.NodeTimeout); err != nil {
 			return err
 		}
 		return pause.For(ctx, o.Settle) // as between two nodes, etcd members may still be reconnecting
 	}
-	return cli.WithHint(cli.Usagef("no matching roll to continue on this cluster"), "list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
+	return usererr.WithHint(usererr.Usagef("no matching roll to continue on this cluster"), "list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
 }
 
 // orderNodes determines the remaining nodes and sorts them so that the VIP owner is last. The node that was
@@ -119,7 +130,7 @@ func (o *rollOptions) orderNodes(assessment *checks.Assessment) error {
 		case err == nil:
 			requested = append(requested, p.Node)
 		case !o.Continue: // with --continue, an unknown node was removed after the roll began
-			return &cli.UsageError{Err: err}
+			return &usererr.UsageError{Err: err}
 		}
 	}
 	all, err := assessment.InOrder(checks.Reboot)
@@ -207,7 +218,7 @@ func describeLastBoot(snapshot *cluster.Snapshot) string {
 func withQuorumHint(err error) error {
 	isSmallCluster := func(b checks.Blocker) bool { return b.ID == checks.BlockerQuorum && b.Overridable }
 	if blocked, ok := errors.AsType[*checks.BlockedError](err); ok && slices.ContainsFunc(blocked.Blockers, isSmallCluster) {
-		return cli.WithHint(err, "with --accept quorum, the Kubernetes API is down while each node reboots")
+		return usererr.WithHint(err, "with --accept quorum, the Kubernetes API is down while each node reboots")
 	}
 	return err
 }

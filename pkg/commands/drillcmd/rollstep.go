@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -76,7 +76,7 @@ func (t *rollStep) checkRecovered(ctx context.Context, before chaos.State, targe
 		if t.commandDone = nil; err == nil {
 			t.Current = before.Snapshot.Node(target)
 		} else {
-			t.commandErr = cli.WithHint(fmt.Errorf("the command failed: %w", err), "the command's output is in %s", runstate.CommandLogPath(t.dir, target))
+			t.commandErr = usererr.WithHint(fmt.Errorf("the command failed: %w", err), "the command's output is in %s", runstate.CommandLogPath(t.dir, target))
 		}
 	default:
 	}

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/report"
 )
 
 var (
@@ -53,12 +53,12 @@ func (o *rollOptions) checkVersion(n *cluster.Node) error {
 	if !n.Version.Known() {
 		return fmt.Errorf("cannot read the Talos version of %s: %s", n.Name, n.Version.Why())
 	}
-	return cli.WithCommandHint(fmt.Errorf("%s runs Talos %s instead of %s", n.Name, n.Version.Value.Tag, want),
+	return usererr.WithCommandHint(fmt.Errorf("%s runs Talos %s instead of %s", n.Name, n.Version.Value.Tag, want),
 		"Talos may have rolled back the upgrade. To read the boot log, run", text.ShellJoin([]string{"talosctl", "-n", n.At(), "dmesg"}))
 }
 
 // recordVersions records the Talos version of a node before and after the roll, replacing the record of an earlier attempt.
 func (o *rollOptions) recordVersions(before, after *cluster.Node) {
-	o.Versions = slices.DeleteFunc(o.Versions, func(v report.NodeVersions) bool { return v.Node == before.Name })
-	o.Versions = append(o.Versions, report.NodeVersions{Node: before.Name, Before: before.Version.Value.Tag, After: after.Version.Value.Tag})
+	o.Versions = slices.DeleteFunc(o.Versions, func(v runstate.NodeVersions) bool { return v.Node == before.Name })
+	o.Versions = append(o.Versions, runstate.NodeVersions{Node: before.Name, Before: before.Version.Value.Tag, After: after.Version.Value.Tag})
 }

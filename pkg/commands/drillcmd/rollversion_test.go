@@ -52,7 +52,7 @@ func TestContinuedRollRepeatsRolledBackNode(t *testing.T) {
 		before.BootID, node.BootID = cluster.Got("first"), cluster.Got("second")
 		node.Version.Value.Tag = tt.running
 		o := rollOptions{Progress: runstate.Progress{
-			Roll:    rollWithRemaining(node.Name),
+			Left:    []string{node.Name},
 			Current: &before,
 			Command: strings.Fields("talosctl -n {} upgrade --image example.org/installer:v1.14.1"),
 		}}

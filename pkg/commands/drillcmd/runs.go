@@ -18,6 +18,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/util/statefile"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -121,16 +122,16 @@ func explainRunError(name string, run *runs.Run, err error) error {
 	case errors.Is(err, fs.ErrPermission), statefile.IsRefused(err):
 		return err
 	case run == nil || !errors.Is(err, fs.ErrNotExist):
-		return cli.WithCommandHint(&cli.UsageError{Err: err}, "to list the runs, run", "vipctl runs list")
+		return usererr.WithCommandHint(&usererr.UsageError{Err: err}, "to list the runs, run", "vipctl runs list")
 	}
 	err = fmt.Errorf("run %s has no report because the run is still in progress or was interrupted", run.ID)
 	if !run.Unfinished() {
-		return cli.WithHint(err, "the journal and samples are in %s", run.Path)
+		return usererr.WithHint(err, "the journal and samples are in %s", run.Path)
 	}
 	if name == runs.Last {
 		name = run.ID
 	}
-	return cli.WithCommandHint(err, "to restore the cluster, run", "vipctl recover "+text.ShellQuote(name))
+	return usererr.WithCommandHint(err, "to restore the cluster, run", "vipctl recover "+text.ShellQuote(name))
 }
 
 func completeRuns(n int) cobra.CompletionFunc {
@@ -215,7 +216,7 @@ more rounds, compare evaluates the median.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			percent, err := strconv.ParseFloat(strings.TrimSuffix(maxRegression, "%"), 64)
 			if cmd.Flags().Changed("max-regression") && (err != nil || !(percent >= 0)) {
-				return cli.WithHint(cli.Usagef("--max-regression: %q is not a percentage", maxRegression), "for example, --max-regression 20%%")
+				return usererr.WithHint(usererr.Usagef("--max-regression: %q is not a percentage", maxRegression), "for example, --max-regression 20%%")
 			}
 			var docs [2]*report.DrillReport
 			for i, name := range args {
@@ -259,7 +260,7 @@ runs that are in progress or that "vipctl recover" may still need.`,
 			var before time.Time
 			switch {
 			case cmd.Flags().Changed("keep") == cmd.Flags().Changed("older-than"):
-				return cli.WithHint(cli.Usagef("specify exactly one of --keep and --older-than"), "for example, --keep 20")
+				return usererr.WithHint(usererr.Usagef("specify exactly one of --keep and --older-than"), "for example, --keep 20")
 			case !cmd.Flags().Changed("keep"):
 				age, err := factory.ParseAge("older-than", older)
 				if err != nil {
@@ -267,7 +268,7 @@ runs that are in progress or that "vipctl recover" may still need.`,
 				}
 				keep, before = -1, time.Now().Add(-age)
 			case keep < 0:
-				return cli.WithHint(cli.Usagef("--keep must not be negative, got %d", keep), "for example, --keep 20")
+				return usererr.WithHint(usererr.Usagef("--keep must not be negative, got %d", keep), "for example, --keep 20")
 			}
 			old := runs.Outdated(keep, before)
 			done := "Deleted"

@@ -14,6 +14,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/probe"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -37,7 +38,7 @@ whether the actual duration is within the measured bounds.`,
 		Args:    cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if pacer.Interval < time.Millisecond || pacer.Timeout < time.Millisecond {
-				return cli.WithHint(cli.Usagef("--interval and --probe-timeout must be at least 1ms"), "for example, --interval 20ms")
+				return usererr.WithHint(usererr.Usagef("--interval and --probe-timeout must be at least 1ms"), "for example, --interval 20ms")
 			}
 			stop := f.Streams.Waiting("Measuring a test outage")
 			doc, err := runSelftest(cmd.Context(), pacer)

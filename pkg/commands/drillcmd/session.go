@@ -14,6 +14,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/recovery"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -37,7 +38,7 @@ type session struct {
 // requireTerminalOrYesFlag refuses a drill if there is no terminal on which to confirm it.
 func requireTerminalOrYesFlag(o drillenv.Options, streams *cli.Streams) error {
 	if !o.Yes && !o.DryRun && !streams.Interactive {
-		return cli.WithHint(cli.Usagef("--yes is required when not running interactively"),
+		return usererr.WithHint(usererr.Usagef("--yes is required when not running interactively"),
 			"add --yes to proceed, or --dry-run to preview the steps")
 	}
 	return nil
@@ -49,7 +50,7 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 	flush := sync.OnceFunc(f.Streams.Detach()) // a closed output pipe must not stop a drill
 	defer flush()
 	if err := cmp.Or(runs.Unreadable(), checkUnfinishedRunsReadable()); err != nil { // an earlier drill might still cut a node's power
-		return &cli.RefusedError{Err: err}
+		return &usererr.RefusedError{Err: err}
 	}
 	WarnOfUnfinished(f.Streams, "")
 	stop := f.Streams.Waiting("Checking the cluster")
@@ -157,7 +158,7 @@ func (d *session) confirmPlan(ctx context.Context, drills []chaos.Drill, plan []
 // any pending power cuts of earlier drills.
 func (d *session) prepareDrill(ctx context.Context, drill *chaos.Drill) (err error) {
 	if !drill.DryRun {
-		if err := recovery.AwaitPendingCuts(ctx, d.streams, d.initial.Snapshot); err != nil {
+		if err := recovery.AwaitPendingCuts(ctx, d.streams.Errorf, d.initial.Snapshot); err != nil {
 			return err
 		}
 	}
@@ -187,7 +188,7 @@ func (d *session) recordOutcome(out chaos.Outcome) {
 func confirmNode(ctx context.Context, streams *cli.Streams, node string) error {
 	typed, err := promptLine(ctx, streams, "Type "+node+" to continue: ")
 	if err == nil && typed != node {
-		return cli.WithHint(cli.Refusef("not confirmed: %q does not match %s", typed, node), "no changes were made")
+		return usererr.WithHint(usererr.Refusef("not confirmed: %q does not match %s", typed, node), "no changes were made")
 	}
 	return err
 }

@@ -58,7 +58,7 @@ func TestWarningAboutUnfinishedRoll(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, left := range [][]string{{"cp-1", "cp-2"}, {}} {
-		if err := run.KeepRoll(runstate.Progress{Roll: rollWithRemaining(left...)}); err != nil {
+		if err := run.KeepRoll(runstate.Progress{Left: left}); err != nil {
 			t.Fatal(err)
 		}
 		h := newHarness(t)
@@ -157,7 +157,7 @@ func TestDrillWaitsForPendingPowerCut(t *testing.T) {
 			t.Fatal(err)
 		}
 		var stderr strings.Builder
-		err := recovery.AwaitPendingCuts(t.Context(), &cli.Streams{Err: &stderr}, &cluster.Snapshot{})
+		err := recovery.AwaitPendingCuts(t.Context(), (&cli.Streams{Err: &stderr}).Errorf, &cluster.Snapshot{})
 		if cli.CodeOf(err) != want.code || requests() != want.requests || !strings.Contains(stderr.String(), node) {
 			t.Errorf("AwaitPendingCuts = %v, stderr %q, requests %q; want exit code %d and %q", err, stderr.String(), requests(), want.code, want.requests)
 		}
@@ -187,7 +187,7 @@ func TestDrillWaitsForRestorersOfOtherUsers(t *testing.T) {
 	end(true)
 	var stderr strings.Builder
 	snapshot := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Cluster: cluster.Got(u.Cluster)}, {Name: "cp-2"}}}
-	if err := recovery.AwaitPendingCuts(t.Context(), &cli.Streams{Err: &stderr}, snapshot); err != nil || clusterlock.HasRestorer(u.Cluster, "cp-1") {
+	if err := recovery.AwaitPendingCuts(t.Context(), (&cli.Streams{Err: &stderr}).Errorf, snapshot); err != nil || clusterlock.HasRestorer(u.Cluster, "cp-1") {
 		t.Errorf("AwaitPendingCuts = %v; want it to wait for the deadline of the pending power cut", err)
 	}
 	if strings.Count(stderr.String(), "cp-1") != 1 {

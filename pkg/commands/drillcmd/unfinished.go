@@ -8,6 +8,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
@@ -53,7 +54,7 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 // printWarning prints an error and its hint as a warning.
 func printWarning(streams *cli.Streams, err error) {
 	streams.Errorf("warning: %v", err)
-	if hint := cli.HintOf(err); hint != "" {
+	if hint := usererr.HintOf(err); hint != "" {
 		streams.Errorf("hint: %s", hint)
 	}
 }

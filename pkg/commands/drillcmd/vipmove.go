@@ -9,12 +9,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/etcd"
@@ -76,7 +76,7 @@ func (m *vipMove) recheckAndExecute(ctx context.Context, followsMove bool) (repo
 	}
 	i := slices.IndexFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Addr == m.vip.Addr() })
 	if i < 0 {
-		return report.Move{}, cli.Refusef("VIP %s was not found on any node", m.vip.Addr())
+		return report.Move{}, usererr.Refusef("VIP %s was not found on any node", m.vip.Addr())
 	}
 	now, err := planMove(m.Observer, assessment, assessment.VIPs[i])
 	if followsMove && now.from != "" && now.from != m.from {
@@ -86,7 +86,7 @@ func (m *vipMove) recheckAndExecute(ctx context.Context, followsMove bool) (repo
 		return report.Move{}, err
 	}
 	if now.from != m.from || now.to != m.to || !slices.Equal(now.alsoOn, m.alsoOn) {
-		return report.Move{}, cli.WithHint(cli.Refusef("the owner or next candidate of %s changed after the move was planned", m.vip.Addr()), "run the command again")
+		return report.Move{}, usererr.WithHint(usererr.Refusef("the owner or next candidate of %s changed after the move was planned", m.vip.Addr()), "run the command again")
 	}
 	return now.execute(ctx)
 }
@@ -102,7 +102,7 @@ func (m *vipMove) preflight(assessment *checks.Assessment) error {
 	})
 	isOwnerUnknown := len(blockers) == 1 && blockers[0].ID == checks.BlockerOwner
 	if isOwnerUnknown && !observer.HasRole(m.Talosconfig, "os:admin") {
-		return cli.WithHint(drillenv.ErrorForBlockers(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the VIP owner from the etcd election")
+		return usererr.WithHint(drillenv.ErrorForBlockers(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the VIP owner from the etcd election")
 	}
 	return drillenv.ErrorForBlockers(blockers)
 }
@@ -157,7 +157,7 @@ func (m *vipMove) measure(ctx context.Context, release func(context.Context) err
 		case ctx.Err() != nil:
 			return done, ctx.Err()
 		case err != nil:
-			return done, cli.WithCommandHint(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveTimeout)), "to find the cause, run", "vipctl doctor")
+			return done, usererr.WithCommandHint(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveTimeout)), "to find the cause, run", "vipctl doctor")
 		}
 		if done.To == "" {
 			done.To = m.nextOwner(waiting)

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
 // defaultNodeDuration is the assumed time per node until the first node has finished.
@@ -26,14 +26,14 @@ func parseUntil(value string, now time.Time) (time.Time, error) {
 	}
 	clock, err := time.Parse("15:04", value)
 	if err != nil {
-		return time.Time{}, cli.WithHint(cli.Usagef("--until: %q is not a valid time", value), "for example, --until 04:00 or --until 2026-05-01T04:00:00Z")
+		return time.Time{}, usererr.WithHint(usererr.Usagef("--until: %q is not a valid time", value), "for example, --until 04:00 or --until 2026-05-01T04:00:00Z")
 	}
 	at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), 0, 0, now.Location())
 	if !at.After(now) {
 		at = at.AddDate(0, 0, 1)
 	}
 	if closed := at.AddDate(0, 0, -1); now.Sub(closed) < lateStartMargin {
-		return time.Time{}, cli.WithHint(cli.Refusef("--until: the change window closed at %s", value), "for tomorrow's window, use --until %s", at.Format(time.RFC3339))
+		return time.Time{}, usererr.WithHint(usererr.Refusef("--until: the change window closed at %s", value), "for tomorrow's window, use --until %s", at.Format(time.RFC3339))
 	}
 	return at, nil
 }
@@ -51,6 +51,6 @@ func (o *rollOptions) checkChangeWindow(node string, now time.Time) error {
 	if o.until.IsZero() || !now.Add(estimate).After(o.until) {
 		return nil
 	}
-	return cli.WithCommandHint(windowError{fmt.Errorf("%s would not be back by %s, because %s %s", node, o.until.Local().Format("15:04"), why, text.ApproximateDuration(estimate))},
+	return usererr.WithCommandHint(windowError{fmt.Errorf("%s would not be back by %s, because %s %s", node, o.until.Local().Format("15:04"), why, text.ApproximateDuration(estimate))},
 		"to resume in the next window, run", "vipctl roll --continue --until TIME")
 }

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
@@ -46,7 +46,7 @@ func TestChangeWindow(t *testing.T) {
 func TestClosedWindow(t *testing.T) {
 	now := time.Date(2026, 5, 1, 4, 10, 0, 0, time.UTC)
 	_, err := parseUntil("04:00", now)
-	if hint := cli.HintOf(err); !errors.As(err, new(*cli.RefusedError)) || !strings.Contains(hint, "2026-05-02T04:00:00Z") {
+	if hint := usererr.HintOf(err); !errors.As(err, new(*usererr.RefusedError)) || !strings.Contains(hint, "2026-05-02T04:00:00Z") {
 		t.Errorf("parseUntil(04:00) at ten past = %v (%s); want a refusal, and a hint with the next day's timestamp", err, hint)
 	}
 }
@@ -54,7 +54,7 @@ func TestClosedWindow(t *testing.T) {
 // doctor advises keeping the other nodes up for a while after a node has crashed twice. The plan of a roll
 // must include that warning.
 func TestPlanAfterACrash(t *testing.T) {
-	o := rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining("cp-2", "cp-3")}}
+	o := rollOptions{Progress: runstate.Progress{Left: []string{"cp-2", "cp-3"}}}
 	plan := func(changes ...snap.Change) string {
 		return strings.Join(o.describePlan(chaos.State{Snapshot: snap.Healthy(3, changes...), Owner: "cp-1"}), "\n")
 	}
@@ -67,7 +67,7 @@ func TestPlanAfterACrash(t *testing.T) {
 }
 
 func TestPlanQuotesTheCommand(t *testing.T) {
-	o := rollOptions{Progress: runstate.Progress{Roll: rollWithRemaining("cp-2"), Command: []string{"sh", "-c", "echo {}; true"}}}
+	o := rollOptions{Progress: runstate.Progress{Left: []string{"cp-2"}, Command: []string{"sh", "-c", "echo {}; true"}}}
 	lines := o.describePlan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"})
 	if want := `$ sh -c 'echo {}; true'`; !slices.Contains(lines, want) {
 		t.Errorf("plan = %q; want the line %q", lines, want)

@@ -13,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -80,7 +81,7 @@ The labs and their run records are removed on exit, including after Ctrl-C.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		spec.Name = temporaryLabName(cmd, *s.name)
 		if err := spec.Validate(); err != nil {
-			return cli.WithHint(&cli.UsageError{Err: err}, "run `vipctl lab demo --help` for the valid values")
+			return usererr.WithHint(&usererr.UsageError{Err: err}, "run `vipctl lab demo --help` for the valid values")
 		}
 		ctx, stop := signal.NotifyContext(cmd.Context(), terminalSignals...)
 		defer stop()
@@ -181,7 +182,7 @@ func (s *session) runStep(ctx context.Context, l *demoLab, step demoStep) error 
 	if code == cli.ExitOK || inconclusiveDrill {
 		return nil
 	}
-	return cli.WithHint(fmt.Errorf("the demo stopped because `%s` exited with code %d", line, code), busyHint)
+	return usererr.WithHint(fmt.Errorf("the demo stopped because `%s` exited with code %d", line, code), busyHint)
 }
 
 const busyHint = "if this host is under heavy load, retry when the load is lower"

@@ -17,6 +17,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -69,7 +70,7 @@ func (l *demoLab) waitUntilHealthy(ctx context.Context) error {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return cli.WithHint(fmt.Errorf("the lab did not become healthy within %s", text.ExactDuration(healthTimeout)), busyHint)
+			return usererr.WithHint(fmt.Errorf("the lab did not become healthy within %s", text.ExactDuration(healthTimeout)), busyHint)
 		}
 		if err := pause.For(ctx, healthPollInterval); err != nil {
 			return err

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/util/typo"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -118,15 +118,15 @@ func withFaultSuggestion(name string, err error) error {
 		names = append(names, f.Name)
 	}
 	if near := typo.Closest(name, names); near != "" && near != name {
-		return cli.WithHint(err, "did you mean %s?", near)
+		return usererr.WithHint(err, "did you mean %s?", near)
 	}
 	return err
 }
 
-// convertUsageError wraps a lab.UsageError in a cli.UsageError. Other errors are returned unchanged.
+// convertUsageError wraps a lab.UsageError in a usererr.UsageError. Other errors are returned unchanged.
 func convertUsageError(err error) error {
 	if _, ok := errors.AsType[*lab.UsageError](err); ok {
-		return &cli.UsageError{Err: err}
+		return &usererr.UsageError{Err: err}
 	}
 	return err
 }
@@ -151,7 +151,7 @@ Undoing power-off also powers on a node that was shut down or has crashed.`,
 			if len(args) == 0 {
 				return nil
 			}
-			return cli.WithHint(cli.Usagef("--all cannot be combined with a fault name (got %q)", args[0]), "usage: %s", cmd.UseLine())
+			return usererr.WithHint(usererr.Usagef("--all cannot be combined with a fault name (got %q)", args[0]), "usage: %s", cmd.UseLine())
 		}
 		return cobrautil.RangeArgs(1, 2, "a fault name and a node (omit the node for network faults)", "freeze cp-1")(cmd, args)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/process"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -85,7 +86,7 @@ func defaultName() string { return cmp.Or(os.Getenv(lab.EnvName), lab.DefaultNam
 // name.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if err := cobrautil.NoArgs(cmd, args); err != nil {
-		return cli.WithHint(err, "to select a lab, run `%s --name %s`", cmd.CommandPath(), text.ShellQuote(args[0]))
+		return usererr.WithHint(err, "to select a lab, run `%s --name %s`", cmd.CommandPath(), text.ShellQuote(args[0]))
 	}
 	return nil
 }
@@ -104,9 +105,9 @@ func (s *session) validateFlags(cmd *cobra.Command, _ []string) error {
 	}
 	switch flag := cmd.LocalNonPersistentFlags().Lookup("output"); {
 	case flag == nil:
-		return cli.WithHint(cli.Usagef("%s does not support --output", cmd.CommandPath()), "usage: %s", cmd.UseLine())
+		return usererr.WithHint(usererr.Usagef("%s does not support --output", cmd.CommandPath()), "usage: %s", cmd.UseLine())
 	case !slices.Contains(flag.Annotations[formatsKey], flag.Value.String()):
-		return &cli.UsageError{Err: fmt.Errorf("--output: %w", &report.FormatError{Format: flag.Value.String(), Known: flag.Annotations[formatsKey]})}
+		return &usererr.UsageError{Err: fmt.Errorf("--output: %w", &report.FormatError{Format: flag.Value.String(), Known: flag.Annotations[formatsKey]})}
 	}
 	return nil
 }

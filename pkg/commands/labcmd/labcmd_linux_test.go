@@ -14,6 +14,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/testutil/golden"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -82,9 +83,9 @@ func TestUsageErrors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := run(strings.Fields(row.args)...)
-			if cli.CodeOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), row.want) || cli.HintOf(err) == "" {
+			if cli.CodeOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), row.want) || usererr.HintOf(err) == "" {
 				t.Errorf("vipctl %s = %v (exit %d, hint %q); want %q, exit 2 and a hint",
-					row.args, err, cli.CodeOf(err), cli.HintOf(err), row.want)
+					row.args, err, cli.CodeOf(err), usererr.HintOf(err), row.want)
 			}
 		})
 	}
@@ -92,8 +93,8 @@ func TestUsageErrors(t *testing.T) {
 
 func TestMisspelledFaultIsSuggested(t *testing.T) {
 	for _, args := range []string{"lab fault inject powr-off cp-1", "lab fault undo powr-off"} {
-		if _, err := run(strings.Fields(args)...); cli.CodeOf(err) != cli.ExitUsage || cli.HintOf(err) != "did you mean power-off?" {
-			t.Errorf("vipctl %s = %v (hint %q); want power-off", args, err, cli.HintOf(err))
+		if _, err := run(strings.Fields(args)...); cli.CodeOf(err) != cli.ExitUsage || usererr.HintOf(err) != "did you mean power-off?" {
+			t.Errorf("vipctl %s = %v (hint %q); want power-off", args, err, usererr.HintOf(err))
 		}
 	}
 }
@@ -115,8 +116,8 @@ func TestNoSuchLab(t *testing.T) {
 	} {
 		name := "there-is-none"
 		_, err := run(append(strings.Fields(args)[:2:2], append([]string{"--name", name}, strings.Fields(args)[2:]...)...)...)
-		if cli.CodeOf(err) != cli.ExitFailed || !strings.Contains(err.Error(), name) || !strings.Contains(cli.HintOf(err), "vipctl lab up") {
-			t.Errorf("vipctl %s = %v (hint %q); want an error that %s is not running, and how to start it", args, err, cli.HintOf(err), name)
+		if cli.CodeOf(err) != cli.ExitFailed || !strings.Contains(err.Error(), name) || !strings.Contains(usererr.HintOf(err), "vipctl lab up") {
+			t.Errorf("vipctl %s = %v (hint %q); want an error that %s is not running, and how to start it", args, err, usererr.HintOf(err), name)
 		}
 	}
 }

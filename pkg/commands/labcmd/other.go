@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
 // New returns the `vipctl lab` command. On this platform, the command only reports that the lab requires
@@ -32,6 +33,6 @@ func NewProcess() *cobra.Command {
 }
 
 func reportLinuxRequired(*cobra.Command, []string) error {
-	return cli.WithHint(fmt.Errorf("the lab requires Linux and cannot run on %s", runtime.GOOS),
+	return usererr.WithHint(fmt.Errorf("the lab requires Linux and cannot run on %s", runtime.GOOS),
 		"run vipctl in a Linux virtual machine or a privileged Linux container")
 }

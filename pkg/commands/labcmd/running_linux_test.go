@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/pkg/lab/process"
@@ -135,7 +136,7 @@ func expect(t *testing.T, name string, rows []row) {
 		if got := cli.CodeOf(err); got != row.code || !regexp.MustCompile(row.want).MatchString(out) {
 			t.Errorf("vipctl lab %s exits %d with\n%s\nwant %d and %q", row.args, got, out, row.code, row.want)
 		}
-		if err != nil && cli.HintOf(err) == "" {
+		if err != nil && usererr.HintOf(err) == "" {
 			t.Errorf("vipctl lab %s = %v without a hint", row.args, err)
 		}
 	}

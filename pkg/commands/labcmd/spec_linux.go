@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
@@ -68,7 +68,7 @@ func (f *specFlags) toSpec(name string) (lab.Spec, error) {
 	for _, v := range f.vips {
 		vip, err := netip.ParseAddr(v)
 		if err != nil {
-			errs = append(errs, cli.Usagef("--vip must be an IP address, got %q", v))
+			errs = append(errs, usererr.Usagef("--vip must be an IP address, got %q", v))
 			continue
 		}
 		spec.VIPs = append(spec.VIPs, vip)
@@ -76,7 +76,7 @@ func (f *specFlags) toSpec(name string) (lab.Spec, error) {
 	links, err := parseLinks(f.links)
 	spec.VIPLinks, errs = links, append(errs, err)
 	if path := spec.KubeAPIServer; path != "" {
-		err := cli.Usagef("--kube-apiserver must be an executable file, got %q", path)
+		err := usererr.Usagef("--kube-apiserver must be an executable file, got %q", path)
 		if found, lookErr := exec.LookPath(path); lookErr == nil {
 			spec.KubeAPIServer, err = filepath.Abs(found)
 		}
@@ -86,13 +86,13 @@ func (f *specFlags) toSpec(name string) (lab.Spec, error) {
 		spec.Agent = lab.Self
 	}
 	if f.timeout <= 0 {
-		errs = append(errs, cli.Usagef("--timeout must be positive, got %s", text.ExactDuration(f.timeout)))
+		errs = append(errs, usererr.Usagef("--timeout must be positive, got %s", text.ExactDuration(f.timeout)))
 	}
 	if len(f.vips) == 0 {
-		errs = append(errs, cli.Usagef("--vip requires at least one address"))
+		errs = append(errs, usererr.Usagef("--vip requires at least one address"))
 	}
 	if err := errors.Join(append(errs, spec.Validate())...); err != nil {
-		return spec, cli.WithHint(&cli.UsageError{Err: err}, "run `vipctl lab up --help` for the valid values")
+		return spec, usererr.WithHint(&usererr.UsageError{Err: err}, "run `vipctl lab up --help` for the valid values")
 	}
 	return spec, nil
 }
@@ -110,7 +110,7 @@ func parseLinks(list []string) (map[string]string, error) {
 			name, link = "", l
 		}
 		if _, twice := links[name]; twice {
-			return nil, cli.Usagef("--vip-link %s conflicts with an earlier --vip-link for the same nodes", l)
+			return nil, usererr.Usagef("--vip-link %s conflicts with an earlier --vip-link for the same nodes", l)
 		}
 		links[name] = link
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/adrg/xdg"
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/monitor"
@@ -27,6 +26,7 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor/web"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -178,11 +178,11 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 		return err
 	}
 	if opts.PollInterval < 0 {
-		return cli.WithHint(cli.Usagef("--look-every must not be negative, got %s", text.ExactDuration(opts.PollInterval)), "use an interval such as --look-every 1m")
+		return usererr.WithHint(usererr.Usagef("--look-every must not be negative, got %s", text.ExactDuration(opts.PollInterval)), "use an interval such as --look-every 1m")
 	}
 	if opts.Exec != "" {
 		if _, err := exec.LookPath("sh"); err != nil { // the container image has no shell
-			return cli.WithHint(cli.Usagef("--exec requires a shell, but sh was not found in PATH"), "use --notify URL, which does not require a shell")
+			return usererr.WithHint(usererr.Usagef("--exec requires a shell, but sh was not found in PATH"), "use --notify URL, which does not require a shell")
 		}
 	}
 	f.Flags.Heartbeat = heartbeat
@@ -192,7 +192,7 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 	}
 	switch {
 	case opts.ClusterName != "" && len(clusters) > 1:
-		return cli.WithHint(cli.Usagef("--cluster-name requires a single cluster, but %d are selected", len(clusters)), "omit --cluster-name to name each cluster after its context")
+		return usererr.WithHint(usererr.Usagef("--cluster-name requires a single cluster, but %d are selected", len(clusters)), "omit --cluster-name to name each cluster after its context")
 	case opts.ClusterName != "":
 		clusters[0].Context = opts.ClusterName
 	}
@@ -220,11 +220,11 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 // listen opens the port before monitoring starts, so that configuration errors are reported immediately.
 func listen(opts *monitorOptions) (net.Listener, error) {
 	if err := web.ValidateConfig(opts.WebConfig); err != nil {
-		return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--web.config.file: %w", err)}, "specify a file in the Prometheus web configuration format")
+		return nil, usererr.WithHint(&usererr.UsageError{Err: fmt.Errorf("--web.config.file: %w", err)}, "specify a file in the Prometheus web configuration format")
 	}
 	l, err := net.Listen("tcp", opts.Listen)
 	if err != nil {
-		return nil, cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--listen: %w", err)}, "specify an address with an unused port, such as 127.0.0.1:9633")
+		return nil, usererr.WithHint(&usererr.UsageError{Err: fmt.Errorf("--listen: %w", err)}, "specify an address with an unused port, such as 127.0.0.1:9633")
 	}
 	return l, nil
 }
@@ -282,10 +282,10 @@ func checkFastFailoverAccess(f *factory.Factory) error {
 		return err
 	}
 	if cfg.Forwarded {
-		return cli.Refusef("--fast-failover requires direct access to etcd, but context %s uses a proxy such as Omni", cfg.Context)
+		return usererr.Refusef("--fast-failover requires direct access to etcd, but context %s uses a proxy such as Omni", cfg.Context)
 	}
 	if !observer.HasRole(cfg, "os:admin") {
-		return cli.WithHint(cli.Refusef("--fast-failover requires the os:admin role to revoke etcd leases, but context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
+		return usererr.WithHint(usererr.Refusef("--fast-failover requires the os:admin role to revoke etcd leases, but context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
 			`create an admin talosconfig with "talosctl -n NODE config new FILE --roles os:admin" and pass it with --talosconfig`)
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/monitor/notify"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/internal/util/userfile"
 )
 
@@ -42,7 +43,7 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 		return err
 	}
 	if o.After < 0 {
-		return cli.WithHint(cli.Usagef("--notify-after must not be negative, got %s", text.ExactDuration(o.After)), "use a duration such as --notify-after 30s")
+		return usererr.WithHint(usererr.Usagef("--notify-after must not be negative, got %s", text.ExactDuration(o.After)), "use a duration such as --notify-after 30s")
 	}
 	for _, raw := range o.URLs {
 		if err := o.addURL("--notify", raw); err != nil {
@@ -52,7 +53,7 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 	if o.File != "" {
 		lines, err := userfile.Read(o.File, 1<<20)
 		if err != nil {
-			return cli.WithHint(&cli.UsageError{Err: fmt.Errorf("--notify-file: %w", err)}, "specify a file with one URL per line")
+			return usererr.WithHint(&usererr.UsageError{Err: fmt.Errorf("--notify-file: %w", err)}, "specify a file with one URL per line")
 		}
 		if err := o.addURLs(o.File, string(text.ToUTF8(lines))); err != nil {
 			return err
@@ -104,17 +105,17 @@ func asUsageError(from string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &cli.UsageError{Err: fmt.Errorf("%s: %w", from, err)}
+	return &usererr.UsageError{Err: fmt.Errorf("%s: %w", from, err)}
 }
 
 // sendTestNotifications sends a test message to each service and prints the results.
 func sendTestNotifications(ctx context.Context, f *factory.Factory, opts *monitorOptions) error {
 	services, cluster := opts.Notify.services, opts.ClusterName
 	if len(services) == 0 {
-		return cli.WithHint(cli.Usagef("--notify-test requires a notification URL"), "specify one with --notify URL, --notify-file FILE or VIPCTL_NOTIFY")
+		return usererr.WithHint(usererr.Usagef("--notify-test requires a notification URL"), "specify one with --notify URL, --notify-file FILE or VIPCTL_NOTIFY")
 	}
 	if f.Flags.Output != "table" {
-		return cli.WithHint(cli.Usagef("--notify-test does not support --output"), "omit --output. Exit code 0 means that all notifications were delivered")
+		return usererr.WithHint(usererr.Usagef("--notify-test does not support --output"), "omit --output. Exit code 0 means that all notifications were delivered")
 	}
 	if cluster == "" && !f.Flags.HasMultipleContexts() {
 		if cfg, err := f.Talosconfig(); err == nil { // a talosconfig is optional for this test

@@ -20,6 +20,7 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/internal/monitor/web"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -114,7 +115,7 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 	}
 	opened, err := journal.Open[monitor.Event](dir, journalHeader)
 	if errors.Is(err, journal.ErrInUse) {
-		return nil, cli.WithHint(&cli.UsageError{Err: err}, "another monitor is using this state directory. Use --state to choose a different directory")
+		return nil, usererr.WithHint(&usererr.UsageError{Err: err}, "another monitor is using this state directory. Use --state to choose a different directory")
 	}
 	if err != nil {
 		return nil, err

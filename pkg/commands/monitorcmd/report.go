@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/journal"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -47,7 +47,7 @@ func writeMonitorReport(f *factory.Factory, dir string, age time.Duration) error
 	contents, err := readJournalSince(f, dir, time.Now().Add(-age))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return cli.WithHint(cli.Usagef("no monitor records found in %s", dir), `run "vipctl monitor" first, or specify its directory with --state`)
+		return usererr.WithHint(usererr.Usagef("no monitor records found in %s", dir), `run "vipctl monitor" first, or specify its directory with --state`)
 	case err != nil:
 		return err
 	}
