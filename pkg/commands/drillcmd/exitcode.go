@@ -7,6 +7,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -52,7 +53,7 @@ func statusForDrill(d report.Drill) exitStatus {
 // statusForError returns the exit status of a run that ended with err.
 func statusForError(err error) exitStatus {
 	_, isRefused := errors.AsType[*usererr.RefusedError](err)
-	_, isLate := errors.AsType[windowError](err)
+	_, isLate := errors.AsType[roll.WindowError](err)
 	switch {
 	case isLate:
 		return statusForResult(chaos.ResultStopped)

@@ -13,10 +13,10 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/vipmove"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
-	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -91,7 +91,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	if err != nil {
 		return err
 	}
-	moves, err := planMoves(o, assessment)
+	moves, err := vipmove.Plan(o, assessment)
 	if err != nil {
 		return err
 	}
@@ -100,9 +100,9 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 		return usererr.Refusef("no node has a VIP configured")
 	}
 	for _, m := range moves {
-		f.Streams.Errorf("This will move %s from %s to %s. Open connections to the VIP will be dropped.", m.vip.Addr(), m.from, cmp.Or(m.to, "another node"))
-		if len(m.alsoOn) > 0 {
-			f.Streams.Errorf("warning: the VIP is also assigned to %s and will not be removed from there. Run \"vipctl doctor\" for details.", text.List(m.alsoOn))
+		f.Streams.Errorf("This will move %s from %s to %s. Open connections to the VIP will be dropped.", m.VIP.Addr(), m.From, cmp.Or(m.To, "another node"))
+		if len(m.AlsoOn) > 0 {
+			f.Streams.Errorf("warning: the VIP is also assigned to %s and will not be removed from there. Run \"vipctl doctor\" for details.", text.List(m.AlsoOn))
 		}
 	}
 	if !yes {
@@ -116,40 +116,20 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	}
 	doc := report.NewFailover()
 	for i, m := range moves {
-		stop := f.Streams.Waiting("Moving " + m.vip.Addr().String())
-		var done report.Move
+		stop := f.Streams.Waiting("Moving " + m.VIP.Addr().String())
+		var done vipmove.Result
 		if isFresh := yes && i == 0; isFresh {
-			done, err = m.execute(ctx)
+			done, err = m.Execute(ctx)
 		} else {
-			done, err = m.recheckAndExecute(ctx, i > 0)
+			done, err = m.RecheckAndExecute(ctx, i > 0)
 		}
 		stop()
 		if err != nil {
 			return err
 		}
-		doc.Moves = append(doc.Moves, done)
+		doc.Moves = append(doc.Moves, report.Move(done))
 	}
 	return f.WriteDocument(doc)
-}
-
-// planMoves plans a move for each VIP selected by --vip. Without the flag, it plans a move for every VIP and
-// requires all VIPs to have the same owner.
-func planMoves(o *observer.Observer, assessment *checks.Assessment) ([]*vipMove, error) {
-	var moves []*vipMove
-	for _, v := range assessment.VIPs {
-		if len(o.NamedVIPs) > 0 && !slices.Contains(o.NamedVIPs, v.Addr) {
-			continue
-		}
-		m, err := planMove(o, assessment, v)
-		if err != nil {
-			return nil, err
-		}
-		if len(moves) > 0 && len(o.NamedVIPs) == 0 && m.from != moves[0].from {
-			return nil, usererr.WithHint(usererr.Usagef("the VIPs have different owners: %s and %s", moves[0].from, m.from), "select the VIP to move, for example --vip %s", v.Addr)
-		}
-		moves = append(moves, m)
-	}
-	return moves, nil
 }
 
 // checkFailoverRole returns an error if the talosconfig permits neither revoking a lease nor restarting a

@@ -18,9 +18,6 @@ func TestMain(m *testing.M) {
 		f := factory.New(cli.StandardStreams(), &factory.Interrupts{})
 		os.Exit(int(f.Execute(context.Background(), root(f), os.Args[1:])))
 	}
-	if len(os.Args) > 1 && os.Args[1] == killedRoll {
-		rollAndDie(os.Args[2:])
-	}
 	factorytest.Main(m)
 }
 

@@ -10,8 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/drill/drillenv"
-	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -20,19 +19,16 @@ import (
 
 // rollOptions are the flags of roll.
 type rollOptions struct {
-	drillenv.Options
-	runstate.Progress
-	All, Continue bool
-	runIDs        []string // the rolls that --continue may resume; empty means the most recent roll
-	NodeTimeout   time.Duration
-	Until         string    // the end of the change window; "" for no limit
-	until         time.Time // parsed from Until; zero for no limit
+	roll.Roll
+	runIDs []string // the rolls that --continue may resume; empty means the most recent roll
+	Until  string   // the end of the change window; "" for no limit
 }
 
 func newRollCommand(f *factory.Factory) *cobra.Command {
-	opts := &rollOptions{Options: drillenv.Options{Limits: chaos.Limits{
+	opts := &rollOptions{}
+	opts.Limits = chaos.Limits{
 		Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond, Baseline: 5 * time.Second, Settle: 15 * time.Second, Outage: 150 * time.Second,
-	}}}
+	}
 	cmd := &cobra.Command{
 		Use:        "roll NODE...|--all|--continue [-- COMMAND...]",
 		Short:      "Reboot, upgrade or reconfigure control plane nodes one at a time",
@@ -110,7 +106,7 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 		}
 	}
 	var err error
-	if o.until, err = parseUntil(o.Until, time.Now()); err != nil {
+	if o.WindowEnd, err = parseUntil(o.Until, time.Now()); err != nil {
 		return err
 	}
 	if hasCommand {
@@ -121,6 +117,6 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 	if o.Continue {
 		o.runIDs, o.Left = o.Left, nil
 	}
-	o.Recovery = o.NodeTimeout + 10*time.Second // if the cluster has recovered, rollStep.checkRecovered must time out first
+	o.Recovery = o.NodeTimeout + 10*time.Second // if the cluster has recovered, the roll's own check must time out first
 	return validateAcceptFlag(o.Accept, rollOverridableBlockers())
 }

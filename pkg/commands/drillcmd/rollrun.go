@@ -1,7 +1,6 @@
 package drillcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/util/pause"
@@ -22,7 +22,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// run processes the nodes one at a time, ending with the VIP owner, until all nodes are done or one fails.
+// run confirms the plan, runs the roll and prints its progress.
 func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 	if err := requireTerminalOrYesFlag(o.Options, f.Streams); err != nil {
 		return err
@@ -37,11 +37,11 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 	}
 	o.IsRoll = true
 	return runSession(ctx, f, o.Options, true, func(ctx context.Context, d *session) error {
-		if err := o.orderNodes(checks.Assess(d.initial.Snapshot)); err != nil {
+		if err := o.OrderNodes(checks.Assess(d.initial.Snapshot)); err != nil {
 			return err
 		}
 		d.doc.Roll, d.progress.isRoll = rollReport(o.Progress), true
-		drills := o.buildDrills()
+		drills := o.Drills()
 		if len(drills) == 0 {
 			return nil
 		}
@@ -49,32 +49,17 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 		if err := d.confirmPlan(ctx, drills, o.describePlan(d.initial)); err != nil {
 			return withQuorumHint(err)
 		}
-		o.Overrides = d.Overrides
-		if !o.DryRun {
-			_ = d.run.KeepRoll(o.Progress) // for --continue; if saving fails, the first step fails too, before it disrupts its node
-		}
-		for _, drill := range drills {
-			if err := cmp.Or(ctx.Err(), o.checkChangeWindow(drill.Target, time.Now()), d.prepareDrill(ctx, &drill)); err != nil {
-				return err
-			}
-			begun := time.Now()
-			out := o.rollNode(ctx, d.Env, d.run, drill)
-			if isBetween := out.Result == chaos.ResultInterrupted && out.FaultAt == 0; isBetween {
-				d.progress.stopTimer()
-				return ctx.Err()
-			}
-			d.doc.Roll = rollReport(o.Progress)
-			d.recordOutcome(out)
-			o.LongestTurn = max(o.LongestTurn, time.Since(begun).Seconds())
-			if out.Result != chaos.ResultPass {
-				return nil
-			}
-			if !o.DryRun {
-				_ = d.run.KeepRoll(o.Progress)
-				d.progress.print(time.Now(), d.doc.Back())
-			}
-		}
-		return nil
+		defer d.progress.stopTimer()
+		return o.Run(ctx, d.Env, d.run, drills, roll.Hooks{
+			Prepare: d.prepareDrill,
+			OnOutcome: func(out chaos.Outcome) {
+				d.doc.Roll = rollReport(o.Progress)
+				d.recordOutcome(out)
+				if out.Result == chaos.ResultPass && !o.DryRun {
+					d.progress.print(time.Now(), d.doc.Back())
+				}
+			},
+		})
 	})
 }
 
@@ -121,52 +106,6 @@ func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
 	return usererr.WithHint(usererr.Usagef("no matching roll to continue on this cluster"), "list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
 }
 
-// orderNodes determines the remaining nodes and sorts them so that the VIP owner is last. The node that was
-// in progress counts as done if it has since rebooted into the requested version.
-func (o *rollOptions) orderNodes(assessment *checks.Assessment) error {
-	var requested []string
-	for _, name := range o.Left {
-		switch p, err := assessment.CanI(checks.Reboot, name); {
-		case err == nil:
-			requested = append(requested, p.Node)
-		case !o.Continue: // with --continue, an unknown node was removed after the roll began
-			return &usererr.UsageError{Err: err}
-		}
-	}
-	all, err := assessment.InOrder(checks.Reboot)
-	o.Cluster, o.Done, o.Left = runstate.ClusterID(assessment.Snapshot), append([]string{}, o.Done...), []string{}
-	for _, p := range all {
-		switch n := assessment.Snapshot.Node(p.Node); {
-		case o.hasFinishedSinceInterrupt(n):
-			o.recordVersions(o.Current, n)
-			o.Done, o.Current = append(o.Done, p.Node), nil
-		case o.All || slices.Contains(requested, p.Node):
-			o.Left = append(o.Left, p.Node)
-		}
-	}
-	return err
-}
-
-// hasFinishedSinceInterrupt reports whether n was in progress when the roll stopped, and needs no further attempt.
-func (o *rollOptions) hasFinishedSinceInterrupt(n *cluster.Node) bool {
-	if o.Current == nil || o.Current.Name != n.Name || o.NoReboot {
-		return false
-	}
-	return n.BootedSince(o.Current) && o.checkVersion(n) == nil
-}
-
-// buildDrills returns one drill for each remaining node.
-func (o *rollOptions) buildDrills() (drills []chaos.Drill) {
-	mode, _ := chaos.ModeNamed("graceful")
-	if len(o.Command) > 0 {
-		mode.Name, mode.Does, mode.Doing = "command", "run the command for the VIP owner", "Running the command for the VIP owner"
-	}
-	for i, node := range o.Left {
-		drills = append(drills, chaos.Drill{Mode: mode, Round: i + 1, Limits: o.Limits, Target: node, DryRun: o.DryRun})
-	}
-	return drills
-}
-
 // describePlan returns the lines that describe the roll before it starts.
 func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	will, order := "will", strings.Join(o.Left, ", then ")
@@ -185,8 +124,8 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	if may, err := checks.Assess(now.Snapshot).CanI(checks.Reboot, o.Left[0]); isFirst && err == nil && may.Answer == checks.CannotSay {
 		lines = append(lines, fmt.Sprintf("warning: cannot verify that %s is safe to reboot: %s", o.Left[0], may.Reason))
 	}
-	if !o.until.IsZero() {
-		lines = append(lines, "The roll stops before any node that would not be back by "+o.until.Local().Format("15:04 on Monday")+".")
+	if !o.WindowEnd.IsZero() {
+		lines = append(lines, "The roll stops before any node that would not be back by "+o.WindowEnd.Local().Format("15:04 on Monday")+".")
 	}
 	if !o.NoReboot && acceptsQuorumLoss(o.Accept, now.Snapshot) {
 		lines = append(lines, "The Kubernetes API will be down while each node reboots."+describeLastBoot(now.Snapshot))

@@ -1,15 +1,10 @@
 package drillcmd
 
 import (
-	"fmt"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 )
-
-// defaultNodeDuration is the assumed time per node until the first node has finished.
-const defaultNodeDuration = 10 * time.Minute
 
 // lateStartMargin is how long after the end of a change window a job is assumed to have started late, for
 // example after a long queue, rather than early for the next day's window.
@@ -36,21 +31,4 @@ func parseUntil(value string, now time.Time) (time.Time, error) {
 		return time.Time{}, usererr.WithHint(usererr.Refusef("--until: the change window closed at %s", value), "for tomorrow's window, use --until %s", at.Format(time.RFC3339))
 	}
 	return at, nil
-}
-
-// windowError indicates that a roll stopped because the next node would not finish within the change window.
-type windowError struct{ error }
-
-// checkChangeWindow returns an error if a node that goes down now would not be back before the change window
-// closes.
-func (o *rollOptions) checkChangeWindow(node string, now time.Time) error {
-	estimate, why := time.Duration(o.LongestTurn*float64(time.Second)), "the slowest node so far took"
-	if estimate == 0 {
-		estimate, why = defaultNodeDuration, "the first node is assumed to take"
-	}
-	if o.until.IsZero() || !now.Add(estimate).After(o.until) {
-		return nil
-	}
-	return usererr.WithCommandHint(windowError{fmt.Errorf("%s would not be back by %s, because %s %s", node, o.until.Local().Format("15:04"), why, text.ApproximateDuration(estimate))},
-		"to resume in the next window, run", "vipctl roll --continue --until TIME")
 }

@@ -7,37 +7,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
-func TestChangeWindow(t *testing.T) {
+func TestParseUntil(t *testing.T) {
 	now := time.Date(2026, 5, 1, 23, 30, 0, 0, time.Local) //nolint:gosmopolitan // users specify local time
-	for _, tt := range []struct {
-		until   string
-		longest time.Duration
-		fits    bool
-	}{
-		{longest: time.Hour, fits: true},
-		{until: "04:00", fits: true},
-		{until: "23:45", fits: true},
-		{until: "23:35"},
-		{until: "23:35", longest: 4 * time.Minute, fits: true},
-		{until: "23:35", longest: 6 * time.Minute},
-		{until: "17:00", longest: 10 * time.Hour, fits: true}, // tomorrow
-		{until: now.Add(time.Minute).Format(time.RFC3339), longest: 2 * time.Minute},
-		{until: now.Add(-time.Minute).Format(time.RFC3339), longest: time.Second},
+	past := now.Add(-time.Minute)
+	for value, want := range map[string]time.Time{
+		"":                        {},
+		"23:45":                   now.Add(15 * time.Minute),
+		"04:00":                   now.Add(4*time.Hour + 30*time.Minute),
+		"17:00":                   now.Add(17*time.Hour + 30*time.Minute),
+		past.Format(time.RFC3339): past,
 	} {
-		until, err := parseUntil(tt.until, now)
-		if err != nil {
-			t.Errorf("%q: %v", tt.until, err)
-			continue
-		}
-		o := &rollOptions{until: until, Progress: runstate.Progress{LongestTurn: tt.longest.Seconds()}}
-		if err := o.checkChangeWindow("cp-2", now); (err == nil) != tt.fits {
-			t.Errorf("until %q, longest step %s: %v; want it to fit: %t", tt.until, tt.longest, err, tt.fits)
+		if got, err := parseUntil(value, now); err != nil || !got.Equal(want) {
+			t.Errorf("parseUntil(%q) = %v, %v; want %v", value, got, err, want)
 		}
 	}
 }
@@ -54,7 +42,7 @@ func TestClosedWindow(t *testing.T) {
 // doctor advises keeping the other nodes up for a while after a node has crashed twice. The plan of a roll
 // must include that warning.
 func TestPlanAfterACrash(t *testing.T) {
-	o := rollOptions{Progress: runstate.Progress{Left: []string{"cp-2", "cp-3"}}}
+	o := rollOptions{Roll: roll.Roll{Progress: runstate.Progress{Left: []string{"cp-2", "cp-3"}}}}
 	plan := func(changes ...snap.Change) string {
 		return strings.Join(o.describePlan(chaos.State{Snapshot: snap.Healthy(3, changes...), Owner: "cp-1"}), "\n")
 	}
@@ -67,7 +55,7 @@ func TestPlanAfterACrash(t *testing.T) {
 }
 
 func TestPlanQuotesTheCommand(t *testing.T) {
-	o := rollOptions{Progress: runstate.Progress{Left: []string{"cp-2"}, Command: []string{"sh", "-c", "echo {}; true"}}}
+	o := rollOptions{Roll: roll.Roll{Progress: runstate.Progress{Left: []string{"cp-2"}, Command: []string{"sh", "-c", "echo {}; true"}}}}
 	lines := o.describePlan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"})
 	if want := `$ sh -c 'echo {}; true'`; !slices.Contains(lines, want) {
 		t.Errorf("plan = %q; want the line %q", lines, want)

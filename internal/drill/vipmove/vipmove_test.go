@@ -1,13 +1,15 @@
-package drillcmd
+package vipmove
 
 import (
 	"net/http"
 	"net/netip"
+	"os"
 	"slices"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -67,7 +69,21 @@ func TestMovePlanListsSecondOwner(t *testing.T) {
 	}})}}
 	assessment := checks.Assess(now.Snapshot)
 	m, _ := planMove(&observer.Observer{Talosconfig: &talos.Config{}}, assessment, assessment.VIPs[0])
-	if m.from != now.Owner || !slices.Equal(m.alsoOn, []string{second.Name}) {
-		t.Errorf("from = %s, alsoOn = %v; want %s and %s", m.from, m.alsoOn, now.Owner, second.Name)
+	if m.From != now.Owner || !slices.Equal(m.AlsoOn, []string{second.Name}) {
+		t.Errorf("from = %s, AlsoOn = %v; want %s and %s", m.From, m.AlsoOn, now.Owner, second.Name)
 	}
+}
+
+// healthyCluster returns the state of a three-node cluster in which one node owns the VIP.
+func healthyCluster(t *testing.T) (now chaos.State) {
+	t.Helper()
+	data, err := os.ReadFile("../../../pkg/checks/testdata/snapshots/healthy.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if now.Snapshot, err = cluster.Parse(data); err != nil {
+		t.Fatal(err)
+	}
+	now.Owner = checks.Assess(now.Snapshot).VIPs[0].Owner
+	return now
 }

@@ -1,4 +1,4 @@
-package drillcmd
+package roll
 
 import (
 	"context"
@@ -15,9 +15,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// rollStep holds the state of a roll while it processes one node.
-type rollStep struct {
-	*rollOptions
+// step holds the state of a roll while it processes one node.
+type step struct {
+	*Roll
 	env         *drillenv.Env
 	dir         string     // the run directory
 	commandDone chan error // receives the command's exit error; nil unless the command is running
@@ -28,21 +28,21 @@ type rollStep struct {
 
 // rollNode reboots one node, or runs the command for it, and waits for recovery. The node is done if the
 // result is a pass.
-func (o *rollOptions) rollNode(ctx context.Context, w *drillenv.Env, run *runs.Run, d chaos.Drill) (out chaos.Outcome) {
-	t := &rollStep{rollOptions: o, env: w, dir: run.Path}
+func (r *Roll) rollNode(ctx context.Context, w *drillenv.Env, run *runs.Run, d chaos.Drill) (out chaos.Outcome) {
+	t := &step{Roll: r, env: w, dir: run.Path}
 	running, end := context.WithCancel(context.WithoutCancel(ctx)) // Ctrl-C does not terminate the command
-	if len(o.Command) > 0 {
+	if len(r.Command) > 0 {
 		d.Mode.New = func(target chaos.Target) (chaos.Fault, error) {
 			return chaos.Fault{Inject: func(context.Context) error { return t.startCommand(running, target.Node) }}, nil
 		}
 	}
 	standBy := d.World.StandBy
 	d.World.StandBy = func(ctx context.Context, d chaos.Drill, before chaos.State, target cluster.Node) (func(), error) {
-		o.Current = before.Snapshot.Node(target.Name)
-		if len(o.Command) > 0 { // a reboot proves nothing until the command has succeeded
-			o.Current = nil
+		r.Current = before.Snapshot.Node(target.Name)
+		if len(r.Command) > 0 { // a reboot proves nothing until the command has succeeded
+			r.Current = nil
 		}
-		if err := run.KeepRoll(o.Progress); err != nil {
+		if err := run.KeepRoll(r.Progress); err != nil {
 			return nil, runstate.WrapSaveError(err)
 		}
 		return standBy(ctx, d, before, target)
@@ -59,15 +59,13 @@ func (o *rollOptions) rollNode(ctx context.Context, w *drillenv.Env, run *runs.R
 		<-t.commandDone //nolint:errcheck // the command's log has the details
 	}
 	out = t.finish(d, out)
-	if !d.DryRun {
-		_ = run.KeepRoll(o.Progress) // if saving fails, the next step fails too, before it disrupts its node
-	}
+	r.saveProgress(run)
 	return out
 }
 
 // checkRecovered queries the cluster and returns an error that explains why the roll cannot proceed to the
 // next node yet. If further waiting cannot help, it returns nil and stores the reason in t.incomplete.
-func (t *rollStep) checkRecovered(ctx context.Context, before chaos.State, target string, _ bool) (now chaos.State, err error) {
+func (t *step) checkRecovered(ctx context.Context, before chaos.State, target string, _ bool) (now chaos.State, err error) {
 	if t.waitStart.IsZero() {
 		t.waitStart = time.Now()
 	}
@@ -111,7 +109,7 @@ func (t *rollStep) checkRecovered(ctx context.Context, before chaos.State, targe
 
 // finish adjusts the drill's outcome so that the result is a pass if the node is done, and updates the
 // progress of the roll.
-func (t *rollStep) finish(d chaos.Drill, out chaos.Outcome) chaos.Outcome {
+func (t *step) finish(d chaos.Drill, out chaos.Outcome) chaos.Outcome {
 	hasRecovered := out.Phase == chaos.Recovered && !out.SplitBrain
 	switch {
 	case hasRecovered && t.incomplete == nil:

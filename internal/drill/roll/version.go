@@ -1,4 +1,4 @@
-package drillcmd
+package roll
 
 import (
 	"fmt"
@@ -45,9 +45,9 @@ func talosRelease(version string) string {
 }
 
 // checkVersion returns an error unless a node that has rebooted runs the Talos version that the command installs.
-func (o *rollOptions) checkVersion(n *cluster.Node) error {
-	want := requestedVersion(o.Command)
-	if want == "" || o.NoReboot || talosRelease(n.Version.Value.Tag) == want {
+func (r *Roll) checkVersion(n *cluster.Node) error {
+	want := requestedVersion(r.Command)
+	if want == "" || r.NoReboot || talosRelease(n.Version.Value.Tag) == want {
 		return nil
 	}
 	if !n.Version.Known() {
@@ -58,7 +58,7 @@ func (o *rollOptions) checkVersion(n *cluster.Node) error {
 }
 
 // recordVersions records the Talos version of a node before and after the roll, replacing the record of an earlier attempt.
-func (o *rollOptions) recordVersions(before, after *cluster.Node) {
-	o.Versions = slices.DeleteFunc(o.Versions, func(v runstate.NodeVersions) bool { return v.Node == before.Name })
-	o.Versions = append(o.Versions, runstate.NodeVersions{Node: before.Name, Before: before.Version.Value.Tag, After: after.Version.Value.Tag})
+func (r *Roll) recordVersions(before, after *cluster.Node) {
+	r.Versions = slices.DeleteFunc(r.Versions, func(v runstate.NodeVersions) bool { return v.Node == before.Name })
+	r.Versions = append(r.Versions, runstate.NodeVersions{Node: before.Name, Before: before.Version.Value.Tag, After: after.Version.Value.Tag})
 }

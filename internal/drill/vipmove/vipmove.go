@@ -1,4 +1,5 @@
-package drillcmd
+// Package vipmove moves a VIP to the next node in the election and measures the downtime.
+package vipmove
 
 import (
 	"cmp"
@@ -20,16 +21,15 @@ import (
 	"github.com/vipctl/vipctl/pkg/etcd"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/probe"
-	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// vipMove is a planned move of one VIP.
-type vipMove struct {
+// Move is a planned move of one VIP.
+type Move struct {
 	*observer.Observer
-	vip      netip.AddrPort
-	from, to string   // the current and next owner; to is "" if unknown
-	alsoOn   []string // other nodes that have the VIP assigned without having won the election
+	VIP      netip.AddrPort
+	From, To string   // the current and next owner; To is "" if unknown
+	AlsoOn   []string // other nodes that have the VIP assigned without having won the election
 	owner    *cluster.Node
 	others   []cluster.Node // the reachable nodes other than the owner
 	// leases are the owner's etcd leases, one per interface with the VIP. The list is empty without the
@@ -39,66 +39,94 @@ type vipMove struct {
 	etcdConn *etcd.Conn
 }
 
+// Result describes a finished move.
+type Result struct {
+	VIP      string
+	From, To string
+	// LowerSeconds and UpperSeconds bound the downtime. They are nil if the VIP was already unreachable.
+	LowerSeconds, UpperSeconds *float64
+}
+
+// Plan plans a move for each VIP selected by --vip. Without the flag, it plans a move for every VIP and
+// requires all VIPs to have the same owner.
+func Plan(o *observer.Observer, assessment *checks.Assessment) ([]*Move, error) {
+	var moves []*Move
+	for _, v := range assessment.VIPs {
+		if len(o.NamedVIPs) > 0 && !slices.Contains(o.NamedVIPs, v.Addr) {
+			continue
+		}
+		m, err := planMove(o, assessment, v)
+		if err != nil {
+			return nil, err
+		}
+		if len(moves) > 0 && len(o.NamedVIPs) == 0 && m.From != moves[0].From {
+			return nil, usererr.WithHint(usererr.Usagef("the VIPs have different owners: %s and %s", moves[0].From, m.From), "select the VIP to move, for example --vip %s", v.Addr)
+		}
+		moves = append(moves, m)
+	}
+	return moves, nil
+}
+
 // planMove determines the current and next owner of a VIP. It returns an error if the preflight checks block
 // the move.
-func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP) (*vipMove, error) {
-	m := &vipMove{Observer: o, vip: netip.AddrPortFrom(v.Addr, cluster.APIServerPort(assessment.Snapshot.Nodes, v.Addr)), from: v.Owner}
+func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP) (*Move, error) {
+	m := &Move{Observer: o, VIP: netip.AddrPortFrom(v.Addr, cluster.APIServerPort(assessment.Snapshot.Nodes, v.Addr)), From: v.Owner}
 	queue := liveCandidates(assessment.Snapshot.VIP(v.Addr).Elections, assessment.Snapshot.TakenAt)
 	for _, c := range queue {
 		switch {
 		case c.Hostname == queue[0].Hostname:
-			m.from, m.leases = c.Hostname, append(m.leases, c.Lease)
-		case m.to == "":
-			m.to = c.Hostname
+			m.From, m.leases = c.Hostname, append(m.leases, c.Lease)
+		case m.To == "":
+			m.To = c.Hostname
 		}
 	}
 	for i, n := range assessment.Snapshot.Nodes {
 		switch {
-		case n.Name == m.from || n.Hostname.Value == m.from:
+		case n.Name == m.From || n.Hostname.Value == m.From:
 			m.owner = &assessment.Snapshot.Nodes[i]
 		case n.Reachable.Known():
 			m.others = append(m.others, n)
 		}
 	}
-	m.alsoOn = slices.DeleteFunc(slices.Clone(v.Owners), func(name string) bool {
-		return name == m.from || (m.owner != nil && name == m.owner.Name)
+	m.AlsoOn = slices.DeleteFunc(slices.Clone(v.Owners), func(name string) bool {
+		return name == m.From || (m.owner != nil && name == m.owner.Name)
 	})
 	return m, m.preflight(assessment)
 }
 
-// recheckAndExecute plans the move again, because the cluster may have changed during the prompt or an earlier move. It
+// RecheckAndExecute plans the move again, because the cluster may have changed during the prompt or an earlier move. It
 // executes the move only if the plan is still safe and names the same nodes. An earlier move may have moved this VIP too,
 // because a kubelet restart releases all VIPs.
-func (m *vipMove) recheckAndExecute(ctx context.Context, followsMove bool) (report.Move, error) {
+func (m *Move) RecheckAndExecute(ctx context.Context, followsMove bool) (Result, error) {
 	assessment, err := m.Collect(ctx)
 	if err != nil {
-		return report.Move{}, err
+		return Result{}, err
 	}
-	i := slices.IndexFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Addr == m.vip.Addr() })
+	i := slices.IndexFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Addr == m.VIP.Addr() })
 	if i < 0 {
-		return report.Move{}, usererr.Refusef("VIP %s was not found on any node", m.vip.Addr())
+		return Result{}, usererr.Refusef("VIP %s was not found on any node", m.VIP.Addr())
 	}
 	now, err := planMove(m.Observer, assessment, assessment.VIPs[i])
-	if followsMove && now.from != "" && now.from != m.from {
+	if followsMove && now.From != "" && now.From != m.From {
 		return m.measure(ctx, func(context.Context) error { return nil })
 	}
 	if err != nil {
-		return report.Move{}, err
+		return Result{}, err
 	}
-	if now.from != m.from || now.to != m.to || !slices.Equal(now.alsoOn, m.alsoOn) {
-		return report.Move{}, usererr.WithHint(usererr.Refusef("the owner or next candidate of %s changed after the move was planned", m.vip.Addr()), "run the command again")
+	if now.From != m.From || now.To != m.To || !slices.Equal(now.AlsoOn, m.AlsoOn) {
+		return Result{}, usererr.WithHint(usererr.Refusef("the owner or next candidate of %s changed after the move was planned", m.VIP.Addr()), "run the command again")
 	}
-	return now.execute(ctx)
+	return now.Execute(ctx)
 }
 
 // preflight refuses the move if the safety policy reports a blocker.
-func (m *vipMove) preflight(assessment *checks.Assessment) error {
+func (m *Move) preflight(assessment *checks.Assessment) error {
 	blockers := assessment.Blockers(checks.Request{
 		Action:    checks.Failover,
-		Node:      m.from,
-		VIPs:      []netip.Addr{m.vip.Addr()},
+		Node:      m.From,
+		VIPs:      []netip.Addr{m.VIP.Addr()},
 		ByLease:   len(m.leases) > 0,
-		Successor: m.to,
+		Successor: m.To,
 	})
 	isOwnerUnknown := len(blockers) == 1 && blockers[0].ID == checks.BlockerOwner
 	if isOwnerUnknown && !observer.HasRole(m.Talosconfig, "os:admin") {
@@ -130,17 +158,17 @@ const (
 	moveSettleTime = 2 * time.Second
 )
 
-// execute moves the VIP.
-func (m *vipMove) execute(ctx context.Context) (report.Move, error) {
+// Execute moves the VIP.
+func (m *Move) Execute(ctx context.Context) (Result, error) {
 	return m.measure(ctx, m.forceRelease)
 }
 
 // measure calls release, waits until the VIP is reachable on another node, and measures the downtime.
-func (m *vipMove) measure(ctx context.Context, release func(context.Context) error) (done report.Move, err error) {
+func (m *Move) measure(ctx context.Context, release func(context.Context) error) (done Result, err error) {
 	waiting, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	clock, pacer, samples := probe.NewClock(), probe.Pacer{Interval: 10 * time.Millisecond, Timeout: 200 * time.Millisecond}, &probe.Recorder{}
-	go probe.Run(waiting, clock, pacer, probe.TCP{Addr: m.vip}, samples.Add)
+	go probe.Run(waiting, clock, pacer, probe.TCP{Addr: m.VIP}, samples.Add)
 	if err := pause.For(waiting, 10*pacer.Interval); err != nil {
 		return done, err
 	}
@@ -151,13 +179,13 @@ func (m *vipMove) measure(ctx context.Context, release func(context.Context) err
 	if m.etcdConn != nil {
 		defer func() { _ = m.etcdConn.Close() }()
 	}
-	done = report.Move{VIP: m.vip.Addr().String(), From: m.from}
+	done = Result{VIP: m.VIP.Addr().String(), From: m.From}
 	for done.To == "" || !outage.Lasting(samples.Samples(0), began, moveSettleTime, clock.Now()) {
 		switch err := pause.For(waiting, 100*time.Millisecond); {
 		case ctx.Err() != nil:
 			return done, ctx.Err()
 		case err != nil:
-			return done, usererr.WithCommandHint(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.vip.Addr(), m.from, text.Seconds(moveTimeout)), "to find the cause, run", "vipctl doctor")
+			return done, usererr.WithCommandHint(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.VIP.Addr(), m.From, text.Seconds(moveTimeout)), "to find the cause, run", "vipctl doctor")
 		}
 		if done.To == "" {
 			done.To = m.nextOwner(waiting)
@@ -171,11 +199,11 @@ func (m *vipMove) measure(ctx context.Context, release func(context.Context) err
 }
 
 // nextOwner returns the new owner of the VIP, or "" if the VIP has not moved yet or the owner is unknown.
-func (m *vipMove) nextOwner(ctx context.Context) string {
+func (m *Move) nextOwner(ctx context.Context) string {
 	if m.etcdConn != nil {
 		ctx, cancel := context.WithTimeout(ctx, m.Talosconfig.Timeout)
 		defer cancel()
-		if queue, err := m.etcdConn.Queue(ctx, m.vip.Addr()); err == nil && len(queue) > 0 && queue[0].Hostname != m.from {
+		if queue, err := m.etcdConn.Queue(ctx, m.VIP.Addr()); err == nil && len(queue) > 0 && queue[0].Hostname != m.From {
 			return queue[0].Hostname
 		}
 		return ""
@@ -186,7 +214,7 @@ func (m *vipMove) nextOwner(ctx context.Context) string {
 	if err != nil {
 		return ""
 	}
-	i := slices.IndexFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Addr == m.vip.Addr() && v.Owner != m.from })
+	i := slices.IndexFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Addr == m.VIP.Addr() && v.Owner != m.From })
 	if i < 0 {
 		return ""
 	}
@@ -194,7 +222,7 @@ func (m *vipMove) nextOwner(ctx context.Context) string {
 }
 
 // forceRelease makes the current owner release the VIP, by revoking its leases or restarting its kubelet.
-func (m *vipMove) forceRelease(ctx context.Context) error {
+func (m *Move) forceRelease(ctx context.Context) error {
 	ownerResponds := m.owner != nil && m.owner.Reachable.Known()
 	if len(m.leases) > 0 && ownerResponds && m.revokeLeasesViaNode(ctx, *m.owner) == nil {
 		return nil
@@ -216,7 +244,7 @@ func (m *vipMove) forceRelease(ctx context.Context) error {
 }
 
 // revokeLeasesViaNode revokes the owner's leases through the etcd member on the given node.
-func (m *vipMove) revokeLeasesViaNode(ctx context.Context, through cluster.Node) error {
+func (m *Move) revokeLeasesViaNode(ctx context.Context, through cluster.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, m.Talosconfig.Timeout)
 	defer cancel()
 	conn, err := m.Etcd().Open(ctx, through.Addr)
@@ -233,9 +261,9 @@ func (m *vipMove) revokeLeasesViaNode(ctx context.Context, through cluster.Node)
 
 // revokeLeases revokes stale leases, which would delay the election, and then the owner's leases until
 // another node is elected.
-func (m *vipMove) revokeLeases(ctx context.Context, conn *etcd.Conn) error {
+func (m *Move) revokeLeases(ctx context.Context, conn *etcd.Conn) error {
 	for ; ; _ = pause.For(ctx, 20*time.Millisecond) { // the pause lets the owner notice that its next lease has won
-		queue, err := conn.Queue(ctx, m.vip.Addr())
+		queue, err := conn.Queue(ctx, m.VIP.Addr())
 		if err != nil {
 			return err
 		}

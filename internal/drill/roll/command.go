@@ -1,4 +1,4 @@
-package drillcmd
+package roll
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ import (
 
 // startCommand starts the roll's command for the node. The command is terminated when ctx is done, but keeps
 // running if this process is killed.
-func (t *rollStep) startCommand(ctx context.Context, node cluster.Node) error {
+func (t *step) startCommand(ctx context.Context, node cluster.Node) error {
 	argv := strings.Split(strings.ReplaceAll(strings.Join(t.Command, "\x00"), "{}", node.At()), "\x00")
 	cmd, talosconfig := child.Command(ctx, argv[0], argv[1:]...), runstate.CommandTalosconfigPath(t.dir)
 	config, err := t.env.Talosconfig.Only(node.At())

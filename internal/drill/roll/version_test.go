@@ -1,4 +1,4 @@
-package drillcmd
+package roll
 
 import (
 	"slices"
@@ -51,12 +51,12 @@ func TestContinuedRollRepeatsRolledBackNode(t *testing.T) {
 		before := *node
 		before.BootID, node.BootID = cluster.Got("first"), cluster.Got("second")
 		node.Version.Value.Tag = tt.running
-		o := rollOptions{Progress: runstate.Progress{
+		o := Roll{Progress: runstate.Progress{
 			Left:    []string{node.Name},
 			Current: &before,
 			Command: strings.Fields("talosctl -n {} upgrade --image example.org/installer:v1.14.1"),
 		}}
-		if err := o.orderNodes(checks.Assess(now.Snapshot)); err != nil {
+		if err := o.OrderNodes(checks.Assess(now.Snapshot)); err != nil {
 			t.Fatal(err)
 		}
 		if isDone := slices.Contains(o.Done, node.Name); isDone != tt.wantDone {
