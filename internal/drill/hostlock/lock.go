@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/util/statefile"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -19,6 +20,9 @@ import (
 
 // maxHolderSize limits a lock file, which holds the name of a user, a host and a process.
 const maxHolderSize = 1 << 20
+
+// maxCheckDuration limits how long Acquire waits for the shared locks of IsLocked, whose process may be paused.
+const maxCheckDuration = 5 * time.Second
 
 // Lock is a lock held by this process.
 type Lock struct {
@@ -57,15 +61,20 @@ func (e *permissionError) Hint() string {
 // ID. If another process holds the lock, the error is a *BusyError.
 func Acquire(holder, name string) (*Lock, error) {
 	path := lockPath(name)
+	deadline := time.Now().Add(maxCheckDuration)
 	for {
 		file, err := openOrCreate(path)
 		if err != nil {
 			return nil, err
 		}
-		acquired, err := tryLock(file)
+		acquired, err := tryLock(file, exclusive)
 		last, _ := statefile.Read(path, maxHolderSize)
 		switch {
 		case err != nil:
+		case !acquired && !IsLocked(path) && time.Now().Before(deadline): // another process is only checking the lock
+			_ = file.Close()
+			time.Sleep(time.Millisecond)
+			continue
 		case !acquired:
 			err = &BusyError{path, string(last)}
 		case !isSameFile(path, file): // the file was deleted on release, and another process may have created a new one
@@ -99,14 +108,15 @@ func Check(name string) (deadHolder string, err error) {
 	return string(last), err
 }
 
-// IsLocked reports whether another process holds a lock on the file.
+// IsLocked reports whether another process holds an exclusive lock on the file. It briefly takes a shared lock, which
+// neither Acquire nor another IsLocked mistakes for a holder.
 func IsLocked(path string) bool {
 	file, err := statefile.Open(path)
 	if err != nil {
 		return false
 	}
 	defer func() { _ = file.Close() }() // closing the file releases the lock
-	isFree, err := tryLock(file)
+	isFree, err := tryLock(file, shared)
 	return err == nil && !isFree
 }
 

@@ -1,6 +1,9 @@
 package hostlock
 
 import (
+	"context"
+	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -31,4 +34,30 @@ func TestLockIsExclusive(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+// A dry run or a waiting drill checks the lock. That check must not cause another process to be refused.
+func TestIsLockedDoesNotMakeAcquireFail(t *testing.T) {
+	name := fmt.Sprint(t.Name(), os.Getpid())
+	path := lockPath(name)
+	defer func() { _ = os.Remove(path) }()
+	ctx, stop := context.WithCancel(t.Context())
+	var checker sync.WaitGroup
+	defer checker.Wait()
+	defer stop()
+	checker.Go(func() {
+		for ctx.Err() == nil {
+			IsLocked(path)
+		}
+	})
+	for range 2000 {
+		if err := os.WriteFile(path, nil, 0o600); err != nil { // IsLocked does not create the file
+			t.Fatal(err)
+		}
+		lock, err := Acquire("holder", name)
+		if err != nil {
+			t.Fatalf("Acquire = %v; want the lock, which has no holder", err)
+		}
+		lock.Release()
+	}
 }

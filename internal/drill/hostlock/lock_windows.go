@@ -8,8 +8,13 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-func tryLock(f *os.File) (held bool, err error) {
-	err = windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &windows.Overlapped{OffsetHigh: 1}) // lock a byte past the end of the file, so that other processes can still read the holder
+const (
+	shared    = 0
+	exclusive = windows.LOCKFILE_EXCLUSIVE_LOCK
+)
+
+func tryLock(f *os.File, mode uint32) (held bool, err error) {
+	err = windows.LockFileEx(windows.Handle(f.Fd()), mode|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &windows.Overlapped{OffsetHigh: 1}) // lock a byte past the end of the file, so that other processes can still read the holder
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {
 		return false, nil
 	}
