@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vipctl/vipctl/internal/util/usererr"
 )
@@ -49,10 +50,8 @@ var codesBySeverity = []ExitCode{
 // 5, 6, 130, 4, 7, 3, 1, 2, 0.
 func WorstExitCode(codes ...ExitCode) ExitCode {
 	for _, s := range codesBySeverity {
-		for _, c := range codes {
-			if c == s {
-				return c
-			}
+		if slices.Contains(codes, s) {
+			return s
 		}
 	}
 	return ExitOK
@@ -71,6 +70,11 @@ func Exit(code ExitCode) error {
 		return nil
 	}
 	return &CodeError{Code: code}
+}
+
+// Exitf returns a CodeError with a message formatted by fmt.Errorf.
+func Exitf(code ExitCode, format string, args ...any) error {
+	return &CodeError{Code: code, Err: fmt.Errorf(format, args...)}
 }
 
 func (e *CodeError) Error() string {

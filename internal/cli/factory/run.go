@@ -108,7 +108,7 @@ func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []strin
 		return cli.ExitOK
 	}
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
-		err = &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("interrupted")}
+		err = cli.Exitf(cli.ExitInterrupted, "interrupted")
 	}
 	if _, none := errors.AsType[*talos.MissingError](err); none && f.LabExec() != "" {
 		err = usererr.WithCommandHint(err, "to use the lab that is running on this machine, run", f.LabExec()+" vipctl "+text.ShellJoin(args))

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
+	"net/netip"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -25,11 +25,11 @@ func (e *Env) collectState(ctx context.Context) (chaos.State, error) {
 
 // stateFromAssessment is like collectState, but uses an existing assessment.
 func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
-	i := slices.IndexFunc(now.VIPs, func(v checks.VIP) bool { return v.Addr == e.VIP })
-	if i < 0 {
-		return chaos.State{}, usererr.Refusef("VIP %s was not found on any node", e.VIP)
+	v, err := FindVIP(now, e.VIP)
+	if err != nil {
+		return chaos.State{}, err
 	}
-	switch v := now.VIPs[i]; v.Verdict {
+	switch v.Verdict {
 	case vip.Owned:
 		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(e.VIP)}, nil
 	case vip.SplitBrain:
@@ -38,6 +38,16 @@ func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
 	default:
 		return chaos.State{}, usererr.WithCommandHint(usererr.Refusef("%s: %s", e.VIP, v.Reason), "for details, run", "vipctl owner")
 	}
+}
+
+// FindVIP returns the VIP with the given address, or a refusal if there is none.
+func FindVIP(now *checks.Assessment, addr netip.Addr) (checks.VIP, error) {
+	for _, v := range now.VIPs {
+		if v.Addr == addr {
+			return v, nil
+		}
+	}
+	return checks.VIP{}, usererr.Refusef("VIP %s was not found on any node", addr)
 }
 
 // CheckRecovered queries the cluster, and returns an error that describes what has not yet recovered from the fault.

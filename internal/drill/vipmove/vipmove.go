@@ -102,11 +102,11 @@ func (m *Move) RecheckAndExecute(ctx context.Context, followsMove bool) (Result,
 	if err != nil {
 		return Result{}, err
 	}
-	i := slices.IndexFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Addr == m.VIP.Addr() })
-	if i < 0 {
-		return Result{}, usererr.Refusef("VIP %s was not found on any node", m.VIP.Addr())
+	v, err := drillenv.FindVIP(assessment, m.VIP.Addr())
+	if err != nil {
+		return Result{}, err
 	}
-	now, err := planMove(m.Observer, assessment, assessment.VIPs[i])
+	now, err := planMove(m.Observer, assessment, v)
 	if followsMove && now.From != "" && now.From != m.From {
 		return m.measure(ctx, func(context.Context) error { return nil })
 	}
@@ -214,11 +214,10 @@ func (m *Move) nextOwner(ctx context.Context) string {
 	if err != nil {
 		return ""
 	}
-	i := slices.IndexFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Addr == m.VIP.Addr() && v.Owner != m.From })
-	if i < 0 {
-		return ""
+	if v, err := drillenv.FindVIP(assessment, m.VIP.Addr()); err == nil && v.Owner != m.From {
+		return v.Owner
 	}
-	return assessment.VIPs[i].Owner
+	return ""
 }
 
 // forceRelease makes the current owner release the VIP, by revoking its leases or restarting its kubelet.

@@ -76,7 +76,7 @@ func failoverFlagError(cmd *cobra.Command, err error) error {
 // owner.
 func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	if !yes && !f.Streams.Interactive {
-		return usererr.WithHint(usererr.Usagef("--yes is required when not running interactively"), "add --yes to move the VIP without a prompt")
+		return missingYesError("move the VIP without a prompt")
 	}
 	if err := checkFailoverRole(f); err != nil {
 		return err

@@ -48,13 +48,13 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerController, be
 	cutErr, restoreErr := chaos.PowerCycle(ctx, back, tracked)
 	end(restoreErr == nil) // call this before any output, because a write can block
 	if restoreErr != nil {
-		return usererr.WithCommandHint(&cli.CodeError{Code: cli.ExitNotRecovered, Err: fmt.Errorf("%s may still be powered off: %w", sw.node, restoreErr)}, "to restore power, run", "vipctl power on "+text.ShellQuote(sw.node))
+		return usererr.WithCommandHint(cli.Exitf(cli.ExitNotRecovered, "%s may still be powered off: %w", sw.node, restoreErr), "to restore power, run", "vipctl power on "+text.ShellQuote(sw.node))
 	}
 	if until := tracked.MayCutUntil(); !until.IsZero() {
 		f.Streams.Errorf("%s", pendingCutMessage(sw.node, until))
 	}
 	if cutErr != nil && ctx.Err() != nil {
-		return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("the power cycle was interrupted, and %s is powered on", sw.node)}
+		return cli.Exitf(cli.ExitInterrupted, "the power cycle was interrupted, and %s is powered on", sw.node)
 	}
 	if rejected, ok := errors.AsType[*chaos.RejectedError](cutErr); ok {
 		return rejected.Err
@@ -87,8 +87,8 @@ func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *clu
 			}
 		}
 		if pause.For(ctx, observer.PollInterval) != nil {
-			return &cli.CodeError{Code: cli.ExitInterrupted, Err: fmt.Errorf("the power cycle was interrupted. %s is powered on but may not have booted yet", node)}
+			return cli.Exitf(cli.ExitInterrupted, "the power cycle was interrupted. %s is powered on but may not have booted yet", node)
 		}
 	}
-	return usererr.WithHint(&cli.CodeError{Code: cli.ExitNotRecovered, Err: fmt.Errorf("%s did not boot within %s, although the power controller reports that power is on", node, text.ExactDuration(bootTimeout))}, "%s", chaos.MainsOnly)
+	return usererr.WithHint(cli.Exitf(cli.ExitNotRecovered, "%s did not boot within %s, although the power controller reports that power is on", node, text.ExactDuration(bootTimeout)), "%s", chaos.MainsOnly)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/pause"
-	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
@@ -86,7 +85,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 	cmd.Args = cobrautil.RangeArgs(1, 1, "one node", "cp-1")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !yes && !f.Streams.Interactive {
-			return usererr.WithHint(usererr.Usagef("--yes is required when not running interactively"), "add --yes to cut power without a prompt")
+			return missingYesError("cut power without a prompt")
 		}
 		if err := validateAcceptFlag(accept, []string{checks.BlockerDrill}); err != nil {
 			return err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"slices"
@@ -216,10 +215,10 @@ func reportPoweredOffNodes(ctx context.Context, f *factory.Factory, allReadable 
 	}
 	switch {
 	case len(off) > 0:
-		return usererr.WithCommandHint(&cli.CodeError{Code: cli.ExitProblemFound, Err: fmt.Errorf("%s %s powered off", text.List(off), text.SingularOrPlural(off, "is", "are"))},
+		return usererr.WithCommandHint(cli.Exitf(cli.ExitProblemFound, "%s %s powered off", text.List(off), text.SingularOrPlural(off, "is", "are")),
 			"to restore power, run", "vipctl power on "+text.ShellQuote(off[0]))
 	case len(unknown) > 0:
-		return &cli.CodeError{Code: cli.ExitInconclusive, Err: fmt.Errorf("cannot determine the power state of %s", text.List(unknown))}
+		return cli.Exitf(cli.ExitInconclusive, "cannot determine the power state of %s", text.List(unknown))
 	}
 	return nil
 }

@@ -35,11 +35,15 @@ type session struct {
 	leaseFailure string           // why runs on other hosts are not locked out; "" if they are
 }
 
+// missingYesError refuses a command that has no terminal on which to prompt for confirmation.
+func missingYesError(purpose string) error {
+	return usererr.WithHint(usererr.Usagef("--yes is required when not running interactively"), "add --yes to %s", purpose)
+}
+
 // requireTerminalOrYesFlag refuses a drill if there is no terminal on which to confirm it.
 func requireTerminalOrYesFlag(o drillenv.Options, streams *cli.Streams) error {
 	if !o.Yes && !o.DryRun && !streams.Interactive {
-		return usererr.WithHint(usererr.Usagef("--yes is required when not running interactively"),
-			"add --yes to proceed, or --dry-run to preview the steps")
+		return missingYesError("proceed, or --dry-run to preview the steps")
 	}
 	return nil
 }

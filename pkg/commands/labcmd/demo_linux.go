@@ -130,7 +130,7 @@ func (s *session) runSteps(ctx context.Context, spec lab.Spec, steps []demoStep)
 	startedDrill := false
 	defer func() {
 		if ctx.Err() != nil {
-			err = &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("the demo was interrupted")}
+			err = cli.Exitf(cli.ExitInterrupted, "the demo was interrupted")
 		}
 		if l != nil {
 			s.streams.Status("Stopping the lab")

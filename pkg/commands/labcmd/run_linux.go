@@ -3,7 +3,6 @@ package labcmd
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"os"
 	"os/signal"
 	"slices"
@@ -111,7 +110,7 @@ func runUntilSignal(ctx context.Context, signals <-chan os.Signal, f func(contex
 // otherwise. An interrupted startup removes the lab.
 func startupError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return &cli.CodeError{Code: cli.ExitInterrupted, Err: errors.New("lab startup was interrupted, and the lab was removed")}
+		return cli.Exitf(cli.ExitInterrupted, "lab startup was interrupted, and the lab was removed")
 	}
 	return err
 }
