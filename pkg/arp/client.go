@@ -18,7 +18,7 @@ import (
 
 // Options sets how long to wait for replies. The zero value suits any network.
 type Options struct {
-	// Silence is how long to wait for the first reply. Zero means 250ms. Hosts reply within 1-2ms on a wired
+	// Silence is the timeout for the first reply. Zero means 250ms. Hosts reply within 1-2ms on a wired
 	// network, and within about 100ms on Wi-Fi.
 	Silence time.Duration
 	// Linger is how long to wait for more replies after the first. Zero means 60ms. A second host with the

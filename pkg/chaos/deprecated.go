@@ -27,3 +27,15 @@ func NewOutlet(controller PowerSwitch, requestedAt time.Time) *TrackedSwitch {
 //
 // Deprecated: use SelectTarget.
 func Aim(d Drill, now State) (cluster.Node, error) { return SelectTarget(d, now) }
+
+// The former names of the messages that a drill sends to its PowerRestorer.
+const (
+	SaysDone = MessageDone        // Deprecated: use MessageDone.
+	SaysLate = MessageCutPending  // Deprecated: use MessageCutPending.
+	SaysCut  = MessageCutComplete // Deprecated: use MessageCutComplete.
+)
+
+// CutCame is the former name of MarkCutComplete.
+//
+// Deprecated: use MarkCutComplete.
+func (s *TrackedSwitch) CutCame() { s.MarkCutComplete() }

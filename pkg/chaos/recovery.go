@@ -134,7 +134,7 @@ func (r *run) recordBootProgress(now State) {
 	switch node := now.Snapshot.Node(r.target.Name); {
 	case HasBooted(r.before.Snapshot, now.Snapshot, r.target.Name):
 		r.poweredOnAt = 0
-		r.power.CutCame()
+		r.power.MarkCutComplete()
 		_ = r.record(KindBooted, r.target.Name+" has booted")
 	case r.elapsed()-r.poweredOnAt > bootTimeout && (node == nil || !node.Reachable.Known()):
 		r.poweredOnAt = 0

@@ -10,9 +10,9 @@ import (
 
 // Messages that a drill sends to its PowerRestorer. Any other message is a heartbeat.
 const (
-	SaysDone = "done"         // nothing is left to undo
-	SaysLate = "cut is late"  // the cluster has recovered, but a power-off request is still pending
-	SaysCut  = "power is cut" // the power-off request has taken effect
+	MessageDone        = "done"         // nothing is left to undo
+	MessageCutPending  = "cut is late"  // the cluster has recovered, but a power-off request is still pending
+	MessageCutComplete = "power is cut" // the power-off request has taken effect
 )
 
 const (
@@ -40,12 +40,12 @@ type PowerRestorer struct {
 // whether the drill saw the cluster recover.
 func (r PowerRestorer) StandBy(messages <-chan string) (recovered bool, err error) {
 	last, reason := r.awaitFinalMessage(messages)
-	if last == SaysDone {
+	if last == MessageDone {
 		return true, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), restoreTimeout)
 	defer cancel()
-	if last == SaysLate {
+	if last == MessageCutPending {
 		return true, r.restorePowerAfterDelayedCut(ctx)
 	}
 	if !r.Power.cutRequestTime().IsZero() {
@@ -59,7 +59,7 @@ func (r PowerRestorer) StandBy(messages <-chan string) (recovered bool, err erro
 	return false, r.restorePowerAfterDelayedCut(ctx)
 }
 
-// awaitFinalMessage waits for the drill to send SaysDone or SaysLate, and returns that message. If the
+// awaitFinalMessage waits for the drill to send MessageDone or MessageCutPending, and returns that message. If the
 // drill exits or hangs instead, reason describes the failure.
 func (r PowerRestorer) awaitFinalMessage(messages <-chan string) (last, reason string) {
 	// The timeout is accumulated from short waits, because this process may be suspended too. On resuming,
@@ -70,10 +70,10 @@ func (r PowerRestorer) awaitFinalMessage(messages <-chan string) (last, reason s
 			switch {
 			case !alive:
 				return "", "vipctl exited"
-			case line == SaysDone, line == SaysLate:
+			case line == MessageDone, line == MessageCutPending:
 				return line, ""
-			case line == SaysCut:
-				r.Power.CutCame()
+			case line == MessageCutComplete:
+				r.Power.MarkCutComplete()
 			}
 			quiet = 0
 		case <-time.After(SignOfLife):

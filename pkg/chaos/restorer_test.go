@@ -30,7 +30,7 @@ func TestRestorerTimeoutIsIndependentOfDrillDuration(t *testing.T) {
 		go func() {
 			for range 2 * restoreTimeout / SignOfLife {
 				time.Sleep(SignOfLife)
-				messages <- SaysCut
+				messages <- MessageCutComplete
 			}
 			close(messages)
 		}()

@@ -63,13 +63,13 @@ func (s *TrackedSwitch) Switch(ctx context.Context, on bool) error {
 func (s *TrackedSwitch) Powered(ctx context.Context) (bool, error) {
 	on, err := s.controller.Powered(ctx)
 	if err == nil && !on {
-		s.CutCame()
+		s.MarkCutComplete()
 	}
 	return on, err
 }
 
-// CutCame marks the pending cut as complete. Call it when the node is off or has rebooted since the request.
-func (s *TrackedSwitch) CutCame() {
+// MarkCutComplete marks the pending cut as complete. Call it when the node is off or has rebooted since the request.
+func (s *TrackedSwitch) MarkCutComplete() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cutCompleted = s.cutCompleted || !s.requestedAt.IsZero()

@@ -143,7 +143,7 @@ func (p *scenario) superviseRestorer(tracked *TrackedSwitch) (finish func(last s
 			case line = <-last:
 			case <-tick:
 				if tracked.HasCut() {
-					line = SaysCut
+					line = MessageCutComplete
 				}
 			}
 			if p.vipctl.dead.Load() {
@@ -157,7 +157,7 @@ func (p *scenario) superviseRestorer(tracked *TrackedSwitch) (finish func(last s
 				close(messages)
 				messages = p.startRestorer()
 			}
-			if messages <- line; line == SaysDone || line == SaysLate {
+			if messages <- line; line == MessageDone || line == MessageCutPending {
 				return
 			}
 		}
@@ -227,9 +227,9 @@ func TestPowerIsRestoredAfterDrill(t *testing.T) {
 				finish := p.superviseRestorer(tracked)
 				return func() {
 					if tracked.MayCutUntil().IsZero() {
-						finish(SaysDone)
+						finish(MessageDone)
 					} else {
-						finish(SaysLate)
+						finish(MessageCutPending)
 					}
 				}, nil
 			}
@@ -268,9 +268,9 @@ func TestPowerIsRestoredAfterPowerCycle(t *testing.T) {
 			case restoreErr != nil: // vipctl reports the failure and exits
 				p.vipctl.dead.Store(true)
 			case tracked.MayCutUntil().IsZero():
-				finish(SaysDone)
+				finish(MessageDone)
 			default:
-				finish(SaysLate)
+				finish(MessageCutPending)
 			}
 			if err := p.checkFinalState(); err != nil {
 				t.Errorf("seed %d: %v; %s, %v", seed, err, description, cutErr)

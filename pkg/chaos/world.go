@@ -21,8 +21,8 @@ type World struct {
 	Look func(context.Context) (State, error)
 	// Guard returns an error if it is not safe to disrupt the named node.
 	Guard func(now State, target string) error
-	// Whole collects the cluster state and returns an error if the cluster has not yet recovered to the state
-	// in before. If reboots is true, the target must also have rebooted.
+	// Whole is the recovery check. It collects the cluster state, and returns an error until the cluster is as
+	// healthy as in before. If reboots is true, the target must also have rebooted.
 	Whole func(ctx context.Context, before State, target string, reboots bool) (State, error)
 	// MoveLeader transfers etcd leadership to the named node.
 	MoveLeader func(ctx context.Context, now State, to string) error

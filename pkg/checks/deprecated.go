@@ -16,3 +16,8 @@ func (a *Assessment) VIPsWell() bool { return a.AreVIPsHealthy() }
 //
 // Deprecated: use IsConclusive.
 func Agreed(s *cluster.Snapshot) bool { return IsConclusive(s) }
+
+// Aim is the former name of DrillTarget.
+//
+// Deprecated: use DrillTarget.
+type Aim = DrillTarget

@@ -55,9 +55,9 @@ func (e *GuardError) Accept(guards []string) (accepted []Objection, left error) 
 // Guard returns the blockers of a drill as a *GuardError, or nil if there are none.
 //
 // Deprecated: use Blockers.
-func (a *Assessment) Guard(aim Aim) error {
-	blockers := a.Blockers(Request{Action: Reboot, Procedure: Drill, Node: aim.Target, VIPs: []netip.Addr{aim.VIP}, Owner: aim.Owner})
-	if aim.Target == "" {
+func (a *Assessment) Guard(drill DrillTarget) error {
+	blockers := a.Blockers(Request{Action: Reboot, Procedure: Drill, Node: drill.Target, VIPs: []netip.Addr{drill.VIP}, Owner: drill.Owner})
+	if drill.Target == "" {
 		blockers = append(blockers, Blocker{ID: BlockerTarget, Reason: "no target node specified", Certain: true})
 	}
 	return guardError(blockers)

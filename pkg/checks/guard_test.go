@@ -17,86 +17,86 @@ import (
 
 // A drill starts only if everything that it depends on is known to be healthy.
 func TestGuard(t *testing.T) {
-	aim := Aim{VIP: snap.TestVIP, Target: "cp-1", Owner: "cp-1"}
+	drill := DrillTarget{VIP: snap.TestVIP, Target: "cp-1", Owner: "cp-1"}
 	for _, tt := range []struct {
 		name         string
 		snapshot     *cluster.Snapshot
-		aim          Aim
+		drill        DrillTarget
 		wantBlockers []string
 	}{
-		{name: "a healthy cluster", snapshot: snap.Healthy(3), aim: aim},
-		{name: "the target is not the owner", snapshot: snap.Healthy(3), aim: Aim{VIP: snap.TestVIP, Target: "cp-2"}},
+		{name: "a healthy cluster", snapshot: snap.Healthy(3), drill: drill},
+		{name: "the target is not the owner", snapshot: snap.Healthy(3), drill: DrillTarget{VIP: snap.TestVIP, Target: "cp-2"}},
 		{
 			name: "an endpoint that belongs to no node is harmless",
 			snapshot: snap.Healthy(3,
 				snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "old", Error: "nobody answers there"}),
 			),
-			aim: aim,
+			drill: drill,
 		},
 		{
 			name:         "a node is rebooting",
 			snapshot:     snap.Healthy(3, snap.SetStage(2, cluster.Stage{Stage: "rebooting"})),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"nodes-up", "nodes-ready", "etcd-voters-healthy", "quorum"},
 		},
 		{
 			name:         "a voter is not healthy",
 			snapshot:     snap.Healthy(3, snap.SetEtcdLeader(3, "")),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"etcd-one-leader", "quorum"},
 		},
 		{
 			name:         "two leaders",
 			snapshot:     snap.Healthy(3, snap.SetEtcdLeader(3, "a3")),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"etcd-one-leader", "quorum"},
 		},
 		{
 			name:         "an alarm",
 			snapshot:     snap.Healthy(3, snap.RaiseAlarm("a2", "NOSPACE")),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"etcd-alarms"},
 		},
 		{
 			name:     "a database that is nearly full",
 			snapshot: snap.Healthy(3, snap.SetEtcdQuota(2, "2147483648"), snap.SetDatabaseSize(2, 1900)),
-			aim:      aim,
+			drill:    drill,
 		},
-		{name: "two voters", snapshot: snap.Healthy(2), aim: aim, wantBlockers: []string{"quorum"}},
+		{name: "two voters", snapshot: snap.Healthy(2), drill: drill, wantBlockers: []string{"quorum"}},
 		{
 			name:         "no owner",
 			snapshot:     snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"owner", "vip-answers"},
 		},
 		{
 			name:         "two owners",
 			snapshot:     snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/32", "eth0")),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"owner"},
 		},
 		{
 			name:         "the owner has changed",
 			snapshot:     snap.Healthy(3, snap.MoveVIP(2)),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"owner"},
 		},
 		{
 			name:         "a node's addresses are unknown",
 			snapshot:     snap.Healthy(3, addressesMissing(3, cluster.Silent)),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"etcd-peer-addresses", "owner", "successor"},
 		},
 		{
 			name:         "two nodes have the same hostname",
 			snapshot:     snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) { n.Hostname = cluster.Got("cp-1") })),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"hostnames-differ"},
 		},
 		{
 			name:         "a stale key in the election",
 			snapshot:     snap.Healthy(3, snap.AddElectionView(1, "cp-1", "cp-9", "cp-2")),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"election", "successor"},
 		},
 		{
@@ -104,60 +104,60 @@ func TestGuard(t *testing.T) {
 			snapshot: snap.Healthy(3,
 				snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "vip", Addresses: []netip.Addr{snap.TestVIP}}),
 			),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"endpoint-not-vip"},
 		},
 		{
 			name:     "a node has a generated hostname",
 			snapshot: snap.Healthy(3, snap.SetHostname(3, "talos-u4e-prh")),
-			aim:      aim,
+			drill:    drill,
 		},
 		{
 			name:         "the target is not a node",
 			snapshot:     snap.Healthy(3),
-			aim:          Aim{VIP: snap.TestVIP, Target: "cp-9"},
+			drill:        DrillTarget{VIP: snap.TestVIP, Target: "cp-9"},
 			wantBlockers: []string{"target"},
 		},
 		{
 			name:         "the VIP is not in the snapshot",
 			snapshot:     snap.Healthy(3),
-			aim:          Aim{VIP: snap.NodeAddr(77), Target: "cp-1"},
+			drill:        DrillTarget{VIP: snap.NodeAddr(77), Target: "cp-1"},
 			wantBlockers: []string{"owner"},
 		},
 		{
 			name:         "boot time not known",
 			snapshot:     snap.Healthy(3, bootTimeMissing(1, cluster.Silent)),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"uptime"},
 		},
 		{
 			name:         "one of three is off",
 			snapshot:     snap.Healthy(3, snap.PoweredOff(3)),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"nodes-answer", "quorum", "owner"},
 		},
 		{
 			name:         "two members can reach only the owner",
 			snapshot:     snap.Healthy(3, snap.Partitioned(2, 3)),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"etcd-peers-connected", "quorum"},
 		},
 		{
 			name:         "two members have wrong peer addresses",
 			snapshot:     snap.Healthy(3, snap.WrongPeerAddress("198.51.100.", 2, 3)),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"etcd-peer-addresses", "etcd-peers-connected", "quorum"},
 		},
 		{
 			name:         "a node is reachable only through another node",
 			snapshot:     snap.Healthy(3, snap.QueriedThroughFirstNode(2)),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"reachable"},
 		},
 		{
 			name:         "the next owner may be in another subnet",
 			snapshot:     snap.Healthy(3, snap.InOtherSubnet(3)),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"successor"},
 		},
 		{
@@ -165,18 +165,18 @@ func TestGuard(t *testing.T) {
 			snapshot: snap.Healthy(3,
 				snap.SetVIPResponse(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"}),
 			),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"vip-answers"},
 		},
 		{
 			name:         "no other kube-apiserver is ready",
 			snapshot:     snap.Healthy(3, apiServerReturns(2, 500), apiServerReturns(3, 500)),
-			aim:          aim,
+			drill:        drill,
 			wantBlockers: []string{"apiserver-ready", "successor"},
 		},
 	} {
 		var got []string
-		if refused, ok := errors.AsType[*GuardError](Assess(tt.snapshot).Guard(tt.aim)); ok {
+		if refused, ok := errors.AsType[*GuardError](Assess(tt.snapshot).Guard(tt.drill)); ok {
 			got = blockerIDs(refused.blockers())
 		}
 		if !slices.Equal(got, tt.wantBlockers) {
@@ -264,18 +264,18 @@ func TestRecovered(t *testing.T) {
 		},
 	} {
 		before := snap.Healthy(3, bootID("one"))
-		aim := Aim{VIP: snap.TestVIP, Target: "cp-1", Owner: "cp-1"}
-		assertError(t, tt.name, Assess(tt.now).Recovered(before, aim, tt.reboots), tt.wantErr)
+		drill := DrillTarget{VIP: snap.TestVIP, Target: "cp-1", Owner: "cp-1"}
+		assertError(t, tt.name, Assess(tt.now).Recovered(before, drill, tt.reboots), tt.wantErr)
 	}
 }
 
 // TestRecoveredWithTwoNodes covers a VIP that loses its owner in a cluster that is too small for a drill.
 func TestRecoveredWithTwoNodes(t *testing.T) {
-	err := Assess(snap.Healthy(2, snap.ReleaseVIP())).Recovered(snap.Healthy(2), Aim{VIP: snap.TestVIP, Target: "cp-1"}, false)
+	err := Assess(snap.Healthy(2, snap.ReleaseVIP())).Recovered(snap.Healthy(2), DrillTarget{VIP: snap.TestVIP, Target: "cp-1"}, false)
 	if err == nil || !strings.Contains(err.Error(), "192.0.2.50") {
 		t.Errorf("Recovered = %v; want an error that the VIP has no owner", err)
 	}
-	assertError(t, "unchanged", Assess(snap.Healthy(2)).Recovered(snap.Healthy(2), Aim{VIP: snap.TestVIP, Target: "cp-1"}, false), "")
+	assertError(t, "unchanged", Assess(snap.Healthy(2)).Recovered(snap.Healthy(2), DrillTarget{VIP: snap.TestVIP, Target: "cp-1"}, false), "")
 }
 
 func assertError(t *testing.T, name string, err error, want string) {
@@ -291,7 +291,7 @@ func assertError(t *testing.T, name string, err error, want string) {
 
 func TestGuardHintComesFromFirstBlocker(t *testing.T) {
 	s := snap.Healthy(3, snap.RaiseAlarm("a1", "NOSPACE"), snap.ReleaseVIP(), snap.VIPUnreachable)
-	err := Assess(s).Guard(Aim{VIP: snap.TestVIP, Target: "cp-9"})
+	err := Assess(s).Guard(DrillTarget{VIP: snap.TestVIP, Target: "cp-9"})
 	guard, ok := errors.AsType[*GuardError](err)
 	if !ok || len(guard.Objections) != 4 || !strings.HasSuffix(guard.Hint(), "talosctl -n 192.0.2.1 etcd defrag") {
 		t.Errorf("Guard = %#v; want four blockers, and the fix for the first as the hint", err)
@@ -301,7 +301,7 @@ func TestGuardHintComesFromFirstBlocker(t *testing.T) {
 // Most blockers of a drill can be overridden, but the quorum blocker cannot.
 func TestAccept(t *testing.T) {
 	s := snap.Healthy(3, snap.PoweredOff(3), snap.RaiseAlarm("a1", "NOSPACE"))
-	guard, _ := errors.AsType[*GuardError](Assess(s).Guard(Aim{VIP: snap.TestVIP, Target: "cp-1"}))
+	guard, _ := errors.AsType[*GuardError](Assess(s).Guard(DrillTarget{VIP: snap.TestVIP, Target: "cp-1"}))
 	accepted, remaining := guard.Accept([]string{nodes.ReachableID, etcd.AlarmsID, BlockerQuorum, BlockerOwner})
 	var names []string
 	for _, o := range accepted {

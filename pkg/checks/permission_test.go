@@ -1026,7 +1026,7 @@ func TestDrillRequiresCanIYes(t *testing.T) {
 		if slices.ContainsFunc(a.diagnosis.Symptoms(), isRecentFailure) {
 			t.Skip("drills and rolls make nodes fail shortly after each other")
 		}
-		guardErr := a.Guard(Aim{VIP: snap.TestVIP, Target: target})
+		guardErr := a.Guard(DrillTarget{VIP: snap.TestVIP, Target: target})
 		if guardErr == nil {
 			drills++
 		}

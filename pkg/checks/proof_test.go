@@ -44,7 +44,7 @@ func TestRecoveryRequiresServingAPIServer(t *testing.T) {
 		{name: "not probed, and the pod is not reported", state: snap.EditNode(2, notProbed)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			err := Assess(snap.Healthy(3, tt.state)).Recovered(snap.Healthy(3), Aim{VIP: snap.TestVIP, Target: "cp-2"}, false)
+			err := Assess(snap.Healthy(3, tt.state)).Recovered(snap.Healthy(3), DrillTarget{VIP: snap.TestVIP, Target: "cp-2"}, false)
 			if (err == nil) != tt.wantRecovered {
 				t.Errorf("Recovered = %v; want recovered: %t", err, tt.wantRecovered)
 			}
@@ -245,11 +245,11 @@ func TestOverrideCoversOnlyWhatWasSeen(t *testing.T) {
 
 func TestRecoveryIgnoresOnlyEarlierBlockers(t *testing.T) {
 	before := snap.Healthy(3, killedAPIServer(2))
-	aim := Aim{VIP: snap.TestVIP, Target: "cp-3", Accept: []string{kubernetes.APIServerID, nodes.ReadyID}}
-	if err := Assess(before).Recovered(before, aim, false); err != nil {
+	drill := DrillTarget{VIP: snap.TestVIP, Target: "cp-3", Accept: []string{kubernetes.APIServerID, nodes.ReadyID}}
+	if err := Assess(before).Recovered(before, drill, false); err != nil {
 		t.Errorf("Recovered with only the accepted failure = %v; want nil", err)
 	}
-	if err := Assess(snap.Healthy(3, killedAPIServer(2), killedAPIServer(3))).Recovered(before, aim, false); err == nil {
+	if err := Assess(snap.Healthy(3, killedAPIServer(2), killedAPIServer(3))).Recovered(before, drill, false); err == nil {
 		t.Error("Recovered = nil, although the drill broke the kube-apiserver on cp-3")
 	}
 }

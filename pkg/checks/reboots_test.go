@@ -82,7 +82,7 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 		if p.Answer == Yes {
 			continue
 		}
-		refused, isRefused := errors.AsType[*GuardError](a.Guard(Aim{VIP: a.VIPs[0].Addr, Target: tt.node, Owner: tt.node}))
+		refused, isRefused := errors.AsType[*GuardError](a.Guard(DrillTarget{VIP: a.VIPs[0].Addr, Target: tt.node, Owner: tt.node}))
 		if !isRefused {
 			t.Errorf("%s: the guard lets a drill reboot %s", tt.snapshot, tt.node)
 		} else if _, remaining := refused.Accept(Acceptable()); remaining == nil {

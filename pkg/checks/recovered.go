@@ -6,8 +6,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Aim identifies the VIP and the target of a drill.
-type Aim struct {
+// DrillTarget identifies the VIP and the target of a drill.
+type DrillTarget struct {
 	VIP netip.Addr
 	// Target is the name of the node to disrupt.
 	Target string
@@ -23,20 +23,20 @@ type Aim struct {
 // Recovered returns nil once the cluster has recovered from a drill: the required checks pass, every kube-apiserver
 // was seen serving, any one node owns the VIP, and etcd has the same members as before. If reboots is true, the target
 // must also have rebooted. If a condition is unmet, Recovered returns the first such condition as a *GuardError.
-func (a *Assessment) Recovered(before *cluster.Snapshot, aim Aim, reboots bool) error {
+func (a *Assessment) Recovered(before *cluster.Snapshot, drill DrillTarget, reboots bool) error {
 	earlier := Assess(before).policy
 	var existing Scope
-	if len(aim.Accept) > 0 {
-		existing = existing.With(earlier.CheckHealth(aim.VIP)...)
+	if len(drill.Accept) > 0 {
+		existing = existing.With(earlier.CheckHealth(drill.VIP)...)
 	}
-	unmet := a.policy.CheckHealth(aim.VIP)
-	if !aim.MayChangeMembers {
+	unmet := a.policy.CheckHealth(drill.VIP)
+	if !drill.MayChangeMembers {
 		unmet = append(unmet, a.policy.CheckSameMembers(earlier)...)
 	}
 	if reboots {
-		unmet = append(unmet, a.policy.CheckRebooted(earlier, aim.Target)...)
+		unmet = append(unmet, a.policy.CheckRebooted(earlier, drill.Target)...)
 	}
-	remaining := existing.Remaining(unmet, aim.Accept)
+	remaining := existing.Remaining(unmet, drill.Accept)
 	if len(remaining) == 0 {
 		return nil
 	}
@@ -46,6 +46,6 @@ func (a *Assessment) Recovered(before *cluster.Snapshot, aim Aim, reboots bool) 
 // Whole calls Recovered.
 //
 // Deprecated: use Recovered.
-func (a *Assessment) Whole(before *cluster.Snapshot, aim Aim, reboots bool) error {
-	return a.Recovered(before, aim, reboots)
+func (a *Assessment) Whole(before *cluster.Snapshot, drill DrillTarget, reboots bool) error {
+	return a.Recovered(before, drill, reboots)
 }

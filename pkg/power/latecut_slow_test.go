@@ -117,7 +117,7 @@ func checkPowerRestored(test context.Context, sw drillSwitch, stopped bool) erro
 	}
 	if !tracked.MayCutUntil().IsZero() {
 		messages := make(chan string, 1)
-		messages <- chaos.SaysLate
+		messages <- chaos.MessageCutPending
 		restorer := chaos.PowerRestorer{Mode: "hard", Target: "cp-1", Power: chaos.NewTrackedSwitch(sw, requestedAt), Note: func(chaos.Kind, string) {}}
 		if _, err := restorer.StandBy(messages); err != nil {
 			return err

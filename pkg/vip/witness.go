@@ -27,7 +27,8 @@ const (
 // Sources lists all sources, from the most to the least direct.
 var Sources = []Source{Address, Certificate, ARP, Neighbour, Election}
 
-// Silence is the reason why an observation is inconclusive. The zero value means that it is conclusive.
+// Silence is the reason why an observation is inconclusive: the source was not queried, did not respond, or gave an
+// ambiguous response. The zero value means that the observation is conclusive.
 type Silence string
 
 // The reasons for an inconclusive observation.

@@ -58,7 +58,7 @@ func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target str
 	}
 	assessment := checks.Assess(now.Snapshot)
 	for _, addr := range e.allVIPs() {
-		aim := checks.Aim{VIP: addr, Target: target, Accept: e.Accept, MayChangeMembers: e.MayChangeMembers}
+		aim := checks.DrillTarget{VIP: addr, Target: target, Accept: e.Accept, MayChangeMembers: e.MayChangeMembers}
 		if err := assessment.Recovered(cmp.Or(before.Snapshot, now.Snapshot), aim, rebooted); err != nil {
 			return now, withStage(err, assessment, before.Snapshot, target, rebooted)
 		}

@@ -167,7 +167,7 @@ func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *run
 		now, pending := env.CheckRecovered(waiting, chaos.State{Snapshot: u.Before}, u.Target, false)
 		if pending == nil && controller != nil {
 			if chaos.HasBooted(u.Before, now.Snapshot, u.Target) {
-				controller.CutCame()
+				controller.MarkCutComplete()
 			}
 			if until := controller.MayCutUntil(); !until.IsZero() {
 				pending = fmt.Errorf("%s has a pending power-off request that may take effect until %s", u.Target, until.Format(time.TimeOnly))

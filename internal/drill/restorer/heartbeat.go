@@ -54,7 +54,7 @@ func (h *heartbeat) run() {
 			return
 		case <-tick:
 			if h.controller.HasCut() {
-				h.send(chaos.SaysCut)
+				h.send(chaos.MessageCutComplete)
 			} else {
 				h.send("")
 			}

@@ -36,11 +36,11 @@ func ArmRecovery(ctx context.Context, u runstate.Undo, run *runs.Run, tracked *c
 		case !recovered:
 			child.stop("")
 		case u.Power == nil || tracked.MayCutUntil().IsZero():
-			child.stop(chaos.SaysDone)
+			child.stop(chaos.MessageDone)
 			_ = settled.MarkUndone(run) // if this fails, "vipctl recover" finds nothing to undo
 		default:
 			_ = run.KeepUndo(settled)
-			child.stop(chaos.SaysLate)
+			child.stop(chaos.MessageCutPending)
 		}
 	}, nil
 }

@@ -92,7 +92,7 @@ func TestHighLatencyNodeAllowsFailoverTest(t *testing.T) {
 	if problems := a.Problems(a.Run(checks.All())); len(problems) != 1 {
 		t.Fatalf("problems are %+v; want only the latency to cp-2", problems)
 	}
-	if err := a.Guard(checks.Aim{VIP: snap.TestVIP, Target: "cp-3"}); err != nil { //nolint:staticcheck // the deprecated wrapper must keep working
+	if err := a.Guard(checks.DrillTarget{VIP: snap.TestVIP, Target: "cp-3"}); err != nil { //nolint:staticcheck // the deprecated wrapper must keep working
 		t.Errorf("a failover test of cp-3 is refused: %v", err)
 	}
 }

@@ -206,7 +206,7 @@ func TestPowerOffStaysOff(t *testing.T) {
 	}
 	fromVipctl, toRestorer := io.Pipe()
 	go func() { _ = restorer.PowerRestorer{Undo: u, RunDir: run.Path}.Run(sw, fromVipctl) }()
-	if _, err := fmt.Fprintln(toRestorer, chaos.SaysLate); err != nil {
+	if _, err := fmt.Fprintln(toRestorer, chaos.MessageCutPending); err != nil {
 		t.Fatal(err)
 	}
 	for _, step := range []struct{ line, requests string }{
