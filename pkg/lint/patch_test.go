@@ -63,7 +63,9 @@ func TestPatchingMatchesTalos(t *testing.T) {
 		documents := build.ApplyPatchesSilently(base, []*build.Patch{build.NewPatch(first[0], first...), build.NewPatch(change[0], change...)})
 		_, result := lintAndFormat(t, files{"base.yaml": tt.base}, eth0, tt.patch)
 		rejections := slices.DeleteFunc(result.Findings, func(f Finding) bool {
-			return !strings.Contains(f.What, "patch")
+			// Talos applies the patch that adds a selector to a named interface, and rejects only the result.
+			isAboutResult := strings.Contains(f.What, "mutually exclusive")
+			return f.ID != Invalid || f.Severity != Error || isAboutResult
 		})
 		if got, want := canonicalize(t, tree.Encode(documents...)), canonicalize(t, want); got != want || len(rejections) > 0 {
 			t.Errorf("%s makes\n%s\nand Talos's patcher makes\n%s\nrefused: %+v", tt.patch, got, want, rejections)
