@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -76,6 +77,15 @@ func (a *apiService) closePort() {
 		a.close()
 		a.close = nil
 	}
+}
+
+// reserveAPIPort removes the Talos API port from the ephemeral port range. Otherwise, an outgoing connection could
+// take the port before the API listens. Talos does the same (internal/app/machined/pkg/controllers/runtime/kernel_param_defaults.go).
+func reserveAPIPort() error {
+	if err := os.WriteFile("/proc/sys/net/ipv4/ip_local_reserved_ports", []byte(strconv.Itoa(talosapi.Port)), 0); err != nil {
+		return fmt.Errorf("failed to reserve the Talos API port: %w", err)
+	}
+	return nil
 }
 
 // noLeaderReportDelay is how long the Talos API takes to report that etcd has lost its leader. On real Talos,

@@ -194,19 +194,27 @@ func (p *powered) connect(secrets *pki.Cluster) {
 	p.t.Cleanup(func() { _ = p.client.Close() })
 }
 
-// dialIn connects from inside a network namespace. The thread that it uses is not reused.
+// dialIn connects from inside a network namespace.
 func dialIn(ctx context.Context, ns netns.NsHandle, addr string) (conn net.Conn, err error) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		runtime.LockOSThread() // and never unlocked
-		if err = netns.Set(ns); err == nil {
-			var d net.Dialer
-			conn, err = d.DialContext(ctx, "tcp", addr)
-		}
-	}()
-	<-done
+	err = runIn(ns, func() (err error) {
+		conn, err = new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return err
+	})
 	return conn, err
+}
+
+// runIn calls f inside a network namespace. The thread that it uses is not reused.
+func runIn(ns netns.NsHandle, f func() error) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // and never unlocked
+		if err := netns.Set(ns); err != nil {
+			done <- err
+			return
+		}
+		done <- f()
+	}()
+	return <-done
 }
 
 func (p *powered) readTruth(r *os.File) {
@@ -409,4 +417,25 @@ func TestLeftoverVIPHasNoAddressSpec(t *testing.T) {
 	}
 	p.order(node.Order{ID: 2, Fault: "leftover-vip"})
 	eventually(t, "the removal of the leftover VIP", func() bool { return !p.holdsVIP() })
+}
+
+func TestOutgoingConnectionsDoNotUseTheTalosAPIPort(t *testing.T) {
+	t.Parallel()
+	config, secrets := newDisk(t)
+	p := switchOn(t, config, secrets)
+	p.saw(truth.Booted, "", 1)
+	p.order(node.Order{ID: 1, Fault: "api-refuse", On: true}) // closes the port
+	// The kernel prefers the even port of this range.
+	err := runIn(p.netns, func() error {
+		return os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte("50000 50001"), 0)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, err := dialIn(t.Context(), p.netns, "10.5.0.2:2380")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	p.order(node.Order{ID: 2, Fault: "api-refuse"}) // fails if the port is in use
 }

@@ -59,6 +59,9 @@ func powerOn(configPath string, logger *log.Logger) (int, error) {
 	if err := setUpNamespaces(cfg.Name); err != nil {
 		return 1, err
 	}
+	if err := reserveAPIPort(); err != nil {
+		logger.Print(err) // a port conflict is rare, so the machine can boot anyway
+	}
 	if cfg.Clock, err = ctl.setUpWhenLinkReady(func() error { return setUpLinks(cfg) }); err != nil {
 		return 1, err
 	}
