@@ -47,16 +47,19 @@ func (l *testLab) waitForReboot(since int) string {
 	})
 }
 
-// runRoll runs vipctl roll and continues it if it stops. Each node must reboot exactly once, with the VIP
-// owner last.
+// runRoll runs vipctl roll with talosctl in PATH, and continues the roll if it stops. Each node must reboot
+// exactly once, with the VIP owner last.
 func (l *testLab) runRoll(shell string, nodes int, code int, want string, disruption func(*run)) {
 	l.t.Helper()
 	l.fault("undo", "--all")
 	l.waitForNoProblems()
 	owner, _, _ := l.roles()
 	_, since := l.rebootOrder(0)
-	state := l.t.TempDir()
-	r := start(l.t, state, "lab", "exec", "--name", l.Name, "--", "sh", "-c", shell)
+	state, setPath := l.t.TempDir(), "PATH="+withTalosctl(l.t)+":$PATH; "
+	startShell := func(script string) *run {
+		return start(l.t, state, "lab", "exec", "--name", l.Name, "--", "sh", "-c", setPath+script)
+	}
+	r := startShell(shell)
 	if disruption != nil {
 		disruption(r)
 	}
@@ -66,8 +69,7 @@ func (l *testLab) runRoll(shell string, nodes int, code int, want string, disrup
 	if code != 0 {
 		l.fault("undo", "--all")
 		l.waitForNoProblems()
-		environment, _, _ := strings.Cut(shell, "vipctl")
-		if got := start(l.t, state, "lab", "exec", "--name", l.Name, "--", "sh", "-c", environment+"vipctl roll --continue --yes").wait(); got.code != 0 {
+		if got := startShell("vipctl roll --continue --yes").wait(); got.code != 0 {
 			l.t.Fatalf("want roll --continue to finish\n%s", got)
 		}
 	}
@@ -99,14 +101,14 @@ func killRoll(r *run) {
 
 func TestRoll(t *testing.T) {
 	t.Parallel()
-	lab, path := newLab(t, "--lease-ttl", "5s"), "PATH="+withTalosctl(t)+":$PATH "
+	lab := newLab(t, "--lease-ttl", "5s")
 	for _, tt := range []struct {
 		name, shell string
 		code        int
 		want        string
 		disruption  func(*testLab, *run)
 	}{
-		{"a command that returns early", path + "vipctl roll --all --yes -- talosctl -n {} reboot", 0, "", nil},
+		{"a command that returns early", "vipctl roll --all --yes -- talosctl -n {} reboot", 0, "", nil},
 		{"another node fails after the first one", "vipctl roll --all --yes --node-timeout 1m", 3, "STOPPED", func(lab *testLab, r *run) {
 			owner, _, _ := lab.roles()
 			r.waitForStderr("was reachable again after") // the next node reboots at least 5s later
@@ -134,7 +136,7 @@ func TestRoll(t *testing.T) {
 				time.Sleep(delay)
 				killRoll(r)
 			}},
-		{"a command fails", path + `vipctl roll --all --yes -- sh -c 'echo no room
+		{"a command fails", `vipctl roll --all --yes -- sh -c 'echo no room
 			test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exit 9'`,
 			3, "exit status 9: no room", nil},
 		{"Ctrl-C between two nodes", "exec vipctl roll --all --yes -o json", 130, "error: interrupted after cp-", func(_ *testLab, r *run) {
@@ -142,7 +144,7 @@ func TestRoll(t *testing.T) {
 			r.signal(syscall.SIGINT)
 		}},
 		{"the change window is too short", `vipctl roll --all --yes --until "$(date -u -d '1 minute' +%FT%TZ)"`, 3, "vipctl roll --continue", nil},
-		{"a second Ctrl-C", path + `exec vipctl roll --all --yes -- sh -c '
+		{"a second Ctrl-C", `exec vipctl roll --all --yes -- sh -c '
 			test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exec sleep 600'`,
 			5, "vipctl roll --continue", func(lab *testLab, r *run) {
 				r.waitForStderr("Running the command")
