@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -139,16 +141,9 @@ func TestRemedies(t *testing.T) {
 			})
 		}
 	})
-	// The order of node names depends on the VIP owner. A node may also still have an open connection to a
-	// node that now presents a wrong certificate.
-	normalize := func(s string) string {
-		s = regexp.MustCompile(`\b(OWNER|OTHER)\b`).ReplaceAllString(s, "NODE")
-		return strings.ReplaceAll(s, "is healthy, but only reachable through NODE. The direct connection from this machine failed:",
-			"is unreachable. The Talos API request failed:")
-	}
 	text := faultsHeader
 	for i, problem := range problems {
-		isSame := func(other string) bool { return normalize(other) == normalize(problem) }
+		isSame := func(other string) bool { return normalizeProblems(other) == normalizeProblems(problem) }
 		if slices.ContainsFunc(problems[:i], isSame) { // covered by the row of the first occurrence
 			continue
 		}
@@ -161,6 +156,9 @@ func TestRemedies(t *testing.T) {
 		text += fmt.Sprintf("| %s | %s |\n", strings.Join(faults, ", "), problem)
 	}
 	data, err := os.ReadFile("../../pkg/lab/faults.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	table, rest, _ := strings.Cut(string(data), "\n## ")
 	if *update && !t.Failed() {
 		table = text
@@ -168,9 +166,18 @@ func TestRemedies(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !t.Failed() && (err != nil || normalize(table) != normalize(text)) {
-		t.Errorf("pkg/lab/faults.md is not up to date (go test -tags slow -run TestRemedies ./cmd/vipctl -update): %v\n%s", err, text)
+	if diff := cmp.Diff(normalizeProblems(table), normalizeProblems(text)); !t.Failed() && diff != "" {
+		t.Errorf("pkg/lab/faults.md is not up to date; run this test with -update (-file +run):\n%s", diff)
 	}
+}
+
+// normalizeProblems removes what varies between runs. The order of node names depends on the VIP owner. A node with
+// an invalid certificate stays reachable through another node if that node already has a connection to it.
+func normalizeProblems(s string) string {
+	s = regexp.MustCompile(`\b(OWNER|OTHER)\b`).ReplaceAllString(s, "NODE")
+	return strings.ReplaceAll(s,
+		"NODE is only reachable through NODE. The direct connection from this machine failed: server certificate",
+		"NODE is unreachable. The Talos API request to NODE failed: server certificate")
 }
 
 const faultsHeader = `# Faults
