@@ -30,7 +30,7 @@ jobs:
 
   histories:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 200
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -46,6 +46,11 @@ jobs:
         run: |
           go test -tags integration -count=1 -v -parallel 2 -timeout 170m ./cmd/vipctl \
             -run '^TestSafetyInvariants$/^seed$' -first-seed "$((GITHUB_RUN_NUMBER * 1000))" -histories 400
+      - name: Diagnose random faults
+        if: ${{ !cancelled() }}
+        env:
+          VIPCTL_LAB: required
+        run: go test -tags slow -count=1 -v -timeout 20m ./cmd/vipctl -run '^TestRandomFaults$' -seed "$GITHUB_RUN_NUMBER"
 
   fast-failover:
     runs-on: ubuntu-24.04

@@ -14,7 +14,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-var seed = flag.Uint64("seed", uint64(time.Now().Unix()), "random seed for TestRandomFaults") //nolint:gosec // a number of seconds
+// The default seed is fixed so that a run is repeatable. It draws a pair that canCombine must reject.
+var seed = flag.Uint64("seed", 1798347245, "random seed for TestRandomFaults")
 
 // intermittentFaults lists the faults that flap or add latency. Detecting them takes more than one poll.
 var intermittentFaults = []faultCase{
@@ -62,9 +63,19 @@ func TestRandomFaults(t *testing.T) {
 	}
 }
 
+var (
+	// memberChanges lists the faults that change an etcd member, which requires a quorum of the other members.
+	memberChanges = []string{"new-address", "member-removed", "own-etcd", "learner-stuck"}
+	// memberLosses lists the faults that leave etcd with two working voters.
+	memberLosses = []string{"power-off", "freeze", "partition", "link-down", "etcd-kill", "member-removed", "own-etcd", "learner-stuck"}
+)
+
 // canCombine reports whether two faults can be injected on different nodes and detected separately.
 func canCombine(first, second faultCase) bool {
 	if first.checkID == second.checkID || strings.Contains(first.fault+second.fault, "port-security") {
+		return false
+	}
+	if slices.Contains(memberLosses, strings.Fields(first.fault)[0]) && slices.Contains(memberChanges, strings.Fields(second.fault)[0]) {
 		return false
 	}
 	// The second fault goes to the owner unless the first one does, and the owner cannot get the VIP a second time.
