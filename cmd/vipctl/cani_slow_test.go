@@ -124,7 +124,7 @@ func (l *testLab) testCanI(p *canICase, fault, dir string) {
 		l.t.Fatalf("%v\n%s", err, r)
 	}
 	before := l.bootCount(owner)
-	l.talosctl(dir, "-n "+at+" reboot")
+	l.talosctl(dir, "-e "+at+" -n "+at+" reboot") // another endpoint could be the node with the fault
 	p.permission = answer.Permission
 	limit := pollTolerance
 	if answer.Answer == checks.Yes {

@@ -35,6 +35,7 @@ func init() {
 func talosctl(args []string) error {
 	flags := pflag.NewFlagSet("talosctl", pflag.ContinueOnError)
 	node := flags.StringP("nodes", "n", "", "")
+	endpoints := flags.StringSliceP("endpoints", "e", nil, "")
 	wipe := flags.StringSlice("system-labels-to-wipe", nil, "")
 	reboot := flags.Bool("reboot", false, "")
 	graceful := flags.Bool("graceful", true, "")
@@ -44,7 +45,7 @@ func talosctl(args []string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	c, err := talosclient.New(ctx, talosclient.WithConfigFromFile(os.Getenv("TALOSCONFIG")))
+	c, err := talosclient.New(ctx, talosclient.WithConfigFromFile(os.Getenv("TALOSCONFIG")), talosclient.WithEndpoints(*endpoints...))
 	if err != nil {
 		return err
 	}
