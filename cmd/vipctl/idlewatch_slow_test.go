@@ -15,15 +15,15 @@ import (
 
 // watchDuringDrill is a shell script that runs a command while kubectl watches a ConfigMap through the VIP. A second
 // client updates the ConfigMap through the address in $1. kubectl exits when its watch ends, so the script restarts
-// kubectl. Each event and each exit is written with its time to the directory in $2.
+// kubectl. The arrival time of each event is written to the directory in $2.
 const watchDuringDrill = `
 server=$1 dir=$2; shift 2
 kubectl() { command kubectl --cache-dir="$dir" "$@" 2>/dev/null; }
 update() { kubectl --server="https://$server:6443" --request-timeout=1s annotate --overwrite configmap watched "at=$(date +%s%N)"; }
 kubectl create configmap watched >&2 || exit 1
 while [ ! -e "$dir/done" ]; do update; sleep 0.3; done >/dev/null &
-while [ ! -e "$dir/done" ]; do kubectl get configmap watched --watch -o name; echo exited; done |
-	while [ ! -e "$dir/done" ] && read -r line; do echo "$(date +%s.%N) $line"; done >"$dir/events" &
+while [ ! -e "$dir/done" ]; do kubectl get configmap watched --watch -o name; done |
+	while [ ! -e "$dir/done" ] && read -r _; do date +%s.%N; done >"$dir/events" &
 "$@"
 code=$?
 touch "$dir/done"
@@ -31,11 +31,12 @@ update >/dev/null
 exit $code
 `
 
-// TestIdleWatchMatchesKubectl compares the stall that a drill reports for an idle watch with the time from the last
-// event that "kubectl get --watch" prints until kubectl detects the broken connection and exits. A second client
-// updates a ConfigMap through another node every 0.3s. The results are in docs/measurements.md.
+// TestIdleWatchMatchesKubectl compares the stall that a drill reports for an idle watch with the longest gap between
+// the events that "kubectl get --watch" prints. A second client updates a ConfigMap through another node every 0.3s,
+// and the gap includes the restart of kubectl, which exits when its watch ends. The results are in docs/measurements.md.
+//
+// The test is not parallel, because another lab would slow down the restart of kubectl.
 func TestIdleWatchMatchesKubectl(t *testing.T) {
-	t.Parallel()
 	const toleranceSeconds = 2
 	apiserver := os.Getenv("VIPCTL_KUBE_APISERVER")
 	if apiserver == "" {
@@ -65,8 +66,8 @@ func TestIdleWatchMatchesKubectl(t *testing.T) {
 	}
 }
 
-// drillWithKubectlWatch runs one drill, and returns it with the stall of kubectl's watch, in seconds.
-func (l *testLab) drillWithKubectlWatch(flags ...string) (drill report.Drill, stall float64) {
+// drillWithKubectlWatch runs one drill, and returns it with the longest gap between kubectl's events, in seconds.
+func (l *testLab) drillWithKubectlWatch(flags ...string) (drill report.Drill, longestGap float64) {
 	l.t.Helper()
 	l.waitForNoProblems()
 	_, _, bystander := l.roles()
@@ -94,23 +95,19 @@ func (l *testLab) drillWithKubectlWatch(flags ...string) (drill report.Drill, st
 		l.t.Fatal(err)
 	}
 	fault := float64(drill.FaultAt.Wall.UnixMilli()) / 1000
-	var lastEvent, exit float64
-	for line := range strings.Lines(string(events)) {
-		timestamp, output, _ := strings.Cut(strings.TrimSpace(line), " ")
-		at, err := strconv.ParseFloat(timestamp, 64)
+	previous := math.Inf(1)
+	for field := range strings.FieldsSeq(string(events)) {
+		at, err := strconv.ParseFloat(field, 64)
 		if err != nil {
 			l.t.Fatal(err)
 		}
-		isEvent := output != "exited"
-		switch {
-		case isEvent && exit > 0: // the watch has resumed
-			return drill, exit - lastEvent
-		case isEvent:
-			lastEvent = at
-		case exit == 0 && at > fault:
-			exit = at
+		if at > fault {
+			longestGap = max(longestGap, at-previous)
 		}
+		previous = at
 	}
-	l.t.Fatalf("kubectl's watch did not end and resume after the fault at %.1f:\n%s", fault, events)
-	return drill, 0
+	if longestGap == 0 || previous < fault+drill.IdleWatch.LowerSeconds {
+		l.t.Fatalf("kubectl printed no events after the stall (fault at %.1f):\n%s", fault, events)
+	}
+	return drill, longestGap
 }
