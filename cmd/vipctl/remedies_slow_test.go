@@ -73,7 +73,7 @@ var faultCases = []faultCase{
 
 	{"lose-garp", "", "", "The fault only takes effect when the VIP moves. Clients then keep sending to the previous owner.", ""},
 	{"delay NODE --delay 5ms", "", "", "This latency is normal.", ""},
-	{"loss NODE --percent 0.1", "", "", "TCP retransmits the lost packets. At 1%, doctor occasionally warns of high latency.", ""},
+	{"loss NODE --percent 1", "", "", "TCP retransmits the lost packets.", ""},
 	{"slow-disk NODE --pause 50ms", "", "", "etcd tolerates pauses of this length.", ""},
 	{"rename NODE", "", "", "The node rejoins the VIP election under its new hostname.", ""},
 	{"apiserver-firewall NODE", "", "", "Only connections between nodes are affected.", ""},
