@@ -82,14 +82,29 @@ func DropsNewConnections(n *cluster.Node) bool {
 	return LosesPackets(n) && connectionAttempts(n).Lost > connectionAttempts(n).Stalled
 }
 
-// HasHighLatency reports whether connections to a node take much longer than connections to all other nodes. A distant
-// node delays every connection, and packet loss delays some.
+// highLatencySeconds is the minimum duration of a connection, including the TLS handshake, that counts as high latency.
+const highLatencySeconds = 0.1
+
+// HasHighLatency reports whether even the fastest connection to a node took much longer than to all other nodes.
+// The slowest connection is no evidence of latency, because one retransmission is enough to delay a connection.
 func (p *NetworkPaths) HasHighLatency(n *cluster.Node) bool {
-	isLate := func(took func(*cluster.Node) float64, limit float64) bool {
-		isQuicker := func(other *cluster.Node) bool { return other != n && took(other) < took(n)/4 }
-		return took(n) >= limit && len(p.cluster.nodes) > 1 && p.cluster.Count(isQuicker) == len(p.cluster.nodes)-1
+	return !LosesPackets(n) && p.isMuchSlower(n, minConnectSeconds, highLatencySeconds)
+}
+
+// mayCauseTimeouts reports whether the path to a node loses or delays connections. A failed probe is then no evidence
+// that the server has failed.
+func (p *NetworkPaths) mayCauseTimeouts(n *cluster.Node) bool {
+	return LosesPackets(n) || p.HasHighLatency(n) || p.isMuchSlower(n, MaxConnectSeconds, retransmitDelay)
+}
+
+// isMuchSlower reports whether a node's duration reaches the threshold and is more than four times every other node's.
+func (p *NetworkPaths) isMuchSlower(n *cluster.Node, seconds func(*cluster.Node) float64, threshold float64) bool {
+	others := len(p.cluster.nodes) - 1
+	if others == 0 || seconds(n) < threshold {
+		return false
 	}
-	return !LosesPackets(n) && (isLate(minConnectSeconds, 0.1) || isLate(MaxConnectSeconds, 0.2))
+	isFaster := func(other *cluster.Node) bool { return seconds(other) < seconds(n)/4 }
+	return p.cluster.Count(isFaster) == others
 }
 
 // minConnectSeconds returns the duration of the fastest repeated connection to a node in seconds, or 0 if there was none.

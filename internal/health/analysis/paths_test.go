@@ -273,3 +273,35 @@ func TestPacketLossFromFailedConnections(t *testing.T) {
 		}
 	}
 }
+
+// A retransmission delays only some connections. It is not latency, but it can explain a probe that timed out.
+func TestDelayedConnections(t *testing.T) {
+	for _, tt := range []struct {
+		name             string
+		fastest, slowest float64 // connections to cp-2, in seconds
+		wantHighLatency  bool
+		wantServer       ServerState
+	}{
+		{name: "no connection is delayed", fastest: 0.01, slowest: 0.02, wantServer: ServerDown},
+		{name: "a segment is retransmitted", fastest: 0.01, slowest: 0.22, wantServer: ServerUnverified},
+		{name: "a SYN is retransmitted", fastest: 0.01, slowest: 1.02, wantServer: ServerUnverified},
+		{name: "every connection is delayed", fastest: 0.12, slowest: 0.15, wantHighLatency: true, wantServer: ServerUnverified},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := snap.Healthy(3, snap.SetNodeResponse(2, cluster.APIServer{Reason: cluster.Silent}))
+			for _, n := range s.Each() {
+				n.Tries = []cluster.Tries{{Port: 50000, Tried: 8, Quickest: 0.01, Slowest: 0.02}}
+			}
+			delayed := &s.Nodes[1]
+			delayed.Tries[0].Quickest, delayed.Tries[0].Slowest = tt.fastest, tt.slowest
+
+			nodes := Analyze(s).Nodes
+			if got := nodes.Paths.HasHighLatency(delayed); got != tt.wantHighLatency {
+				t.Errorf("HasHighLatency() = %t; want %t", got, tt.wantHighLatency)
+			}
+			if got := nodes.APIServers.State(delayed); got != tt.wantServer {
+				t.Errorf("kube-apiserver state = %d; want %d", got, tt.wantServer)
+			}
+		})
+	}
+}

@@ -24,6 +24,7 @@ var ReachableCheck = diagnosis.Check{
 	Rules:    []diagnosis.Rule{checkReachability, checkAddressConflicts, checkLatency},
 	Details: []string{
 		"If a node is unreachable only from this machine, vipctl queries it through another node and reports a note.",
+		"Packet loss is reported only if connections fail or stall. TCP retransmissions can hide moderate loss.",
 		"A node in maintenance mode rejoins etcd automatically once its machine configuration is applied.",
 		"Power-cycle a node only if its console is frozen. If only the Talos API has exited, the node's pods keep " +
 			"running and the node keeps the VIP. Once `vipctl can-i reboot NODE` returns yes, you can also shut the " +
