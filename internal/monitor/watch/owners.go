@@ -21,9 +21,9 @@ type ownerTracker struct {
 	detector *outageDetector
 }
 
-// unreachableDelay is how long it can take to detect that a node is down. For that long after a move, two
-// nodes can appear to have the VIP.
-const unreachableDelay = 5 * time.Second
+// unreachableDelay is how long it can take to detect that a node is down: the monitor's heartbeat interval of 5s
+// plus the heartbeat timeout of 1.5s. For that long after a move, two nodes can appear to have the VIP.
+const unreachableDelay = 6500 * time.Millisecond
 
 // watchedNode is a node that reports its addresses whenever they change.
 type watchedNode struct {
@@ -68,6 +68,8 @@ func (ot *ownerTracker) handleAddressChange(c eventloop.AddressChange) {
 	for addr, v := range ot.view.vips {
 		if isReachable {
 			ot.updateNodeOwnership(v, n, wasReachable, c.Holds(addr))
+		} else if wasReachable && n.name != v.owner && v.isOwnedBy(n) {
+			v.lostSuccessor = &monitor.OwnershipChange{Node: n.name, Acquired: true, At: v.holders[n.addr]}
 		}
 		ot.updateOwner(v)
 	}
@@ -88,6 +90,9 @@ func (ot *ownerTracker) updateNodeOwnership(v *watchedVIP, n *watchedNode, wasRe
 		delete(v.holders, n.addr)
 		switch {
 		case wasReachable:
+			if n == old { // the owner had the VIP until now
+				v.lostSuccessor = nil
+			}
 			ot.recordOwnershipChange(v, monitor.OwnershipChange{Node: n.name, At: at})
 		case n == old && v.suspect == nil: // the owner crashed, or released the VIP while it was unreachable
 			ot.detector.openSuspectedOutage(v, at)
@@ -101,6 +106,14 @@ func (ot *ownerTracker) updateNodeOwnership(v *watchedVIP, n *watchedNode, wasRe
 func (ot *ownerTracker) updateOwner(v *watchedVIP) {
 	owner := ot.view.nodes[v.owner]
 	if owner != nil && (owner.last.At.IsZero() || (owner.last.Gap == nil && v.isOwnedBy(owner))) {
+		return
+	}
+	successor := v.lostSuccessor
+	v.lostSuccessor = nil
+	if successor != nil && ot.clock.now-successor.At <= unreachableDelay {
+		ot.recordOwnershipChange(v, *successor)
+		v.owner = successor.Node
+		ot.updateOwner(v) // the successor may have failed too
 		return
 	}
 	var next *watchedNode

@@ -16,7 +16,7 @@ import (
 )
 
 func TestOwnerFollowsAddressReports(t *testing.T) {
-	// report is a node's address report. The zero value lets 5s pass without a report.
+	// report is a node's address report. The zero value lets unreachableDelay pass without a report.
 	type report struct {
 		node      string
 		addresses []netip.Prefix
@@ -65,6 +65,36 @@ func TestOwnerFollowsAddressReports(t *testing.T) {
 			wantMoves: []move{{From: "cp-1", To: "cp-2"}},
 			wantOwner: "cp-2",
 		},
+		{
+			name:      "next owner is found unreachable before the first owner",
+			reports:   []report{acquired("cp-2"), unreachable("cp-2"), unreachable("cp-1"), acquired("cp-3")},
+			wantMoves: []move{{From: "cp-1", To: "cp-2"}, {From: "cp-2", To: "cp-3"}},
+			wantOwner: "cp-3",
+		},
+		{
+			name:      "next owner crashes and boots before the first owner is found unreachable",
+			reports:   []report{acquired("cp-2"), unreachable("cp-2"), released("cp-2"), acquired("cp-3"), unreachable("cp-1")},
+			wantMoves: []move{{From: "cp-1", To: "cp-2"}, {From: "cp-2", To: "cp-3"}},
+			wantOwner: "cp-3",
+		},
+		{
+			name:      "next owner reconnects before the first owner is found unreachable",
+			reports:   []report{acquired("cp-2"), unreachable("cp-2"), acquired("cp-2"), unreachable("cp-1")},
+			wantMoves: []move{{From: "cp-1", To: "cp-2"}},
+			wantOwner: "cp-2",
+		},
+		{
+			name:      "second node crashes with the VIP and the owner then releases it",
+			reports:   []report{acquired("cp-2"), unreachable("cp-2"), released("cp-1"), acquired("cp-3")},
+			wantMoves: []move{{From: "cp-1", To: "cp-3"}},
+			wantOwner: "cp-3",
+		},
+		{
+			name:      "second node crashes with the VIP long before the owner",
+			reports:   []report{acquired("cp-2"), unreachable("cp-2"), wait, unreachable("cp-1"), acquired("cp-3")},
+			wantMoves: []move{{From: "cp-1", To: "cp-3"}},
+			wantOwner: "cp-3",
+		},
 		{name: "second node also has the VIP", reports: []report{acquired("cp-2")}, wantOwner: "cp-1"},
 		{
 			name:      "second node has the VIP temporarily",
@@ -87,7 +117,9 @@ func TestOwnerFollowsAddressReports(t *testing.T) {
 			v := &watchedVIP{addr: theVIP, owner: "cp-1", holders: map[netip.Addr]time.Duration{first: 0}}
 			tracker := newTracker("prod", new(atomic.Int32), alwaysTestable)
 			tracker.view.vips[v.addr] = v
-			tracker.view.nodes["cp-1"], tracker.view.nodes["cp-2"] = &watchedNode{name: "cp-1", addr: first}, &watchedNode{name: "cp-2", addr: first.Next()}
+			tracker.view.nodes["cp-1"] = &watchedNode{name: "cp-1", addr: first}
+			tracker.view.nodes["cp-2"] = &watchedNode{name: "cp-2", addr: first.Next()}
+			tracker.view.nodes["cp-3"] = &watchedNode{name: "cp-3", addr: first.Next().Next()}
 			deliver := func(input any, after time.Duration) {
 				for _, r := range tracker.handle(now, start.Add(now), input) {
 					moves = append(moves, move{From: r.OldOwner, To: r.NewOwner})
@@ -96,7 +128,7 @@ func TestOwnerFollowsAddressReports(t *testing.T) {
 			}
 			for _, r := range slices.Concat([]report{acquired("cp-1")}, tt.reports, []report{wait}) {
 				if r.node == "" {
-					now += 5 * time.Second
+					now += unreachableDelay
 					deliver(nil, 0)
 					continue
 				}

@@ -47,6 +47,9 @@ type watchedVIP struct {
 	// reports the VIP to the time of its first report.
 	owner   string
 	holders map[netip.Addr]time.Duration
+	// lostSuccessor is the acquisition by a node that became unreachable while the owner still appeared to have the
+	// VIP, or nil. The acquisition was a move if the owner turns out to have failed first.
+	lostSuccessor *monitor.OwnershipChange
 	// samples holds the recent probe results, including all results since a suspected outage began.
 	samples []outage.Sample
 	// suspect is nil while the VIP is healthy.
