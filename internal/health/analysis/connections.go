@@ -49,17 +49,18 @@ func (p pair) isDisconnected() bool {
 	return len(p.connections(isAlive)) == 0 || (p.areBothDialing() && !p.hasSharedConnection())
 }
 
-// hasSharedConnection reports whether both nodes list the same connection as working. One end alone proves nothing,
+func (p pair) hasSharedConnection() bool { return len(p.sharedConnections(p.nodes())) > 0 }
+
+// sharedConnections returns the connections that both nodes list as working. One end alone proves nothing,
 // because a partition also hides the close of the other end. Only the ports are compared, because a cloud may translate
 // the addresses.
-func (p pair) hasSharedConnection() bool {
-	from, to := p.nodes()
+func (p pair) sharedConnections(from, to *cluster.Node) []cluster.Connection {
 	theirPorts := map[[2]uint16]bool{}
 	for _, c := range p.connectionsOf(to, from, isAlive) {
 		theirPorts[[2]uint16{c.Remote.Port(), c.Local.Port()}] = true
 	}
-	return slices.ContainsFunc(p.connectionsOf(from, to, isAlive), func(c cluster.Connection) bool {
-		return theirPorts[[2]uint16{c.Local.Port(), c.Remote.Port()}]
+	return p.connectionsOf(from, to, func(c cluster.Connection) bool {
+		return isAlive(c) && theirPorts[[2]uint16{c.Local.Port(), c.Remote.Port()}]
 	})
 }
 
@@ -67,6 +68,23 @@ func (p pair) hasSharedConnection() bool {
 func (p pair) areBothDialing() bool {
 	from, to := p.nodes()
 	return len(p.connectionsOf(from, to, isOpening)) > 0 && len(p.connectionsOf(to, from, isOpening)) > 0
+}
+
+// streamsPerPeer is the number of Raft streams that a member opens to each peer (etcd v3.7.5
+// server/etcdserver/api/rafthttp/peer.go). A health probe, which runs every 4s, opens one connection.
+const streamsPerPeer = 2
+
+// hasWorkingStreams reports whether each member has its streams to the other. Open connections alone prove nothing,
+// because they may be idle. In a partition, however, a stream is either retransmitting its heartbeats or being redialed.
+func (p pair) hasWorkingStreams() bool {
+	hasStreams := func(client, server *cluster.Node) bool {
+		isInbound := func(c cluster.Connection) bool { return c.Local.Port() == PeerPort }
+		outbound := slices.DeleteFunc(p.sharedConnections(client, server), isInbound)
+		attempts := p.connectionsOf(client, server, isOpening)
+		return len(outbound) >= streamsPerPeer && len(attempts) < streamsPerPeer
+	}
+	from, to := p.nodes()
+	return hasStreams(from, to) && hasStreams(to, from) && len(p.connections(isRetransmitting)) == 0
 }
 
 // The kernel needs more than a second for manyRetransmits, while connected members retransmit only

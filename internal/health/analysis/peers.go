@@ -114,6 +114,9 @@ func (pc *PeerConnections) hasOnlyStaleConnections(a, b *Member) bool {
 	if pc.etcd.Earlier == nil || !before.areBothReachable() {
 		return now.areBothDialing()
 	}
+	if now.hasWorkingStreams() { // connected members also dial each other, for etcd's health probes
+		return false
+	}
 	return (now.areBothDialing() || before.areBothDialing()) && !now.haveConnectedSince(before)
 }
 

@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 
@@ -123,5 +124,66 @@ func TestPartitions(t *testing.T) {
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
+	}
+}
+
+// cp-2 and cp-3 are followers, so only their connections show whether they can reach each other.
+func TestUnverifiedPeers(t *testing.T) {
+	type sample []snap.Change
+	secondStreams := sample{snap.Reconnected(2, 3), snap.Reconnected(3, 2)}
+	bothDialing := sample{snap.PendingConnections(2, 3, 1), snap.PendingConnections(3, 2, 1)}
+	// dialsAgain adds an attempt that differs from those in bothDialing.
+	dialsAgain := func(from, to int, port uint16) snap.Change {
+		return snap.EditNode(from, func(n *cluster.Node) {
+			attempt := snap.Connection(from, to, "SYN_SENT")
+			attempt.Local = netip.AddrPortFrom(attempt.Local.Addr(), port)
+			n.Peers.Value = append(n.Peers.Value, attempt)
+		})
+	}
+	for _, tt := range []struct {
+		name           string
+		before, now    sample
+		wantUnverified bool
+	}{
+		{name: "both are dialing in the only sample", now: bothDialing, wantUnverified: true},
+		{
+			name:           "both have started to redial their streams",
+			before:         sample{},
+			now:            sample{snap.PendingConnections(2, 3, 2), snap.PendingConnections(3, 2, 2)},
+			wantUnverified: true,
+		},
+		{
+			name:           "both were dialing, and one is redialing its streams",
+			before:         bothDialing,
+			now:            sample{dialsAgain(3, 2, 63000), dialsAgain(3, 2, 63001)},
+			wantUnverified: true,
+		},
+		{
+			name:           "both were dialing, and one is retransmitting",
+			before:         bothDialing,
+			now:            sample{snap.Retransmitting(2, 3, 1)},
+			wantUnverified: true,
+		},
+		{
+			name:   "both were dialing, and a connection was established",
+			before: bothDialing,
+			now:    sample{dialsAgain(3, 2, 63000), dialsAgain(3, 2, 63001), snap.AddEstablishedConnection(2, 3)},
+		},
+		{name: "health probes in the earlier sample", before: bothDialing, now: sample{}},
+		{name: "health probes in both samples", before: bothDialing, now: sample{dialsAgain(2, 3, 63000), dialsAgain(3, 2, 63000)}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := snap.Healthy(3, slices.Concat(secondStreams, tt.now)...)
+			if tt.before != nil {
+				s.Earlier = snap.Healthy(3, slices.Concat(secondStreams, tt.before)...)
+			}
+			peers := Analyze(s).Peers
+			if len(peers.Partitioned) > 0 {
+				t.Errorf("partitions = %v; want none", peers.Partitions())
+			}
+			if got := len(peers.Unverified) > 0; got != tt.wantUnverified {
+				t.Errorf("unverified = %t; want %t", got, tt.wantUnverified)
+			}
+		})
 	}
 }
