@@ -38,7 +38,7 @@ func (l *testLab) checkReport(code int, r result) report.DrillReport {
 	var doc report.DrillReport
 	r.decode(l.t, &doc)
 	if r.code != code {
-		l.t.Errorf("exit code %d; want %d\n%s", r.code, code, r)
+		l.t.Fatalf("exit code %d; want %d\n%s", r.code, code, r)
 	}
 	l.verifyAgainstEventLog(doc)
 	return doc
