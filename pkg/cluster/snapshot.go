@@ -341,8 +341,9 @@ const (
 
 // Tries holds the results of several concurrent connection attempts to one port.
 type Tries struct {
-	Port  uint16 `json:"port"`
-	Tried int    `json:"tried"`
+	Port uint16 `json:"port"`
+	// Tried is the number of attempts, excluding those that failed on this machine.
+	Tried int `json:"tried"`
 	// Lost is the number of attempts without any response, including those that a firewall dropped. Refused
 	// connections do not count.
 	Lost int `json:"lost,omitempty"`

@@ -245,9 +245,10 @@ func (c *Client) queryServer(ctx context.Context, at netip.AddrPort, readyz, isV
 	if !isVIP {
 		return c.probeWithServerName(ctx, at, at.Addr().String())
 	}
-	lost := make(chan int, 1)
-	go func() { lost <- countLostConnections(ctx, at) }()
+	counted := make(chan cluster.Tries, 1)
+	go func() { counted <- countLostConnections(ctx, at) }()
 	server.APIServer = c.Look(ctx, at)
-	server.Tried, server.Lost = connections, <-lost
+	tries := <-counted
+	server.Tried, server.Lost = tries.Tried, tries.Lost
 	return server
 }

@@ -34,8 +34,7 @@ func dialFromSourcePortRange(ctx context.Context, at netip.AddrPort, part int) (
 	return dialer.DialContext(ctx, "tcp", at.String())
 }
 
-// isConnectionLost reports whether a dial error means that the connection did not reach the host. A refused
-// connection has reached the host.
+// isConnectionLost reports whether a dial error means that the connection did not reach the host.
 func isConnectionLost(err error) bool {
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
 		return true
@@ -43,26 +42,38 @@ func isConnectionLost(err error) bool {
 	return neterror.Is(err, syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.EHOSTDOWN, syscall.ENETUNREACH)
 }
 
+// countDial adds the result of one dial to tries. A dial that failed on this machine, for example because its
+// source port was in use, is no evidence about the path. Counting that dial would make an unreachable host
+// appear to lose only some connections.
+func countDial(tries *cluster.Tries, err error) {
+	switch {
+	case err == nil, neterror.Is(err, syscall.ECONNREFUSED, syscall.ECONNRESET): // the host responded
+		tries.Tried++
+	case isConnectionLost(err):
+		tries.Tried++
+		tries.Lost++
+	}
+}
+
 // countLostConnections opens several connections at once, and counts the connections that do not reach the host.
-func countLostConnections(ctx context.Context, at netip.AddrPort) (lost int) {
-	results := make(chan bool, connections)
+func countLostConnections(ctx context.Context, at netip.AddrPort) (tries cluster.Tries) {
+	results := make(chan error, connections)
 	for part := range connections {
 		go func() {
 			conn, err := dialFromSourcePortRange(ctx, at, part)
 			if err == nil {
 				_ = conn.Close()
-				results <- false
-				return
 			}
-			results <- isConnectionLost(err) || errors.Is(context.Cause(ctx), context.DeadlineExceeded)
+			if errors.Is(err, context.Canceled) {
+				err = context.Cause(ctx) // a collection that times out cancels its probes
+			}
+			results <- err
 		}()
 	}
 	for range connections {
-		if <-results {
-			lost++
-		}
+		countDial(&tries, <-results)
 	}
-	return lost
+	return tries
 }
 
 // tryTimeout limits each connection of Try. The kernel retransmits a lost packet after at least 0.2s, and a
@@ -76,7 +87,7 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
 	var (
-		tries = cluster.Tries{Port: at.Port(), Tried: connections}
+		tries = cluster.Tries{Port: at.Port()}
 		lock  sync.Mutex
 		wg    sync.WaitGroup
 	)
@@ -87,6 +98,7 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 			took := time.Since(started).Seconds()
 			lock.Lock()
 			defer lock.Unlock()
+			countDial(&tries, err)
 			switch {
 			case received:
 				tries.Slowest = max(tries.Slowest, took)
@@ -95,8 +107,6 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 				}
 			case err == nil:
 				tries.Stalled++
-			case isConnectionLost(err):
-				tries.Lost++
 			}
 		})
 	}

@@ -162,8 +162,8 @@ func diagnoseResponse(d *diagnosis.Diagnosis, found *diagnosis.Report, v *analys
 	}
 }
 
-// isPartiallyReachable reports whether only some connections reach a VIP. The count of lost connections does not prove
-// that the others arrived: they may have failed locally, and older snapshots do not count "no route to host".
+// isPartiallyReachable reports whether only some connections reach a VIP. In older snapshots, a connection that is not
+// counted as lost may not have arrived either: it may have failed locally or with "no route to host".
 func isPartiallyReachable(v *analysis.VIP, server cluster.APIServer) bool {
 	if len(v.Owners) == 0 && server.Reason == cluster.NoConnection {
 		return false
