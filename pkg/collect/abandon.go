@@ -95,12 +95,19 @@ func (c *collector) peersLostContact(n *node) (some, all bool) {
 				continue
 			}
 			isConnected = true
-			if p.State == "SYN_SENT" || p.Retransmits >= retransmitThreshold {
-				isLost = true
-			}
+			isLost = isLost || isConnectionLost(p)
 		}
 		some = some || isLost
 		all = all && (isLost || !isConnected)
 	}
 	return some, some && all
+}
+
+// isConnectionLost reports whether the remote end of a connection has stopped acknowledging packets. The state
+// SYN_SENT alone is no evidence, because every new connection is in that state for one round trip.
+func isConnectionLost(c cluster.Connection) bool {
+	if c.State == "SYN_SENT" {
+		return c.Retransmits > 0 // the kernel first retransmits a SYN after one second
+	}
+	return c.Retransmits >= retransmitThreshold
 }
