@@ -2,12 +2,18 @@
 
 package watchdog
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/siderolabs/talos/pkg/machinery/resources/secrets"
+)
 
 // The watchdog waits 10s before it requests the Kubernetes credentials again.
 func TestRetriesKubernetesCredentials(t *testing.T) {
 	runInParallelUnlessShort(t)
 	c := newFakeCluster(t)
 	c.isUnready.Store(true)
-	c.waitForUnreadyAPIServer(t, c.watchBeforeDiscovery(t))
+	c.failFirstRequest(secrets.KubernetesDynamicCertsType)
+	w, _ := c.watch(t, 0)
+	c.waitForUnreadyAPIServer(t, w)
 }

@@ -127,6 +127,7 @@ func (w *Watchdog) RestorePastRevocation(a Action) { w.pastRevocations = append(
 
 // Run polls the elections and moves VIPs until ctx is canceled.
 func (w *Watchdog) Run(ctx context.Context) {
+	w.waitForFirstContact(ctx)
 	go w.maintainEtcdConnections(ctx)
 	go w.refreshKubernetesCredentials(ctx)
 	for tick := 0; ctx.Err() == nil; tick++ {
@@ -158,6 +159,14 @@ func (w *Watchdog) Run(ctx context.Context) {
 	defer w.mu.Unlock()
 	for _, n := range w.nodes {
 		n.close()
+	}
+}
+
+// waitForFirstContact waits until a node is reachable or ctx is canceled. An earlier request for credentials would
+// fail, and fast failover would be unavailable until the retry.
+func (w *Watchdog) waitForFirstContact(ctx context.Context) {
+	for w.LastContact() == 0 && ctx.Err() == nil {
+		_ = pause.For(ctx, urgentInterval)
 	}
 }
 

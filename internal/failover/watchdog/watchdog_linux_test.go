@@ -17,6 +17,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cosi-project/runtime/pkg/resource"
@@ -233,8 +234,6 @@ func (c *fakeCluster) watch(t *testing.T, since time.Duration) (w *Watchdog, act
 	w = New(clock, func(a Action) { actions <- a }, func(netip.Addr, outage.Sample) {})
 	w.SetTargets(t.Context(), c.Cluster)
 	w.startedAt = 0
-	// Run immediately requests credentials from the reachable nodes. Without any, it waits before retrying.
-	waitFor(t, "a node is reachable", func() bool { return w.LastContact() > 0 })
 	runUntilTestEnds(t, w)
 	return w, actions
 }
@@ -517,20 +516,55 @@ func (c *fakeCluster) waitForUnreadyAPIServer(t *testing.T, w *Watchdog) {
 	})
 }
 
-// watchBeforeDiscovery returns a watchdog whose first requests for credentials found no node.
-func (c *fakeCluster) watchBeforeDiscovery(t *testing.T) *Watchdog {
-	t.Helper()
-	w := New(probe.NewClock(), func(Action) {}, func(netip.Addr, outage.Sample) {})
-	runUntilTestEnds(t, w)
-	time.Sleep(idleInterval) // leaves time for the first requests, which have no observable effect
-	w.SetTargets(t.Context(), c.Cluster)
-	return w
+// failFirstRequest makes each node fail its first request for a resource type.
+func (c *fakeCluster) failFirstRequest(resourceType resource.Type) {
+	for _, n := range c.nodes {
+		var hasFailed atomic.Bool
+		n.SetResponseHook(func(_ context.Context, requested string) error {
+			if requested == resourceType && !hasFailed.Swap(true) {
+				return errors.New("the node is starting")
+			}
+			return nil
+		})
+	}
 }
 
 func TestRetriesEtcdCredentials(t *testing.T) {
 	runInParallelUnlessShort(t)
-	w := newFakeCluster(t).watchBeforeDiscovery(t)
+	c := newFakeCluster(t)
+	c.failFirstRequest(secrets.EtcdRootType)
+	w, _ := c.watch(t, 0)
 	waitFor(t, "all nodes serve", w.allNodesServing)
+}
+
+// The monitor starts the watchdog before it has discovered the nodes.
+func TestRequestsCredentialsAtFirstContact(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requested sync.Map
+		network := talostest.New(t)
+		network.StartNode("cp-1", "10.5.0.2").SetResponseHook(func(_ context.Context, resourceType string) error {
+			requested.Store(resourceType, true)
+			return nil
+		})
+		w := New(probe.NewClock(), func(Action) {}, func(netip.Addr, outage.Sample) {})
+		w.cluster.Talos = newTalosClient(t, network, network)
+		runUntilTestEnds(t, w)
+		synctest.Wait()
+
+		discovered := &node{stop: func() {}}
+		discovered.observed.RecordTCPProbe(w.clock.Now(), true)
+		w.mu.Lock()
+		w.nodes[netip.MustParseAddr("10.5.0.2")] = discovered
+		w.mu.Unlock()
+		time.Sleep(urgentInterval)
+		synctest.Wait()
+
+		for _, resourceType := range []string{secrets.EtcdRootType, secrets.KubernetesDynamicCertsType} {
+			if _, ok := requested.Load(resourceType); !ok {
+				t.Errorf("%s was not requested within %v of the first contact", resourceType, urgentInterval)
+			}
+		}
+	})
 }
 
 // Several nodes respond to the revocation of the same lease, in any order.
