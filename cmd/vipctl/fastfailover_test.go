@@ -84,8 +84,7 @@ func TestFastFailoverOfALiveOwner(t *testing.T) {
 		}
 		time.Sleep(time.Second) // gives the other monitor time to cause a second move
 		if moved := lab.acquirers(began); len(moved) != 2 {
-			t.Errorf("the VIP went to %v; want one move away from %s, and one more when that was back\n%s\n%s",
-				moved, owner, monitors[0].stderrText(), monitors[1].stderrText())
+			t.Errorf("the VIP went to %v; want one move away from %s, and one more when that was back", moved, owner)
 		}
 		if r := lab.runOnNode("worker-1", "ip neigh show 10.5.0.50; ip neigh show; exec 3<>/dev/tcp/10.5.0.50/6443"); r.code != 0 {
 			t.Errorf("a client that was cut off with %s does not find %s\n%s", owner, next, r)
@@ -104,14 +103,35 @@ func TestFastFailoverOfALiveOwner(t *testing.T) {
 	})
 }
 
-// startFastFailover starts a monitor with fast failover. The monitor reports that it is watching the VIP
-// before it has connected to every node, so a test must not inject a fault immediately.
+// startFastFailover starts a monitor with fast failover, and waits until the monitor can move the VIP.
 func (l *testLab) startFastFailover(state string) *run {
 	l.t.Helper()
-	script := "echo $$ >" + state + "/pid; exec vipctl monitor --fast-failover -o json --look-every 5s >&2"
+	script := "echo $$ >" + state + "/pid; exec vipctl monitor --fast-failover -o json --look-every 5s --listen 127.0.0.1:0 >&2"
 	r := start(l.t, state, "lab", "exec", "--name", l.Name, "--", "sh", "-c", script)
-	r.waitForStderr(`"type":"watching"`)
+	l.t.Cleanup(func() {
+		if l.t.Failed() {
+			l.t.Logf("monitor output:\n%s", r.stderrText())
+		}
+	})
+	l.waitUntilFailoverReady(r)
 	return r
+}
+
+// waitUntilFailoverReady waits until a monitor's metrics report that fast failover is ready.
+func (l *testLab) waitUntilFailoverReady(monitorRun *run) {
+	l.t.Helper()
+	const (
+		banner = "Serving on http://127.0.0.1:"
+		scrape = `exec 3<>/dev/tcp/127.0.0.1/$0; printf 'GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3; cat <&3`
+	)
+	monitorRun.waitForStderr(banner)
+	_, afterBanner, _ := strings.Cut(monitorRun.stderrText(), banner)
+	port, _, _ := strings.Cut(afterBanner, "\n")
+	want := fmt.Sprintf("vipctl_fast_failover_ready{context=%q} 1", l.Name)
+	eventually(l.t, want, func() (result, bool) {
+		r := l.run("bash", "-c", scrape, port)
+		return r, strings.Contains(r.stdout, want)
+	})
 }
 
 // killMonitor sends SIGKILL to a monitor.

@@ -290,6 +290,18 @@ func (w *Watchdog) ReasonNotMoved(vip netip.Addr) string {
 	return ""
 }
 
+// HasSynced reports whether the targets are known and the election of each VIP has been read at least once.
+func (w *Watchdog) HasSynced() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, v := range w.vips {
+		if v.readAt == 0 {
+			return false
+		}
+	}
+	return len(w.nodes) > 0
+}
+
 // Err returns an error if no election has been readable for warningThreshold, in which case no VIP can be
 // moved.
 func (w *Watchdog) Err() error {

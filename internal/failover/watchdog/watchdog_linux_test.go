@@ -414,6 +414,20 @@ func TestEtcdBlockedByFirewall(t *testing.T) {
 	})
 }
 
+func TestSyncRequiresAnElectionRead(t *testing.T) {
+	c := newFakeCluster(t)
+	w := New(probe.NewClock(), func(Action) {}, func(netip.Addr, outage.Sample) {})
+	if w.HasSynced() {
+		t.Error("HasSynced() = true before discovery")
+	}
+	w.SetTargets(t.Context(), c.Cluster)
+	if w.HasSynced() {
+		t.Error("HasSynced() = true before the election was read")
+	}
+	runUntilTestEnds(t, w)
+	waitFor(t, "the watchdog has synced", w.HasSynced)
+}
+
 func TestNodeFailsDuringCredentialsRequest(t *testing.T) {
 	network := talostest.New(t)
 	network.StartNode("cp-1", "10.5.0.2").SetResponseHook(talostest.Hang)

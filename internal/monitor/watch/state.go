@@ -46,6 +46,8 @@ type State struct {
 	// unavailable, or nil.
 	FastFailover  bool
 	FailoverError error
+	// FailoverSynced is true once fast failover has read the election of each VIP.
+	FailoverSynced bool
 }
 
 // VIP is the current state of a virtual IP.
@@ -112,6 +114,7 @@ func (w *Watch) updateState() {
 		w.Warn("Fast failover is available again for cluster %s", w.Context)
 	}
 	w.state.FastFailover, w.state.FailoverError = true, is
+	w.state.FailoverSynced = w.fastFailover.HasSynced()
 }
 
 // vipStatesAndUnreachableNodes returns the state of each VIP, sorted by address, and the time at which

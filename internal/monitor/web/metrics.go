@@ -122,7 +122,7 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 		}
 		gauge(pollFailed, boolToFloat(c.Error != nil))
 		if c.FastFailover {
-			gauge(failoverReady, boolToFloat(c.FailoverError == nil))
+			gauge(failoverReady, boolToFloat(c.FailoverSynced && c.FailoverError == nil))
 		}
 		if c.Assessment == nil {
 			continue

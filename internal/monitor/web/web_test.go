@@ -70,7 +70,7 @@ func get(t *testing.T, s *Site, path string) string {
 
 func TestMetrics(t *testing.T) {
 	prod := loadState(t, "healthy", "prod", watch.Up)
-	prod.FastFailover, prod.FailoverError = true, errors.New("etcd does not answer")
+	prod.FastFailover, prod.FailoverSynced, prod.FailoverError = true, true, errors.New("etcd does not answer")
 	s := newTestSite([]watch.State{prod, loadState(t, "power-off-owner", "lab", watch.Down), {Context: "new", Error: errors.New("nobody answers")}})
 	s.RecordEvent(monitor.Event{Type: monitor.Watching, Context: "prod", VIP: "10.5.0.50"})
 	s.RecordEvent(newCrashEvent("prod", time.Hour, 52))
@@ -109,6 +109,22 @@ func TestMetrics(t *testing.T) {
 	}
 	if strings.Contains(text, `vipctl_last_look_timestamp_seconds{context="new"}`) {
 		t.Error("a cluster without a successful poll has a last poll timestamp")
+	}
+}
+
+func TestFailoverIsNotReadyUntilSynced(t *testing.T) {
+	site := newTestSite([]watch.State{
+		{Context: "starting", FastFailover: true},
+		{Context: "synced", FastFailover: true, FailoverSynced: true},
+	})
+	text := get(t, site, "/metrics")
+	for _, want := range []string{
+		`vipctl_fast_failover_ready{context="starting"} 0`,
+		`vipctl_fast_failover_ready{context="synced"} 1`,
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %s in\n%s", want, text)
+		}
 	}
 }
 
