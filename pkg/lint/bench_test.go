@@ -21,30 +21,48 @@ func repeatNumbered(n int, text string) string {
 var large = map[string]func(n int) (all files, patches []string){
 	"interfaces": func(n int) (files, []string) {
 		return files{"cp.yaml": "machine:\n  type: controlplane\n  network:\n    interfaces:\n" +
-			"      - {interface: eth0, dhcp: true, vip: {ip: 10.0.0.50}}\n" + repeatNumbered(n, "      - {interface: eth1%[1]d, addresses: [10.%[2]d.%[3]d.2/24]}\n")}, nil
+			"      - {interface: eth0, dhcp: true, vip: {ip: 10.0.0.50}}\n" +
+			repeatNumbered(n, "      - {interface: eth1%[1]d, addresses: [10.%[2]d.%[3]d.2/24]}\n")}, nil
 	},
 	"documents": func(n int) (files, []string) {
-		return files{"cp.yaml": "machine:\n  type: controlplane\n" + repeatNumbered(n, "---\napiVersion: v1alpha1\nkind: LinkConfig\nname: eth%[1]d\naddresses: [{address: 10.%[2]d.%[3]d.2/24}]\n") +
-			"---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.0.0.50\nlink: eth0\n"}, nil
+		return files{
+			"cp.yaml": "machine:\n  type: controlplane\n" +
+				repeatNumbered(n,
+					"---\napiVersion: v1alpha1\nkind: LinkConfig\nname: eth%[1]d\naddresses: [{address: 10.%[2]d.%[3]d.2/24}]\n",
+				) +
+				"---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.0.0.50\nlink: eth0\n",
+		}, nil
 	},
 	"machines": func(n int) (files, []string) {
 		all := files{}
 		for i := range n {
-			all[fmt.Sprintf("m-%04d.yaml", i)] = fmt.Sprintf("machine:\n  type: controlplane\n  network:\n    hostname: m-%[1]d\n    interfaces:\n"+
+			all[fmt.Sprintf("m-%04d.yaml", i)] = fmt.Sprintf("machine:\n"+
+				"  type: controlplane\n"+
+				"  network:\n"+
+				"    hostname: m-%[1]d\n"+
+				"    interfaces:\n"+
 				"      - {interface: eth0, addresses: [10.0.%[2]d.%[3]d/16], vip: {ip: 10.0.200.50}}\n", i, i/250, i%250+1)
 		}
 		return all, nil
 	},
 	"nodes": func(n int) (files, []string) {
 		return files{"talconfig.yaml": "clusterName: home\nendpoint: https://10.0.200.50:6443\nnodes:\n" +
-			repeatNumbered(n, "  - {hostname: m-%[1]d, ipAddress: 10.0.%[2]d.%[3]d, controlPlane: true, networkInterfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.0.200.50}}]}\n")}, nil
+			repeatNumbered(n,
+				"  - {hostname: m-%[1]d, ipAddress: 10.0.%[2]d.%[3]d, controlPlane: true, networkInterfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.0.200.50}}]}\n",
+			)}, nil
 	},
 	"patches": func(n int) (files, []string) {
 		var patches []string
 		for i := range n {
 			patches = append(patches, fmt.Sprintf("machine: {network: {interfaces: [{interface: eth%d, dhcp: true}]}}\n", i))
 		}
-		return files{"cp.yaml": "machine:\n  type: controlplane\n  network:\n    interfaces:\n      - {interface: eth0, dhcp: true, vip: {ip: 10.0.0.50}}\n"}, patches
+		return files{
+			"cp.yaml": "machine:\n" +
+				"  type: controlplane\n" +
+				"  network:\n" +
+				"    interfaces:\n" +
+				"      - {interface: eth0, dhcp: true, vip: {ip: 10.0.0.50}}\n",
+		}, patches
 	},
 }
 
@@ -78,9 +96,11 @@ func generateRepository(n int) (all []File, size int) {
 	}
 	add("talos/cp.yaml", controlPlane("cp-1", 2))
 	for i := range n {
-		text := "---\napiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: app}\nspec:\n  values:\n    env:\n" + repeatNumbered(20, "      - {name: V%[1]d, value: cluster}\n")
+		text := "---\napiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: app}\nspec:\n  values:\n    env:\n" +
+			repeatNumbered(20, "      - {name: V%[1]d, value: cluster}\n")
 		if i%20 == 0 {
-			text = "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec:\n  properties:\n" + repeatNumbered(5000, "    key%[1]d: {type: string, description: of the machine}\n")
+			text = "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec:\n  properties:\n" +
+				repeatNumbered(5000, "    key%[1]d: {type: string, description: of the machine}\n")
 		}
 		add(fmt.Sprintf("apps/%d/manifest.yaml", i), text)
 	}

@@ -6,12 +6,21 @@ import (
 )
 
 func TestVIPOnPresumedWorkerIsWarning(t *testing.T) {
-	const patch = "machine:\n  network:\n    hostname: worker-1\n    interfaces:\n      - {interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}\n"
+	const patch = "machine:\n" +
+		"  network:\n" +
+		"    hostname: worker-1\n" +
+		"    interfaces:\n" +
+		"      - {interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}\n"
 	expectDirectory(t, files{"a.yaml": patch, "b.yaml": "machine:\n  install: {disk: /dev/sda}\n"}, "a.yaml:5: warning: vip-on-worker")
 }
 
 func TestVIPThatIsNodeAddressIsOneError(t *testing.T) {
-	config := strings.NewReplacer("10.5.0.2", "10.5.0.50", "dhcp: true", "addresses: [10.5.0.50/24]").Replace(talconfigFor("v1.11.6", "v1.34.3", ""))
+	config := strings.NewReplacer(
+		"10.5.0.2",
+		"10.5.0.50",
+		"dhcp: true",
+		"addresses: [10.5.0.50/24]",
+	).Replace(talconfigFor("v1.11.6", "v1.34.3", ""))
 	expectDirectory(t, files{"talconfig.yaml": config}, "talconfig.yaml:6: error: vip-taken")
 }
 
@@ -24,7 +33,8 @@ func TestPodSubnetWithinNodeSubnetIsWarning(t *testing.T) {
 func TestDocumentNewerThanInstallerIsWarning(t *testing.T) {
 	patch := func(version string) files {
 		return files{
-			"a.yaml": "machine:\n  install:\n    image: ghcr.io/siderolabs/installer:" + version + "\n---\napiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\n",
+			"a.yaml": "machine:\n  install:\n    image: ghcr.io/siderolabs/installer:" + version +
+				"\n---\napiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\n",
 		}
 	}
 	expectDirectory(t, patch("v1.11.6"), "a.yaml:6: warning: release")

@@ -42,16 +42,20 @@ func TestGeneratedWorkerWithTheSameNetworkIsNotASecondMachine(t *testing.T) {
 
 func TestDraftInAnotherDirectoryIsNotAClusterMember(t *testing.T) {
 	config := func(address, id, endpoint string) string {
-		return generatedConfig("controlplane", address, "        vip: {ip: 10.5.0.50}\ncluster: {id: "+id+", controlPlane: {endpoint: 'https://"+endpoint+":6443'}}\n")
+		return generatedConfig(
+			"controlplane",
+			address,
+			"        vip: {ip: 10.5.0.50}\ncluster: {id: "+id+", controlPlane: {endpoint: 'https://"+endpoint+":6443'}}\n",
+		)
 	}
 	for _, tt := range []struct {
 		file, id string
 		isMember bool
 	}{
-		{"bootstrap.yaml", "CLUSTER_ID_PLACEHOLDER", false},
-		{"unfinished/bootstrap.yaml", "CLUSTER_ID_PLACEHOLDER", false},
-		{"bootstrap.yaml", "bGFi", true},
-		{"output/cp-4.yaml", "CLUSTER_ID_PLACEHOLDER", true},
+		{file: "bootstrap.yaml", id: "CLUSTER_ID_PLACEHOLDER", isMember: false},
+		{file: "unfinished/bootstrap.yaml", id: "CLUSTER_ID_PLACEHOLDER", isMember: false},
+		{file: "bootstrap.yaml", id: "bGFi", isMember: true},
+		{file: "output/cp-4.yaml", id: "CLUSTER_ID_PLACEHOLDER", isMember: true},
 	} {
 		all := files{tt.file: config("10.5.0.79", tt.id, "10.5.0.79")}
 		for i := 1; i <= 3; i++ {

@@ -15,7 +15,7 @@ func TestKubeSpanAdvertisesVIP(t *testing.T) {
 	)
 	for _, tt := range []struct {
 		name    string
-		all     files
+		files   files
 		wantFix string // "" if no finding is expected
 	}{
 		{"legacy key", files{"cp.yaml": legacy("{enabled: true}")}, "kubespan:"},
@@ -27,7 +27,7 @@ func TestKubeSpanAdvertisesVIP(t *testing.T) {
 		{"separate patches", files{"vip.yaml": vip, "kubespan.yaml": kubespan}, "kind: KubeSpanConfig"},
 		{"no VIP", files{"cp.yaml": kubespan}, ""},
 	} {
-		_, result := lintAndFormat(t, tt.all)
+		_, result := lintAndFormat(t, tt.files)
 		var fixes []string
 		for _, f := range result.Findings {
 			if f.ID == "vip-kubespan" {

@@ -14,7 +14,9 @@ import (
 type network struct{ name, legacy, documents string }
 
 var networks = []network{
-	{"static addresses", `- interface: eth0
+	{
+		name: "static addresses",
+		legacy: `- interface: eth0
   addresses:
     - 10.5.0.1N/24
   routes:
@@ -23,7 +25,8 @@ var networks = []network{
   mtu: 1500
   vip:
     ip: 10.5.0.50
-`, `apiVersion: v1alpha1
+`,
+		documents: `apiVersion: v1alpha1
 kind: LinkConfig
 name: eth0
 mtu: 1500
@@ -36,13 +39,17 @@ apiVersion: v1alpha1
 kind: Layer2VIPConfig
 name: 10.5.0.50
 link: eth0
-`},
-	{"DHCP on a chosen link", `- deviceSelector:
+`,
+	},
+	{
+		name: "DHCP on a chosen link",
+		legacy: `- deviceSelector:
     hardwareAddr: "bc:24:11:00:00:1N"
   dhcp: true
   vip:
     ip: "10.5.0.50"
-`, `apiVersion: v1alpha1
+`,
+		documents: `apiVersion: v1alpha1
 kind: LinkAliasConfig
 name: lan0
 selector:
@@ -56,8 +63,11 @@ apiVersion: v1alpha1
 kind: Layer2VIPConfig
 name: 10.5.0.50
 link: lan0
-`},
-	{"a VLAN on a bond", `- interface: bond0
+`,
+	},
+	{
+		name: "a VLAN on a bond",
+		legacy: `- interface: bond0
   bond:
     mode: active-backup
     deviceSelectors:
@@ -74,7 +84,8 @@ link: lan0
           gateway: 10.5.0.1
       vip:
         ip: 10.5.0.50
-`, `apiVersion: v1alpha1
+`,
+		documents: `apiVersion: v1alpha1
 kind: BondConfig
 name: bond0
 links:
@@ -96,7 +107,8 @@ apiVersion: v1alpha1
 kind: Layer2VIPConfig
 name: 10.5.0.50
 link: bond0.20
-`},
+`,
+	},
 }
 
 // renderForNode returns the indented text for node n.
@@ -171,19 +183,38 @@ var layouts = []struct {
 	make func(network) files
 }{
 	{"by hand", func(w network) files {
-		return files{"cp-1.yaml": handwrittenConfig(w, 1, "op://talos/secrets/x"), "cp-2.yaml": handwrittenConfig(w, 2, "op://talos/secrets/x"), "cp-3.yaml": handwrittenConfig(w, 3, "op://talos/secrets/x")}
+		return files{
+			"cp-1.yaml": handwrittenConfig(w, 1, "op://talos/secrets/x"),
+			"cp-2.yaml": handwrittenConfig(w, 2, "op://talos/secrets/x"),
+			"cp-3.yaml": handwrittenConfig(w, 3, "op://talos/secrets/x"),
+		}
 	}},
 	{"SOPS", func(w network) files {
 		all := files{}
 		for n := 1; n <= 3; n++ {
-			all[fmt.Sprintf("cp-%d.sops.yaml", n)] = handwrittenConfig(w, n, fmt.Sprintf("ENC[AES256_GCM,data:AAA%d,iv:AAAA,tag:AAAA,type:str]", n)) + "sops:\n  encrypted_regex: ^(token|crt|key|secret|id)$\n  version: 3.9.0\n"
+			all[fmt.Sprintf("cp-%d.sops.yaml", n)] = handwrittenConfig(w,
+				n,
+				fmt.Sprintf("ENC[AES256_GCM,data:AAA%d,iv:AAAA,tag:AAAA,type:str]", n),
+			) +
+				"sops:\n  encrypted_regex: ^(token|crt|key|secret|id)$\n  version: 3.9.0\n"
 		}
 		return all
 	}},
 	{"Talos 1.13", func(w network) files {
 		all := files{}
 		for n := 1; n <= 3; n++ {
-			all[fmt.Sprintf("controlplane-%d.yaml", n)] = "machine:\n  type: controlplane\n  kubelet:\n    nodeIP:\n      validSubnets: [10.5.0.0/24]\ncluster:\n  controlPlane:\n    endpoint: https://10.5.0.50:6443\n---\napiVersion: v1alpha1\nkind: HostnameConfig\nhostname: cp-" +
+			all[fmt.Sprintf("controlplane-%d.yaml", n)] = "machine:\n" +
+				"  type: controlplane\n" +
+				"  kubelet:\n" +
+				"    nodeIP:\n" +
+				"      validSubnets: [10.5.0.0/24]\n" +
+				"cluster:\n" +
+				"  controlPlane:\n" +
+				"    endpoint: https://10.5.0.50:6443\n" +
+				"---\n" +
+				"apiVersion: v1alpha1\n" +
+				"kind: HostnameConfig\n" +
+				"hostname: cp-" +
 				fmt.Sprint(n) + "\nauto: off\n---\n" + renderForNode(w.documents, n, 0)
 		}
 		return all
@@ -191,7 +222,17 @@ var layouts = []struct {
 	{"fetched", func(w network) files {
 		all := files{}
 		for n := 1; n <= 3; n++ {
-			all[fmt.Sprintf("10.5.0.1%d.yaml", n)] = fmt.Sprintf("node: 10.5.0.1%d\nmetadata:\n    namespace: config\n    type: MachineConfigs.config.talos.dev\n    id: v1alpha1\n    version: 2\n    owner:\n    phase: running\nspec: |\n%s", n,
+			all[fmt.Sprintf("10.5.0.1%d.yaml", n)] = fmt.Sprintf("node: 10.5.0.1%d\n"+
+				"metadata:\n"+
+				"    namespace: config\n"+
+				"    type: MachineConfigs.config.talos.dev\n"+
+				"    id: v1alpha1\n"+
+				"    version: 2\n"+
+				"    owner:\n"+
+				"    phase: running\n"+
+				"spec: |\n"+
+				"%s",
+				n,
 				renderForNode(strings.TrimPrefix(handwrittenConfig(w, n, "Tm9uZQ=="), "---\n"), n, 4))
 		}
 		return all
@@ -199,7 +240,14 @@ var layouts = []struct {
 	{"talhelper", func(w network) files {
 		nodes := ""
 		for n := 1; n <= 3; n++ {
-			nodes += fmt.Sprintf("  - hostname: \"cp-%d\"\n    ipAddress: \"10.5.0.1%d\"\n    installDisk: /dev/vda\n    controlPlane: true\n    schematic: *schematic\n    networkInterfaces:\n%s", n, n, renderForNode(w.legacy, n, 6))
+			nodes += fmt.Sprintf("  - hostname: \"cp-%d\"\n"+
+				"    ipAddress: \"10.5.0.1%d\"\n"+
+				"    installDisk: /dev/vda\n"+
+				"    controlPlane: true\n"+
+				"    schematic: *schematic\n"+
+				"    networkInterfaces:\n"+
+				"%s",
+				n, n, renderForNode(w.legacy, n, 6))
 		}
 		return files{"talos/talconfig.yaml": `---
 clusterName: home-kubernetes
@@ -214,7 +262,8 @@ cniConfig: {name: none}
 schematics: &schematic
   customization: {systemExtensions: {officialExtensions: [siderolabs/intel-ucode]}}
 nodes:
-` + nodes + `  - {hostname: worker-1, ipAddress: 10.5.0.21, controlPlane: false, installDisk: /dev/vda, networkInterfaces: [{interface: eth0, dhcp: true}]}
+` + nodes +
+			`  - {hostname: worker-1, ipAddress: 10.5.0.21, controlPlane: false, installDisk: /dev/vda, networkInterfaces: [{interface: eth0, dhcp: true}]}
 patches:
   - |-
     machine:
@@ -230,11 +279,28 @@ controlPlane:
         path: /cluster/apiServer/certSANs/-
         value: k8s.${SECRET_DOMAIN}
 `, "talos/patches/global/sysctl.yaml": "machine:\n  sysctls:\n    vm.nr_hugepages: \"1024\"\n",
-			"talos/patches/controller/cluster.yaml": "cluster:\n  allowSchedulingOnControlPlanes: true\n  aggregatorCA:\n    crt: ${AGGREGATOR_CRT}\n  etcd:\n    extraArgs:\n      listen-metrics-urls: http://0.0.0.0:2381\n    advertisedSubnets:\n      - 10.5.0.0/24\n"}
+			"talos/patches/controller/cluster.yaml": "cluster:\n" +
+				"  allowSchedulingOnControlPlanes: true\n" +
+				"  aggregatorCA:\n" +
+				"    crt: ${AGGREGATOR_CRT}\n" +
+				"  etcd:\n" +
+				"    extraArgs:\n" +
+				"      listen-metrics-urls: http://0.0.0.0:2381\n" +
+				"    advertisedSubnets:\n" +
+				"      - 10.5.0.0/24\n"}
 	}},
 	{"topf", func(w network) files {
 		all := files{
-			"topf.yaml":                        "clusterName: main\nclusterEndpoint: https://10.5.0.50:6443\nkubernetesVersion: 1.35.0\ntalosVersion: 1.12.7\ndata: {region: home}\nnodes:\n  - {host: cp-1, ip: 10.5.0.11, role: control-plane}\n  - {host: cp-2, ip: 10.5.0.12, role: control-plane}\n  - {host: cp-3, ip: 10.5.0.13, role: control-plane}\n  - {host: w-1, ip: 10.5.0.21, role: worker}\n",
+			"topf.yaml": "clusterName: main\n" +
+				"clusterEndpoint: https://10.5.0.50:6443\n" +
+				"kubernetesVersion: 1.35.0\n" +
+				"talosVersion: 1.12.7\n" +
+				"data: {region: home}\n" +
+				"nodes:\n" +
+				"  - {host: cp-1, ip: 10.5.0.11, role: control-plane}\n" +
+				"  - {host: cp-2, ip: 10.5.0.12, role: control-plane}\n" +
+				"  - {host: cp-3, ip: 10.5.0.13, role: control-plane}\n" +
+				"  - {host: w-1, ip: 10.5.0.21, role: worker}\n",
 			"all/01-install.yaml":              "machine:\n  install:\n    disk: /dev/vda\n",
 			"worker/01-taints.yaml":            "machine:\n  nodeLabels:\n    role: worker\n",
 			"control-plane/02-scheduling.yaml": "cluster:\n  allowSchedulingOnControlPlanes: true\n",
@@ -245,7 +311,10 @@ controlPlane:
 		return all
 	}},
 	{"talm", func(w network) files {
-		all := files{"Chart.yaml": "apiVersion: v2\nname: talos\nversion: 0.1.0\n", "values.yaml": "endpoint: https://10.5.0.50:6443\nfloatingIP: 10.5.0.50\n"}
+		all := files{
+			"Chart.yaml":  "apiVersion: v2\nname: talos\nversion: 0.1.0\n",
+			"values.yaml": "endpoint: https://10.5.0.50:6443\nfloatingIP: 10.5.0.50\n",
+		}
 		for n := 1; n <= 3; n++ {
 			all[fmt.Sprintf("nodes/node%d.yaml", n)] = fmt.Sprintf(`# talm: nodes=["10.5.0.1%d"], endpoints=["10.5.0.1%d"], templates=["templates/controlplane.yaml"]
 # THIS FILE IS AUTOGENERATED. PREFER TEMPLATE EDITS OVER MANUAL ONES.
@@ -297,7 +366,19 @@ machines:
   - 37e3e700-1
 `
 		for n := 1; n <= 3; n++ {
-			text += fmt.Sprintf("---\nkind: Machine\nname: b2107c00-%d\ninstall: {disk: /dev/vda}\npatches:\n  - name: network-%d\n    inline:\n      machine:\n        network:\n          hostname: cp-%d\n          interfaces:\n%s", n, n, n, renderForNode(w.legacy, n, 12))
+			text += fmt.Sprintf("---\n"+
+				"kind: Machine\n"+
+				"name: b2107c00-%d\n"+
+				"install: {disk: /dev/vda}\n"+
+				"patches:\n"+
+				"  - name: network-%d\n"+
+				"    inline:\n"+
+				"      machine:\n"+
+				"        network:\n"+
+				"          hostname: cp-%d\n"+
+				"          interfaces:\n"+
+				"%s",
+				n, n, n, renderForNode(w.legacy, n, 12))
 		}
 		return files{"cluster.yaml": text}
 	}},
@@ -339,32 +420,64 @@ spec:
 ` + renderForNode(strings.ReplaceAll(legacy, "dhcp: false\n", "dhcp: true\n"), 1, 16)}
 	}},
 	{"talhelper for Talos 1.13", func(w network) files {
-		text := "x-disk: &disk /dev/sda\nclusterName: home\ntalosVersion: v1.13.2\nkubernetesVersion: v1.35.0\nendpoint: https://10.5.0.50:6443\nnodes:\n"
+		text := "x-disk: &disk /dev/sda\n" +
+			"clusterName: home\n" +
+			"talosVersion: v1.13.2\n" +
+			"kubernetesVersion: v1.35.0\n" +
+			"endpoint: https://10.5.0.50:6443\n" +
+			"nodes:\n"
 		for n := 1; n <= 3; n++ {
-			text += fmt.Sprintf("  - hostname: cp-%d\n    ipAddress: 10.5.0.1%d\n    controlPlane: true\n    installDisk: *disk\n    networkInterfaces:\n%s", n, n, renderForNode(w.legacy, n, 6))
+			text += fmt.Sprintf("  - hostname: cp-%d\n"+
+				"    ipAddress: 10.5.0.1%d\n"+
+				"    controlPlane: true\n"+
+				"    installDisk: *disk\n"+
+				"    networkInterfaces:\n"+
+				"%s",
+				n, n, renderForNode(w.legacy, n, 6))
 		}
-		return files{"talconfig.yaml": text + "  - {hostname: w-1, ipAddress: 10.5.0.21, controlPlane: false, installDisk: *disk}\npatches: ['@./patches/sysctls.yaml']\n",
-			"patches/sysctls.yaml": "machine:\n  sysctls: {vm.nr_hugepages: \"1024\"}\n", "talsecret.sops.yaml": "cluster: {id: 'ENC[x]'}\nsops: {age: []}\n"}
+		return files{
+			"talconfig.yaml": text +
+				"  - {hostname: w-1, ipAddress: 10.5.0.21, controlPlane: false, installDisk: *disk}\n" +
+				"patches: ['@./patches/sysctls.yaml']\n",
+			"patches/sysctls.yaml": "machine:\n  sysctls: {vm.nr_hugepages: \"1024\"}\n",
+			"talsecret.sops.yaml":  "cluster: {id: 'ENC[x]'}\nsops: {age: []}\n",
+		}
 	}},
 	{"generated, with a patch for each machine", func(w network) files {
-		all := files{"controlplane.yaml": "version: v1alpha1\nmachine: {type: controlplane, token: x}\ncluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n",
-			"worker.yaml": "version: v1alpha1\nmachine: {type: worker, token: x}\ncluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n"}
+		all := files{
+			"controlplane.yaml": "version: v1alpha1\n" +
+				"machine: {type: controlplane, token: x}\n" +
+				"cluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n",
+			"worker.yaml": "version: v1alpha1\n" +
+				"machine: {type: worker, token: x}\n" +
+				"cluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n",
+		}
 		for n := 1; n <= 3; n++ {
-			all[fmt.Sprintf("patches/cp-%d.patch", n)] = fmt.Sprintf("machine:\n  network:\n    hostname: cp-%d\n    interfaces:\n%s", n, renderForNode(w.legacy, n, 6))
+			all[fmt.Sprintf("patches/cp-%d.patch", n)] = fmt.Sprintf("machine:\n  network:\n    hostname: cp-%d\n    interfaces:\n%s",
+				n, renderForNode(w.legacy, n, 6))
 		}
 		return all
 	}},
 	{"in a repository with everything else", func(w network) files {
-		all := files{"apps/x.yaml": "apiVersion: v1\nkind: Service\nmetadata: [\n", "charts/values.yaml": "cluster: {name: x, replicas: 3}\nmachine: {cpu: 4}\n", "ci.yml": "machine: {image: ubuntu}\njobs: {}\n",
-			"talos/controlplane.yaml": "machine: {type: controlplane, token: '${TOKEN}'}\ncluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n"}
+		all := files{
+			"apps/x.yaml":        "apiVersion: v1\nkind: Service\nmetadata: [\n",
+			"charts/values.yaml": "cluster: {name: x, replicas: 3}\nmachine: {cpu: 4}\n",
+			"ci.yml":             "machine: {image: ubuntu}\njobs: {}\n",
+			"talos/controlplane.yaml": "machine: {type: controlplane, token: '${TOKEN}'}\n" +
+				"cluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n",
+		}
 		for n := 1; n <= 3; n++ {
 			all[fmt.Sprintf("talos/cp-%d.yaml", n)] = handwrittenConfig(w, n, "${SECRET}")
 		}
 		return all
 	}},
 	{"patches", func(w network) files {
-		return files{"patches/vip.yaml": "- op: add\n  path: /machine/network/interfaces\n  value:\n" + renderForNode(w.legacy, 1, 4), "patches/cni.yaml": "cluster:\n  network:\n    cni:\n      name: none\n",
-			"patches/kubelet.yaml": "machine:\n  kubelet:\n    extraArgs:\n      rotate-server-certificates: true\n", "service.yaml": "apiVersion: v1\nkind: Service\nmetadata: {name: x}\n"}
+		return files{
+			"patches/vip.yaml":     "- op: add\n  path: /machine/network/interfaces\n  value:\n" + renderForNode(w.legacy, 1, 4),
+			"patches/cni.yaml":     "cluster:\n  network:\n    cni:\n      name: none\n",
+			"patches/kubelet.yaml": "machine:\n  kubelet:\n    extraArgs:\n      rotate-server-certificates: true\n",
+			"service.yaml":         "apiVersion: v1\nkind: Service\nmetadata: {name: x}\n",
+		}
 	}},
 }
 
@@ -394,26 +507,53 @@ var faults = []struct {
 	want           string
 	needs          string // text without which the mistake cannot be found
 }{
-	{"the VIP is off the subnet", `10\.5\.0\.50`, "10.6.0.50", true, "vip-subnet", `(ses:\n.*10|dress: "?10|nodes=\["10|node: 10|ip: 10)\.5\.0\.1[1-3]`},
-	{"the VIP is a machine's address", `10\.5\.0\.50`, "10.5.0.12", true, "vip-taken", `(ses:\n.*10|dress: "?10|nodes=\["10|node: 10|ip: 10)\.5\.0\.12`},
-	{"the VIP has a netmask", `(ip: "?|name: )10\.5\.0\.50`, "${1}10.5.0.50/24", false, "vip-address", ""},
-	{"the VIP is a name", `(ip: "?|name: )10\.5\.0\.50`, "${1}vip.lan", false, "vip-address", ""},
-	{"another VIP", `(ip: "?|name: )10\.5\.0\.50`, "${1}10.5.0.51", false, "vip-alike endpoint-reached", "ndpoint|cluster.x"},
-	{"a misspelt key", `\bvip:`, "vips:", false, "invalid", ""},
-	{"a misspelt kind", `Layer2VIPConfig`, "Layer2VipConfig", false, "invalid", ""},
-	{"a misspelt list", `(?m)^( +)interfaces:`, "${1}interface:", false, "invalid", ""},
-	{"the VIP without its mapping", `vip:\n +ip: `, "vip: ", false, "invalid", ""},
-	{"a type in other words", `type: controlplane`, "type: control-plane", false, "machine-type", ""},
-	{"a gateway elsewhere", `gateway: 10\.5\.0\.1`, "gateway: 10.9.0.1", false, "gateway-unreachable", ""},
-	{"no prefix length", `(10\.5\.0\.1\d)/24`, "$1", false, "address-prefix invalid", ""},
-	{"one address twice", `10\.5\.0\.12`, "10.5.0.11", true, "machines-apart", ""},
-	{"one network card twice", `00:00:12`, "00:00:11", true, "machines-apart", ""},
-	{"no DHCP", `dhcp: true(\n +vip:)`, "dhcp: false$1", false, "vip-link-unaddressed", ""},
-	{"an endpoint without its port", `(ndpoint: https://10\.5\.0\.50):6443`, "$1", true, "endpoint-reached", ""},
-	{"another endpoint", `(ndpoint: https://10\.5\.0\.5)0`, "${1}1", true, "endpoint-reached", ""},
-	{"a tab", `\n  (\w+:)`, "\n\t$1", false, "syntax", ""},
-	{"a character like a space", `(interface|kind|hostname): `, "$1:\u00a0", false, "syntax", ""},
-	{"a list that is not closed", `(?m)^( +\w+): \[([^\]\n]*)\]$`, "$1: [$2", false, "syntax", ""},
+	{
+		name:       "the VIP is off the subnet",
+		old:        `10\.5\.0\.50`,
+		new:        "10.6.0.50",
+		everywhere: true,
+		want:       "vip-subnet",
+		needs:      `(ses:\n.*10|dress: "?10|nodes=\["10|node: 10|ip: 10)\.5\.0\.1[1-3]`,
+	},
+	{
+		name:       "the VIP is a machine's address",
+		old:        `10\.5\.0\.50`,
+		new:        "10.5.0.12",
+		everywhere: true,
+		want:       "vip-taken",
+		needs:      `(ses:\n.*10|dress: "?10|nodes=\["10|node: 10|ip: 10)\.5\.0\.12`,
+	},
+	{name: "the VIP has a netmask", old: `(ip: "?|name: )10\.5\.0\.50`, new: "${1}10.5.0.50/24", everywhere: false, want: "vip-address"},
+	{name: "the VIP is a name", old: `(ip: "?|name: )10\.5\.0\.50`, new: "${1}vip.lan", everywhere: false, want: "vip-address"},
+	{
+		name:       "another VIP",
+		old:        `(ip: "?|name: )10\.5\.0\.50`,
+		new:        "${1}10.5.0.51",
+		everywhere: false,
+		want:       "vip-alike endpoint-reached",
+		needs:      "ndpoint|cluster.x",
+	},
+	{name: "a misspelt key", old: `\bvip:`, new: "vips:", everywhere: false, want: "invalid"},
+	{name: "a misspelt kind", old: `Layer2VIPConfig`, new: "Layer2VipConfig", everywhere: false, want: "invalid"},
+	{name: "a misspelt list", old: `(?m)^( +)interfaces:`, new: "${1}interface:", everywhere: false, want: "invalid"},
+	{name: "the VIP without its mapping", old: `vip:\n +ip: `, new: "vip: ", everywhere: false, want: "invalid"},
+	{name: "a type in other words", old: `type: controlplane`, new: "type: control-plane", everywhere: false, want: "machine-type"},
+	{name: "a gateway elsewhere", old: `gateway: 10\.5\.0\.1`, new: "gateway: 10.9.0.1", everywhere: false, want: "gateway-unreachable"},
+	{name: "no prefix length", old: `(10\.5\.0\.1\d)/24`, new: "$1", everywhere: false, want: "address-prefix invalid"},
+	{name: "one address twice", old: `10\.5\.0\.12`, new: "10.5.0.11", everywhere: true, want: "machines-apart"},
+	{name: "one network card twice", old: `00:00:12`, new: "00:00:11", everywhere: true, want: "machines-apart"},
+	{name: "no DHCP", old: `dhcp: true(\n +vip:)`, new: "dhcp: false$1", everywhere: false, want: "vip-link-unaddressed"},
+	{
+		name:       "an endpoint without its port",
+		old:        `(ndpoint: https://10\.5\.0\.50):6443`,
+		new:        "$1",
+		everywhere: true,
+		want:       "endpoint-reached",
+	},
+	{name: "another endpoint", old: `(ndpoint: https://10\.5\.0\.5)0`, new: "${1}1", everywhere: true, want: "endpoint-reached"},
+	{name: "a tab", old: `\n  (\w+:)`, new: "\n\t$1", everywhere: false, want: "syntax"},
+	{name: "a character like a space", old: `(interface|kind|hostname): `, new: "$1:\u00a0", everywhere: false, want: "syntax"},
+	{name: "a list that is not closed", old: `(?m)^( +\w+): \[([^\]\n]*)\]$`, new: "$1: [$2", everywhere: false, want: "syntax"},
 }
 
 // injectFault replaces text in one file or in all files. It returns false if no file contains the text.

@@ -8,7 +8,10 @@ import (
 )
 
 func TestWrongNodeAddressIsOneError(t *testing.T) {
-	const entry = "interface: eth0\n        vip: {ip: 10.5.0.50}\n        routes: [{network: 0.0.0.0/0, gateway: 10.5.0.1}]\n        addresses: [10.6.0.11/24]"
+	const entry = "interface: eth0\n" +
+		"        vip: {ip: 10.5.0.50}\n" +
+		"        routes: [{network: 0.0.0.0/0, gateway: 10.5.0.1}]\n" +
+		"        addresses: [10.6.0.11/24]"
 	const subnets = "patches:\n  - 'machine: {kubelet: {nodeIP: {validSubnets: [10.5.0.0/24]}}}'\n"
 	all := files{"talconfig.yaml": oneNodeTalconfig("v1.11.3", entry) + subnets}
 	result := expectInDirectory(t, "address", all, "talconfig.yaml:12: error: vip-subnet")
@@ -23,9 +26,17 @@ func TestWrongNodeAddressIsOneError(t *testing.T) {
 }
 
 func TestIndependentMistakesStaySeparate(t *testing.T) {
-	const entry = "interface: eth0\n        vip: {ip: 10.7.0.50}\n        routes: [{network: 0.0.0.0/0, gateway: 10.6.0.1}]\n        addresses: [10.5.0.11/24]"
+	const entry = "interface: eth0\n" +
+		"        vip: {ip: 10.7.0.50}\n" +
+		"        routes: [{network: 0.0.0.0/0, gateway: 10.6.0.1}]\n" +
+		"        addresses: [10.5.0.11/24]"
 	text := strings.Replace(oneNodeTalconfig("v1.11.3", entry), "10.5.0.50", "10.7.0.50", 1)
-	expectInDirectory(t, "VIP and gateway", files{"talconfig.yaml": text}, "talconfig.yaml:10: error: vip-subnet", "talconfig.yaml:11: error: gateway-unreachable")
+	expectInDirectory(t,
+		"VIP and gateway",
+		files{"talconfig.yaml": text},
+		"talconfig.yaml:10: error: vip-subnet",
+		"talconfig.yaml:11: error: gateway-unreachable",
+	)
 }
 
 func TestMistakeInSharedPatchIsOneError(t *testing.T) {

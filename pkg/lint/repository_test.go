@@ -37,7 +37,8 @@ func lintDirectory(all files) (list []string, result *Result) {
 func talhelperFile(version, interfaces string, more ...string) string {
 	text := "clusterName: home\ntalosVersion: " + version + "\nendpoint: https://10.5.0.50:6443\nnodes:\n"
 	for n := 1; n <= 3; n++ {
-		text += fmt.Sprintf("  - {hostname: cp-%d, ipAddress: 10.5.0.1%d, controlPlane: true, installDisk: /dev/sda, networkInterfaces: [%s]}\n", n, n, interfaces)
+		text += fmt.Sprintf("  - {hostname: cp-%d, ipAddress: 10.5.0.1%d, controlPlane: true, installDisk: /dev/sda, networkInterfaces: [%s]}\n",
+			n, n, interfaces)
 	}
 	return text + strings.Join(more, "")
 }
@@ -67,9 +68,26 @@ func TestAcceptsTypicalRepositories(t *testing.T) {
 		}
 		return one
 	}
-	whole := "machine:\n  type: controlplane\n  token: %[1]s\n  ca: {crt: %[1]s, key: %[1]s}\n  install: {image: \"ghcr.io/siderolabs/installer:%[2]s\"}\n" +
-		"  features: {%[3]s}\n  network: {interfaces: [" + nic + "]}\ncluster:\n  id: %[1]s\n  secret: %[1]s\n  token: %[1]s\n  ca: {crt: %[1]s, key: %[1]s}\n  controlPlane: {endpoint: \"https://10.5.0.50:6443\"}\n"
-	omni := "kind: Cluster\nname: home\ntalos: {version: v1.11.1}\n---\nkind: %s\nmachines: [m-1, m-2, m-3]\npatches: [{name: vip, file: %s}]\n"
+	whole := "machine:\n" +
+		"  type: controlplane\n" +
+		"  token: %[1]s\n" +
+		"  ca: {crt: %[1]s, key: %[1]s}\n" +
+		"  install: {image: \"ghcr.io/siderolabs/installer:%[2]s\"}\n" +
+		"  features: {%[3]s}\n  network: {interfaces: [" + nic +
+		"]}\n" +
+		"cluster:\n" +
+		"  id: %[1]s\n" +
+		"  secret: %[1]s\n" +
+		"  token: %[1]s\n" +
+		"  ca: {crt: %[1]s, key: %[1]s}\n" +
+		"  controlPlane: {endpoint: \"https://10.5.0.50:6443\"}\n"
+	omni := "kind: Cluster\n" +
+		"name: home\n" +
+		"talos: {version: v1.11.1}\n" +
+		"---\n" +
+		"kind: %s\n" +
+		"machines: [m-1, m-2, m-3]\n" +
+		"patches: [{name: vip, file: %s}]\n"
 	dhcp := threeNodeCluster(strings.ReplaceAll(controlPlane("cp-1", 2), "addresses: [10.5.0.2/24]", "dhcp: true"))
 	for name, text := range dhcp {
 		for _, n := range []string{"3", "4"} {
@@ -77,91 +95,292 @@ func TestAcceptsTypicalRepositories(t *testing.T) {
 		}
 		dhcp[name] = strings.ReplaceAll(text, "//10.5.0.50", "//10.5.0.11")
 	}
-	const topf = "clusterEndpoint: https://10.5.0.50:6443\ntalosVersion: v1.11.3\nplatform: %s\nnodes: [{host: cp-1, ip: 10.5.0.11, role: control-plane}]\n"
+	const topf = "clusterEndpoint: https://10.5.0.50:6443\n" +
+		"talosVersion: v1.11.3\n" +
+		"platform: %s\n" +
+		"nodes: [{host: cp-1, ip: 10.5.0.11, role: control-plane}]\n"
 	const vip = "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}\n"
-	const capi = "apiVersion: controlplane.cluster.x-k8s.io/v1alpha3\nkind: TalosControlPlane\nspec:\n  infrastructureTemplate: {kind: %s}\n  controlPlaneConfig: {controlplane: {generateType: controlplane, configPatches: [\n" +
+	const capi = "apiVersion: controlplane.cluster.x-k8s.io/v1alpha3\n" +
+		"kind: TalosControlPlane\n" +
+		"spec:\n" +
+		"  infrastructureTemplate: {kind: %s}\n" +
+		"  controlPlaneConfig: {controlplane: {generateType: controlplane, configPatches: [\n" +
 		"    {op: add, path: /machine/network/interfaces, value: [\n      {interface: eth0, vip: {ip: 10.5.0.50}}]}]}}\n"
 	const off = "{interface: eth0, addresses: [10.5.0.2/24], vip: {ip: 10.6.0.50}}"
 	for _, tt := range []struct {
-		name string
-		all  files
-		want []string
+		name  string
+		files files
+		want  []string
 	}{
-		{"a JSON patch replaces a key that is not there", files{"talconfig.yaml": good + replace("/machine/time", "{servers: [10.5.0.1]}")}, nil},
-		{"a JSON patch replaces a key of nothing", files{"talconfig.yaml": good + replace("/machine/time/servers", "[10.5.0.1]")},
-			[]string{"talconfig.yaml:10: error: invalid"}},
-		{"a JSON patch replaces an item that is not there", files{"talconfig.yaml": good + replace("/machine/network/interfaces/3", "{}")},
-			[]string{"talconfig.yaml:10: error: invalid"}},
+		{
+			name:  "a JSON patch replaces a key that is not there",
+			files: files{"talconfig.yaml": good + replace("/machine/time", "{servers: [10.5.0.1]}")},
+			want:  nil,
+		},
+		{
+			name:  "a JSON patch replaces a key of nothing",
+			files: files{"talconfig.yaml": good + replace("/machine/time/servers", "[10.5.0.1]")},
+			want:  []string{"talconfig.yaml:10: error: invalid"},
+		},
+		{
+			name:  "a JSON patch replaces an item that is not there",
+			files: files{"talconfig.yaml": good + replace("/machine/network/interfaces/3", "{}")},
+			want:  []string{"talconfig.yaml:10: error: invalid"},
+		},
 
-		{"Omni keeps what the first release of the cluster generated", files{"cluster.yaml": "kind: Cluster\nname: home\ntalos: {version: v1.14.1}\npatches:\n" +
-			"  - inline: {cluster: {apiServer: {admissionControl: [{name: PodSecurity, $patch: delete}]}}}\n---\nkind: ControlPlane\nmachines: [m-1, m-2, m-3]\n---\nkind: Workers\n"},
-			[]string{"cluster.yaml:5: note: release"}},
-		{"cloud-init gives the address", files{"talconfig.yaml": strings.ReplaceAll(talhelperFile("v1.11.3", "{interface: eth0, vip: {ip: 10.5.0.50}}"), "installDisk:", "machineSpec: {mode: nocloud}, installDisk:")}, nil},
-		{"the installer is for another platform", files{"cp.yaml": strings.Replace(controlPlane("cp-1", 2), "  network:\n", "  install: {image: factory.talos.dev/nocloud-installer/0a1b:v1.11.1}\n  network:\n", 1)}, nil},
-		{"the installer is for bare metal", files{"cp.yaml": strings.NewReplacer("cluster:\n", "  ca: {crt: '', key: ''}\n  features: {kubePrism: {enabled: true}}\ncluster:\n", "  network:\n", "  install: {image: factory.talos.dev/metal-installer/0a1b:v1.11.1}\n  network:\n", "addresses: [10.5.0.2/24]", "mtu: 1500").Replace(controlPlane("cp-1", 2))},
-			[]string{"cp.yaml:7: error: vip-link-unaddressed"}},
+		{
+			name: "Omni keeps what the first release of the cluster generated",
+			files: files{"cluster.yaml": "kind: Cluster\nname: home\ntalos: {version: v1.14.1}\npatches:\n" +
+				"  - inline: {cluster: {apiServer: {admissionControl: [{name: PodSecurity, $patch: delete}]}}}\n" +
+				"---\n" +
+				"kind: ControlPlane\n" +
+				"machines: [m-1, m-2, m-3]\n" +
+				"---\n" +
+				"kind: Workers\n"},
+			want: []string{"cluster.yaml:5: note: release"},
+		},
+		{
+			name: "cloud-init gives the address",
+			files: files{
+				"talconfig.yaml": strings.ReplaceAll(
+					talhelperFile("v1.11.3", "{interface: eth0, vip: {ip: 10.5.0.50}}"),
+					"installDisk:",
+					"machineSpec: {mode: nocloud}, installDisk:",
+				),
+			},
+			want: nil,
+		},
+		{
+			name: "the installer is for another platform",
+			files: files{
+				"cp.yaml": strings.Replace(
+					controlPlane("cp-1", 2),
+					"  network:\n",
+					"  install: {image: factory.talos.dev/nocloud-installer/0a1b:v1.11.1}\n  network:\n",
+					1,
+				),
+			},
+			want: nil,
+		},
+		{
+			name: "the installer is for bare metal",
+			files: files{
+				"cp.yaml": strings.NewReplacer(
+					"cluster:\n",
+					"  ca: {crt: '', key: ''}\n  features: {kubePrism: {enabled: true}}\ncluster:\n",
+					"  network:\n",
+					"  install: {image: factory.talos.dev/metal-installer/0a1b:v1.11.1}\n  network:\n",
+					"addresses: [10.5.0.2/24]",
+					"mtu: 1500",
+				).Replace(controlPlane("cp-1", 2)),
+			},
+			want: []string{"cp.yaml:7: error: vip-link-unaddressed"},
+		},
 
-		{"topf names the platform", files{"topf.yaml": fmt.Sprintf(topf, "nocloud"), "all/vip.yaml": vip}, nil},
-		{"topf names bare metal", files{"topf.yaml": fmt.Sprintf(topf, "metal"), "all/vip.yaml": vip},
-			[]string{"all/vip.yaml:1: error: vip-link-unaddressed"}},
-		{"the infrastructure of Cluster API gives the address", files{"cluster.yaml": fmt.Sprintf(capi, "ProxmoxMachineTemplate")}, nil},
-		{"Sidero Metal gives no address", files{"cluster.yaml": fmt.Sprintf(capi, "MetalMachineTemplate")},
-			[]string{"cluster.yaml:7: error: vip-link-unaddressed"}},
-		{"the talconfig.yaml of a patch is a template", files{"talos/talconfig.yaml.j2": "nodes: #{ nodes }#\n", "talos/patches/a.yaml": "cluster: {apiServer: {admissionControl: {$$patch: delete}}}\n"}, nil},
-		{"the tool that reads a patch is unknown", files{"talos/patches/a.yaml": "cluster: {apiServer: {admissionControl: {$$patch: delete}}}\n"}, nil},
+		{name: "topf names the platform", files: files{"topf.yaml": fmt.Sprintf(topf, "nocloud"), "all/vip.yaml": vip}, want: nil},
+		{
+			name:  "topf names bare metal",
+			files: files{"topf.yaml": fmt.Sprintf(topf, "metal"), "all/vip.yaml": vip},
+			want:  []string{"all/vip.yaml:1: error: vip-link-unaddressed"},
+		},
+		{
+			name:  "the infrastructure of Cluster API gives the address",
+			files: files{"cluster.yaml": fmt.Sprintf(capi, "ProxmoxMachineTemplate")},
+			want:  nil,
+		},
+		{
+			name:  "Sidero Metal gives no address",
+			files: files{"cluster.yaml": fmt.Sprintf(capi, "MetalMachineTemplate")},
+			want:  []string{"cluster.yaml:7: error: vip-link-unaddressed"},
+		},
+		{
+			name: "the talconfig.yaml of a patch is a template",
+			files: files{
+				"talos/talconfig.yaml.j2": "nodes: #{ nodes }#\n",
+				"talos/patches/a.yaml":    "cluster: {apiServer: {admissionControl: {$$patch: delete}}}\n",
+			},
+			want: nil,
+		},
+		{
+			name:  "the tool that reads a patch is unknown",
+			files: files{"talos/patches/a.yaml": "cluster: {apiServer: {admissionControl: {$$patch: delete}}}\n"},
+			want:  nil,
+		},
 
-		{"secrets are left blank", files{"cp.yaml": fmt.Sprintf(whole, `""`, "v1.13.2", "kubePrism: {enabled: true, port: 7445}")}, nil},
-		{"secrets are null", files{"cp.yaml": fmt.Sprintf(whole, "~", "v1.13.2", "kubePrism: {enabled: true, port: 7445}")}, nil},
-		{"Talos 1.4 has no KubePrism", files{"cp.yaml": fmt.Sprintf(whole, `""`, "v1.4.8", "rbac: true")}, nil},
-		{"Talos 1.5 has KubePrism", files{"cp.yaml": fmt.Sprintf(whole, `""`, "v1.5.0", "rbac: true")},
-			[]string{"cp.yaml:6: warning: kubeprism-off"}},
-		{"a file has the variables", files{"talos/talconfig.yaml": talhelperFile("${RELEASE}", "{interface: eth0, dhcp: true, vip: {ip: \"${VIP}\"}}"), "talos/talenv.yaml": "RELEASE: v1.11.3\nVIP: 10.5.0.12\n"},
-			[]string{
+		{
+			name:  "secrets are left blank",
+			files: files{"cp.yaml": fmt.Sprintf(whole, `""`, "v1.13.2", "kubePrism: {enabled: true, port: 7445}")},
+			want:  nil,
+		},
+		{
+			name:  "secrets are null",
+			files: files{"cp.yaml": fmt.Sprintf(whole, "~", "v1.13.2", "kubePrism: {enabled: true, port: 7445}")},
+			want:  nil,
+		},
+		{name: "Talos 1.4 has no KubePrism", files: files{"cp.yaml": fmt.Sprintf(whole, `""`, "v1.4.8", "rbac: true")}, want: nil},
+		{
+			name:  "Talos 1.5 has KubePrism",
+			files: files{"cp.yaml": fmt.Sprintf(whole, `""`, "v1.5.0", "rbac: true")},
+			want:  []string{"cp.yaml:6: warning: kubeprism-off"},
+		},
+		{
+			name: "a file has the variables",
+			files: files{
+				"talos/talconfig.yaml": talhelperFile("${RELEASE}", "{interface: eth0, dhcp: true, vip: {ip: \"${VIP}\"}}"),
+				"talos/talenv.yaml":    "RELEASE: v1.11.3\nVIP: 10.5.0.12\n",
+			},
+			want: []string{
 				"talos/talconfig.yaml:3: warning: endpoint-reached",
 				"talos/talconfig.yaml:6: error: vip-taken",
-			}},
+			},
+		},
 
-		{"an old state beside the present one", both(cluster("", same), cluster("old", otherVIP)), nil},
-		{"an old state with other addresses", both(cluster("", same), cluster("old", func(text string) string { return strings.ReplaceAll(otherVIP(text), "[10.5.0.", "[10.5.0.10") })), nil},
-		{"two sites with the same addresses", both(cluster("home", same), cluster("work", func(text string) string { return strings.ReplaceAll(text, "hostname: cp-", "hostname: work-") })), nil},
-		{"a folder for each release", both(cluster("v1.10", same), cluster("v1.11", otherVIP)), nil},
-		{"a folder for each machine", files{"1/cp-1.yaml": controlPlane("cp-1", 2), "2/cp-2.yaml": controlPlane("cp-2", 3), "3/cp-3.yaml": strings.Replace(controlPlane("cp-3", 4), "        vip: {ip: 10.5.0.50}\n", "", 1)},
-			[]string{"3/cp-3.yaml:6: error: vip-alike"}},
-		{"the state before the VIP beside each file", both(cluster("", same), files{"cp-1-install.yaml": strings.Replace(controlPlane("cp-1", 2, "  id: bGFi\n"), "        vip: {ip: 10.5.0.50}\n", "", 1)}), nil},
-		{"two layouts of a repository", files{"talos/talconfig.yaml": good + "  - {hostname: w-1, ipAddress: 10.5.0.21, installDisk: /dev/sda}\n", "bootstrap/talconfig.yaml": good + "  - {hostname: w01, ipAddress: 10.5.0.21, installDisk: /dev/sda}\n"}, nil},
-		{"a base for all machines", files{"talconfig.yaml": good, "machineconfig.yaml": "machine: {type: controlplane, network: {interfaces: [{interface: bond0, dhcp: true}]}}\ncluster: {controlPlane: {endpoint: \"https://10.5.0.50:6443\"}}\n"}, nil},
+		{name: "an old state beside the present one", files: both(cluster("", same), cluster("old", otherVIP)), want: nil},
+		{
+			name: "an old state with other addresses",
+			files: both(
+				cluster("", same),
+				cluster("old", func(text string) string { return strings.ReplaceAll(otherVIP(text), "[10.5.0.", "[10.5.0.10") }),
+			),
+			want: nil,
+		},
+		{
+			name: "two sites with the same addresses",
+			files: both(
+				cluster("home", same),
+				cluster("work", func(text string) string { return strings.ReplaceAll(text, "hostname: cp-", "hostname: work-") }),
+			),
+			want: nil,
+		},
+		{name: "a folder for each release", files: both(cluster("v1.10", same), cluster("v1.11", otherVIP)), want: nil},
+		{
+			name: "a folder for each machine",
+			files: files{
+				"1/cp-1.yaml": controlPlane("cp-1", 2),
+				"2/cp-2.yaml": controlPlane("cp-2", 3),
+				"3/cp-3.yaml": strings.Replace(controlPlane("cp-3", 4), "        vip: {ip: 10.5.0.50}\n", "", 1),
+			},
+			want: []string{"3/cp-3.yaml:6: error: vip-alike"},
+		},
+		{
+			name: "the state before the VIP beside each file",
+			files: both(
+				cluster("", same),
+				files{
+					"cp-1-install.yaml": strings.Replace(controlPlane("cp-1", 2, "  id: bGFi\n"), "        vip: {ip: 10.5.0.50}\n", "", 1),
+				},
+			),
+			want: nil,
+		},
+		{
+			name: "two layouts of a repository",
+			files: files{
+				"talos/talconfig.yaml":     good + "  - {hostname: w-1, ipAddress: 10.5.0.21, installDisk: /dev/sda}\n",
+				"bootstrap/talconfig.yaml": good + "  - {hostname: w01, ipAddress: 10.5.0.21, installDisk: /dev/sda}\n",
+			},
+			want: nil,
+		},
+		{
+			name: "a base for all machines",
+			files: files{
+				"talconfig.yaml": good,
+				"machineconfig.yaml": "machine: {type: controlplane, network: {interfaces: [{interface: bond0, dhcp: true}]}}\n" +
+					"cluster: {controlPlane: {endpoint: \"https://10.5.0.50:6443\"}}\n",
+			},
+			want: nil,
+		},
 
-		{"a .gitignore names the patch", files{"lab/talos/talconfig.yaml": good + "patches: ['@./patches/all.yaml']\n", "lab/.gitignore": "*.log\nall.yaml\n"},
-			[]string{"lab/talos/talconfig.yaml:8: note: invalid"}},
-		{"a .gitignore names another patch", files{"lab/talos/talconfig.yaml": good + "patches: ['@./patches/all.yaml']\n", "lab/.gitignore": "/all.yaml\npatches/*\n!patches/all.yaml\n"},
-			[]string{"lab/talos/talconfig.yaml:8: error: invalid"}},
-		{"a patch has the path of its author", files{"omni/cluster.yaml": fmt.Sprintf(omni, "ControlPlane", "/home/op/omni/patches/vip.yaml"), "omni/patches/vip.yaml": "machine: {network: {interfaces: [" + off + "]}}\n"}, []string{
-			"omni/patches/vip.yaml:1: error: machines-apart",
-			"omni/patches/vip.yaml:1: error: vip-subnet",
-			"omni/cluster.yaml:7: note: invalid",
-		}},
-		{"only the talosconfig names the machine", both(dhcp, files{"talosconfig": "contexts: {lab: {endpoints: [10.5.0.11, 10.5.0.12]}}\n"}), []string{
-			"1.yaml:10: note: endpoint-one-machine",
-			"2.yaml:10: note: endpoint-one-machine",
-			"3.yaml:10: note: endpoint-one-machine",
-		}},
+		{
+			name:  "a .gitignore names the patch",
+			files: files{"lab/talos/talconfig.yaml": good + "patches: ['@./patches/all.yaml']\n", "lab/.gitignore": "*.log\nall.yaml\n"},
+			want:  []string{"lab/talos/talconfig.yaml:8: note: invalid"},
+		},
+		{
+			name: "a .gitignore names another patch",
+			files: files{
+				"lab/talos/talconfig.yaml": good + "patches: ['@./patches/all.yaml']\n",
+				"lab/.gitignore":           "/all.yaml\npatches/*\n!patches/all.yaml\n",
+			},
+			want: []string{"lab/talos/talconfig.yaml:8: error: invalid"},
+		},
+		{
+			name: "a patch has the path of its author",
+			files: files{
+				"omni/cluster.yaml":     fmt.Sprintf(omni, "ControlPlane", "/home/op/omni/patches/vip.yaml"),
+				"omni/patches/vip.yaml": "machine: {network: {interfaces: [" + off + "]}}\n",
+			},
+			want: []string{
+				"omni/patches/vip.yaml:1: error: machines-apart",
+				"omni/patches/vip.yaml:1: error: vip-subnet",
+				"omni/cluster.yaml:7: note: invalid",
+			},
+		},
+		{
+			name:  "only the talosconfig names the machine",
+			files: both(dhcp, files{"talosconfig": "contexts: {lab: {endpoints: [10.5.0.11, 10.5.0.12]}}\n"}),
+			want: []string{
+				"1.yaml:10: note: endpoint-one-machine",
+				"2.yaml:10: note: endpoint-one-machine",
+				"3.yaml:10: note: endpoint-one-machine",
+			},
+		},
 
-		{"a misspelt key in a patch", files{"vip.yaml": "machine:\n  network: {interfaces: [" + nic + "]}\n  sysclts: {a: b}\n"}, []string{"vip.yaml:3: error: invalid"}},
-		{"a misspelt kind in an Omni template", files{"cluster.yaml": fmt.Sprintf(omni, "Controlplane", "vip.yaml"), "vip.yaml": "machine: {network: {interfaces: [" + nic + "]}}\n"},
-			[]string{"cluster.yaml:5: error: invalid"}},
-		{"no etcd", files{"cp.yaml": "machine: {type: controlplane, token: ''}\ncluster: {discovery: {enabled: false}}\n---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n"},
-			[]string{"cp.yaml:6: warning: etcd-missing"}},
-		{"a template for envsubst", files{"vip.yaml.tpl": "machine: {type: controlplane, network: {hostname: \"${HOST}\", interfaces: [" + off + "]}}\n"},
-			[]string{"vip.yaml.tpl:1: error: vip-subnet"}},
-		{"encrypted files of others", files{"apps/secret.yaml": "password: ENC[x]\nsops: {age: []}\n", "ansible/all.yaml": "$ANSIBLE_VAULT;1.1;AES256\n6162\n", "talconfig.yaml": good}, nil},
-		{"a key that talhelper drops", files{"talconfig.yaml": talhelperFile("v1.11.3", "{interface: eth0, dhcp: true, colour: red, vip: {ip: 10.5.0.50}}")}, []string{
-			"talconfig.yaml:5: note: invalid",
-			"talconfig.yaml:6: note: invalid",
-			"talconfig.yaml:7: note: invalid",
-		}},
-		{"a copied host name", threeNodeCluster(strings.Replace(controlPlane("cp-1", 2), "cp-1", "cp-2", 1)), []string{"2.yaml:4: error: machines-apart"}},
+		{
+			name:  "a misspelt key in a patch",
+			files: files{"vip.yaml": "machine:\n  network: {interfaces: [" + nic + "]}\n  sysclts: {a: b}\n"},
+			want:  []string{"vip.yaml:3: error: invalid"},
+		},
+		{
+			name: "a misspelt kind in an Omni template",
+			files: files{
+				"cluster.yaml": fmt.Sprintf(omni, "Controlplane", "vip.yaml"),
+				"vip.yaml":     "machine: {network: {interfaces: [" + nic + "]}}\n",
+			},
+			want: []string{"cluster.yaml:5: error: invalid"},
+		},
+		{
+			name: "no etcd",
+			files: files{
+				"cp.yaml": "machine: {type: controlplane, token: ''}\n" +
+					"cluster: {discovery: {enabled: false}}\n" +
+					"---\n" +
+					"apiVersion: v1alpha1\n" +
+					"kind: Layer2VIPConfig\n" +
+					"name: 10.5.0.50\n" +
+					"link: eth0\n",
+			},
+			want: []string{"cp.yaml:6: warning: etcd-missing"},
+		},
+		{
+			name:  "a template for envsubst",
+			files: files{"vip.yaml.tpl": "machine: {type: controlplane, network: {hostname: \"${HOST}\", interfaces: [" + off + "]}}\n"},
+			want:  []string{"vip.yaml.tpl:1: error: vip-subnet"},
+		},
+		{
+			name: "encrypted files of others",
+			files: files{
+				"apps/secret.yaml": "password: ENC[x]\nsops: {age: []}\n",
+				"ansible/all.yaml": "$ANSIBLE_VAULT;1.1;AES256\n6162\n",
+				"talconfig.yaml":   good,
+			},
+			want: nil,
+		},
+		{
+			name:  "a key that talhelper drops",
+			files: files{"talconfig.yaml": talhelperFile("v1.11.3", "{interface: eth0, dhcp: true, colour: red, vip: {ip: 10.5.0.50}}")},
+			want: []string{
+				"talconfig.yaml:5: note: invalid",
+				"talconfig.yaml:6: note: invalid",
+				"talconfig.yaml:7: note: invalid",
+			},
+		},
+		{
+			name:  "a copied host name",
+			files: threeNodeCluster(strings.Replace(controlPlane("cp-1", 2), "cp-1", "cp-2", 1)),
+			want:  []string{"2.yaml:4: error: machines-apart"},
+		},
 	} {
-		got, result := messages.lintDirectory(tt.all)
+		got, result := messages.lintDirectory(tt.files)
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
@@ -185,17 +404,37 @@ func TestServicesOfSeveralClusters(t *testing.T) {
 	}
 	const contains = ":4: warning: vip-taken"
 	for name, tt := range map[string]struct {
-		all  files
-		want []string
+		files files
+		want  []string
 	}{
-		"a single cluster": {files{"talos/cp.yaml": vip("a", "10.5.0.50"), "apps/lb/pool.yaml": pool("10.5.0.48/28")}, []string{"apps/lb/pool.yaml" + contains}},
+		"a single cluster": {
+			files{"talos/cp.yaml": vip("a", "10.5.0.50"), "apps/lb/pool.yaml": pool("10.5.0.48/28")},
+			[]string{"apps/lb/pool.yaml" + contains},
+		},
 		"a folder for each cluster": {files{
-			"a/talos/cp.yaml": vip("a", "10.5.0.50"), "a/apps/pool.yaml": pool("10.5.0.48/28"), "b/talos/cp.yaml": vip("b", "10.6.0.50"), "b/apps/pool.yaml": pool("10.5.0.48/28"),
+			"a/talos/cp.yaml":  vip("a", "10.5.0.50"),
+			"a/apps/pool.yaml": pool("10.5.0.48/28"),
+			"b/talos/cp.yaml":  vip("b", "10.6.0.50"),
+			"b/apps/pool.yaml": pool("10.5.0.48/28"),
 		}, []string{"a/apps/pool.yaml" + contains}},
-		"folders that do not name the cluster": {files{"talos/a/cp.yaml": vip("a", "10.5.0.50"), "talos/b/cp.yaml": vip("b", "10.6.0.50"), "apps/pool.yaml": pool("10.5.0.48/28")}, nil},
-		"a cluster without Talos":              {files{"a/talos/cp.yaml": vip("a", "10.5.0.50"), "a/apps/pool.yaml": pool("10.5.0.200-10.5.0.250"), "b/apps/pool.yaml": pool("10.5.0.48/28")}, nil},
+		"folders that do not name the cluster": {
+			files{
+				"talos/a/cp.yaml": vip("a", "10.5.0.50"),
+				"talos/b/cp.yaml": vip("b", "10.6.0.50"),
+				"apps/pool.yaml":  pool("10.5.0.48/28"),
+			},
+			nil,
+		},
+		"a cluster without Talos": {
+			files{
+				"a/talos/cp.yaml":  vip("a", "10.5.0.50"),
+				"a/apps/pool.yaml": pool("10.5.0.200-10.5.0.250"),
+				"b/apps/pool.yaml": pool("10.5.0.48/28"),
+			},
+			nil,
+		},
 	} {
-		if got, _ := messages.lintDirectory(tt.all); !slices.Equal(got, tt.want) {
+		if got, _ := messages.lintDirectory(tt.files); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: lint says %q; want %q", name, got, tt.want)
 		}
 	}
@@ -208,16 +447,51 @@ func TestServicesOfSeveralClusters(t *testing.T) {
 func TestFollowingAdviceFixesFile(t *testing.T) {
 	cp := controlPlane("cp-1", 2)
 	for _, tt := range []struct{ name, text, instead string }{
-		{"a line below closed brackets", strings.Replace(cp, "cluster:\n", "  sysctls: {}\n    a: b\ncluster:\n", 1), ""},
-		{"a line between two levels", "machine:\n  type: controlplane\n  kubelet:\n        image: x\n    network:\n        interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]\n", ""},
-		{"no line between two documents", cp + "apiVersion: v1alpha1\nkind: OOMConfig\n", "---\napiVersion: v1alpha1"},
-		{"no line between two newer documents", "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n", "---\napiVersion: v1alpha1"},
-		{"ip beside vip", strings.Replace(cp, "vip: {ip: 10.5.0.50}", "vip:\n        ip: 10.5.0.50", 1), "vip:\n  ip: 10.5.0.50"},
-		{"ip without vip", strings.Replace(cp, "vip: {ip: 10.5.0.50}", "ip: 10.5.0.50", 1), "vip:\n  ip: 10.5.0.50"},
-		{"vips", strings.Replace(cp, "vip: {ip: 10.5.0.50}", "vips: [10.5.0.50]", 1), "vip:\n  ip: 10.5.0.50"},
-		{"no space after the colon", strings.Replace(cp, "vip: {ip: 10.5.0.50}", "vip:\n          ip:10.5.0.50", 1), "ip: 10.5.0.50"},
-		{"a number in quotes", strings.Replace(cp, "vip:", "mtu: \"1500\"\n        vip:", 1), "1500"},
-		{"a mapping for a list", strings.Replace(cp, "vip:", "bond: {mode: active-backup, deviceSelector: {driver: igc}}\n        vip:", 1), "deviceSelectors:\n  - {driver: igc}"},
+		{
+			name:    "a line below closed brackets",
+			text:    strings.Replace(cp, "cluster:\n", "  sysctls: {}\n    a: b\ncluster:\n", 1),
+			instead: "",
+		},
+		{
+			name: "a line between two levels",
+			text: "machine:\n" +
+				"  type: controlplane\n" +
+				"  kubelet:\n" +
+				"        image: x\n" +
+				"    network:\n" +
+				"        interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]\n",
+			instead: "",
+		},
+		{name: "no line between two documents", text: cp + "apiVersion: v1alpha1\nkind: OOMConfig\n", instead: "---\napiVersion: v1alpha1"},
+		{
+			name: "no line between two newer documents",
+			text: "apiVersion: v1alpha1\n" +
+				"kind: DHCPv4Config\n" +
+				"name: eth0\n" +
+				"apiVersion: v1alpha1\n" +
+				"kind: Layer2VIPConfig\n" +
+				"name: 10.5.0.50\n" +
+				"link: eth0\n",
+			instead: "---\napiVersion: v1alpha1",
+		},
+		{
+			name:    "ip beside vip",
+			text:    strings.Replace(cp, "vip: {ip: 10.5.0.50}", "vip:\n        ip: 10.5.0.50", 1),
+			instead: "vip:\n  ip: 10.5.0.50",
+		},
+		{name: "ip without vip", text: strings.Replace(cp, "vip: {ip: 10.5.0.50}", "ip: 10.5.0.50", 1), instead: "vip:\n  ip: 10.5.0.50"},
+		{name: "vips", text: strings.Replace(cp, "vip: {ip: 10.5.0.50}", "vips: [10.5.0.50]", 1), instead: "vip:\n  ip: 10.5.0.50"},
+		{
+			name:    "no space after the colon",
+			text:    strings.Replace(cp, "vip: {ip: 10.5.0.50}", "vip:\n          ip:10.5.0.50", 1),
+			instead: "ip: 10.5.0.50",
+		},
+		{name: "a number in quotes", text: strings.Replace(cp, "vip:", "mtu: \"1500\"\n        vip:", 1), instead: "1500"},
+		{
+			name:    "a mapping for a list",
+			text:    strings.Replace(cp, "vip:", "bond: {mode: active-backup, deviceSelector: {driver: igc}}\n        vip:", 1),
+			instead: "deviceSelectors:\n  - {driver: igc}",
+		},
 	} {
 		_, before := lintDirectory(files{"a.yaml": tt.text})
 		f := append(before.Findings, Finding{})[0]
@@ -261,26 +535,26 @@ func TestUncheckedSettingsAreListed(t *testing.T) {
 	const encrypted = "'ENC[AES256_GCM,data:abc,type:str]'"
 	node, talconfig := controlPlane("cp-1", 2), talconfigFor("v1.11.6", "v1.34.3", "")
 	for _, tt := range []struct {
-		name string
-		all  files
-		want []string // the files that were not checked in full
+		name  string
+		files files
+		want  []string // the files that were not checked in full
 	}{
-		{name: "literal addresses", all: files{"cp.yaml": node}},
-		{name: "variable VIP", all: files{"cp.yaml": replaceText(node, "10.5.0.50}", "$VIP}")}, want: []string{"cp.yaml"}},
-		{name: "encrypted address", all: files{"cp.yaml": replaceText(node, "10.5.0.2/24", encrypted)}, want: []string{"cp.yaml"}},
+		{name: "literal addresses", files: files{"cp.yaml": node}},
+		{name: "variable VIP", files: files{"cp.yaml": replaceText(node, "10.5.0.50}", "$VIP}")}, want: []string{"cp.yaml"}},
+		{name: "encrypted address", files: files{"cp.yaml": replaceText(node, "10.5.0.2/24", encrypted)}, want: []string{"cp.yaml"}},
 		{
-			name: "patch is ignored by Git",
-			all:  files{"talconfig.yaml": talconfig + "patches: ['@vip.yaml']\n", ".gitignore": "vip.yaml\n"},
-			want: []string{"vip.yaml"},
+			name:  "patch is ignored by Git",
+			files: files{"talconfig.yaml": talconfig + "patches: ['@vip.yaml']\n", ".gitignore": "vip.yaml\n"},
+			want:  []string{"vip.yaml"},
 		},
 		{
-			name: "patch name is a variable",
-			all:  files{"talconfig.yaml": talconfig + "patches: ['@${SITE}.yaml']\n"},
-			want: []string{"${SITE}.yaml"},
+			name:  "patch name is a variable",
+			files: files{"talconfig.yaml": talconfig + "patches: ['@${SITE}.yaml']\n"},
+			want:  []string{"${SITE}.yaml"},
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, result := lintDirectory(tt.all)
+			_, result := lintDirectory(tt.files)
 			if !slices.Equal(result.Passed, tt.want) || slices.ContainsFunc(result.Left, func(l Left) bool { return l.Why == "" }) {
 				t.Errorf("skipped %+v; want %q, each with a reason", result.Left, tt.want)
 			}

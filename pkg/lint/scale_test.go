@@ -26,7 +26,8 @@ func clusterMember(name, hostname, address, vip string) string {
 }
 
 func hostPatch(i int) string {
-	return fmt.Sprintf("machine:\n  network:\n    hostname: host-%d\n    interfaces:\n      - {interface: eth0, addresses: [%s/16]}\n", i, addressOf(i))
+	return fmt.Sprintf("machine:\n  network:\n    hostname: host-%d\n    interfaces:\n      - {interface: eth0, addresses: [%s/16]}\n",
+		i, addressOf(i))
 }
 
 const sharedVIPPatch = "machine:\n  network:\n    interfaces:\n      - {interface: eth0, vip: {ip: 10.0.200.50}}\n"
@@ -41,7 +42,12 @@ var repositories = map[string]func(i int) []File{
 	},
 	"clusters": func(i int) (all []File) {
 		for node := range 3 {
-			text := clusterMember(fmt.Sprint("c", i), fmt.Sprintf("c%d-cp-%d", i, node), fmt.Sprintf("%s.%d/24", subnetOf(i), node+2), subnetOf(i)+".50")
+			text := clusterMember(
+				fmt.Sprint("c", i),
+				fmt.Sprintf("c%d-cp-%d", i, node),
+				fmt.Sprintf("%s.%d/24", subnetOf(i), node+2),
+				subnetOf(i)+".50",
+			)
 			all = append(all, foundFile(fmt.Sprintf("clusters/%d/cp-%d.yaml", i, node), text))
 		}
 		return all
@@ -66,14 +72,21 @@ var repositories = map[string]func(i int) []File{
 		return []File{foundFile(fmt.Sprintf("hosts/%d/network.yaml", i), text)}
 	},
 	"host patches with different VIPs": func(i int) []File {
-		text := fmt.Sprintf("machine:\n  network:\n    hostname: host-%d\n    interfaces:\n      - {interface: eth0, addresses: [%[2]s.2/24], vip: {ip: %[2]s.50}}\n", i, subnetOf(i))
+		text := fmt.Sprintf("machine:\n"+
+			"  network:\n"+
+			"    hostname: host-%d\n"+
+			"    interfaces:\n"+
+			"      - {interface: eth0, addresses: [%[2]s.2/24], vip: {ip: %[2]s.50}}\n",
+			i, subnetOf(i))
 		return []File{foundFile(fmt.Sprintf("hosts/host-%d.yaml", i), text)}
 	},
 	"topf host patches": func(i int) []File {
 		return []File{foundFile(fmt.Sprintf("node/host-%d/network.yaml", i), hostPatch(i))}
 	},
 	"machines in one cluster": func(i int) []File {
-		return []File{foundFile(fmt.Sprintf("cp-%d.yaml", i), clusterMember("home", fmt.Sprint("cp-", i), addressOf(i)+"/16", "10.0.200.50"))}
+		return []File{
+			foundFile(fmt.Sprintf("cp-%d.yaml", i), clusterMember("home", fmt.Sprint("cp-", i), addressOf(i)+"/16", "10.0.200.50")),
+		}
 	},
 }
 
@@ -119,10 +132,26 @@ func TestMistakesAreFoundAmongManyFiles(t *testing.T) {
 		file File
 		want string
 	}{
-		{"host patches", foundFile("hosts/host-999.yaml", replaceText(hostPatch(n-1), "host-", "other-")), "machines-apart"},
-		{"machines in one cluster", foundFile("cp-999.yaml", clusterMember("home", "cp-999", addressOf(n-1)+"/16", "10.0.200.50")), "machines-apart"},
-		{"clusters", foundFile(last+"talosconfig", "contexts: {a: {endpoints: ["+subnetOf(n-1)+".50]}}"), "talosconfig-endpoint"},
-		{"clusters", foundFile(last+"service.yaml", "apiVersion: v1\nkind: Service\nspec: {loadBalancerIP: "+subnetOf(n-1)+".50}"), "vip-taken"},
+		{
+			kind: "host patches",
+			file: foundFile("hosts/host-999.yaml", replaceText(hostPatch(n-1), "host-", "other-")),
+			want: "machines-apart",
+		},
+		{
+			kind: "machines in one cluster",
+			file: foundFile("cp-999.yaml", clusterMember("home", "cp-999", addressOf(n-1)+"/16", "10.0.200.50")),
+			want: "machines-apart",
+		},
+		{
+			kind: "clusters",
+			file: foundFile(last+"talosconfig", "contexts: {a: {endpoints: ["+subnetOf(n-1)+".50]}}"),
+			want: "talosconfig-endpoint",
+		},
+		{
+			kind: "clusters",
+			file: foundFile(last+"service.yaml", "apiVersion: v1\nkind: Service\nspec: {loadBalancerIP: "+subnetOf(n-1)+".50}"),
+			want: "vip-taken",
+		},
 	} {
 		findings := Lint(append(generateItems(tt.kind, n), tt.file), nil, nil).Findings
 		if len(findings) != 1 || findings[0].ID != tt.want {
@@ -140,12 +169,20 @@ func TestExpandedInputIsLimited(t *testing.T) {
 		aliasChain += fmt.Sprintf("a%d: &a%[1]d [*a%d]\n", i+1, i)
 	}
 	for name, all := range map[string]files{
-		"aliases of a long text":    {"a.yaml": "a: &a " + long + "\nb: [" + strings.Repeat("*a,", 1000) + "]\n"},
-		"aliases in many documents": {"a.yaml": strings.Repeat("---\na: &a ["+strings.Repeat("1,", 100)+"]\nb: ["+strings.Repeat("*a,", 100)+"]\n", 20)},
-		"nested aliases":            {"a.yaml": aliasChain},
-		"short values":              {"a.yaml": "[" + strings.Repeat("1,", maxSeparators) + "]"},
-		"copies in a JSON patch":    {"a.yaml": "- {op: add, path: /machine/a, value: x}\n" + repeatNumbered(40, "- {op: copy, from: /machine, path: /machine/a%[1]d}\n")},
-		"variables":                 {"talenv.yaml": "A: " + long[:1<<13], "talconfig.yaml": talconfig + "# " + strings.Repeat("${A}", 1<<13)},
+		"aliases of a long text": {"a.yaml": "a: &a " + long + "\nb: [" + strings.Repeat("*a,", 1000) + "]\n"},
+		"aliases in many documents": {
+			"a.yaml": strings.Repeat("---\na: &a ["+strings.Repeat("1,", 100)+"]\nb: ["+strings.Repeat("*a,", 100)+"]\n", 20),
+		},
+		"nested aliases": {"a.yaml": aliasChain},
+		"short values":   {"a.yaml": "[" + strings.Repeat("1,", maxSeparators) + "]"},
+		"copies in a JSON patch": {
+			"a.yaml": "- {op: add, path: /machine/a, value: x}\n" +
+				repeatNumbered(40, "- {op: copy, from: /machine, path: /machine/a%[1]d}\n"),
+		},
+		"variables": {
+			"talenv.yaml":    "A: " + long[:1<<13],
+			"talconfig.yaml": talconfig + "# " + strings.Repeat("${A}", 1<<13),
+		},
 	} {
 		_, result := lintAndFormat(t, all)
 		if len(result.Findings) != 1 || result.Findings[0].ID != Syntax {

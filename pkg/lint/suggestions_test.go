@@ -47,7 +47,7 @@ func findAt(root, parent, n *yaml.Node, i, line, column int, mapping bool) (s *n
 		}
 	}
 	if n.Line == line && n.Column == column && (n.Kind == yaml.MappingNode) == mapping {
-		return &nodeLocation{root, parent, n, i}
+		return &nodeLocation{root: root, parent: parent, node: n, at: i}
 	}
 	return nil
 }
@@ -60,7 +60,8 @@ func mergeFix(into, from *yaml.Node) {
 		switch {
 		case at < 0 || at%2 == 1:
 			into.Content = append(into.Content, from.Content[i], value)
-		case value.Kind == yaml.SequenceNode && len(value.Content) == 1 && value.Content[0].Kind == yaml.MappingNode && len(into.Content[at+1].Content) > 0:
+		case value.Kind == yaml.SequenceNode && len(value.Content) == 1 && value.Content[0].Kind == yaml.MappingNode &&
+			len(into.Content[at+1].Content) > 0:
 			mergeFix(into.Content[at+1].Content[0], value.Content[0]) // there is one interface
 		case value.Kind == yaml.MappingNode && into.Content[at+1].Kind == yaml.MappingNode:
 			mergeFix(into.Content[at+1], value)
@@ -198,7 +199,8 @@ func applyFix(text string, f Finding) (string, error) {
 		return encodeDocuments(append(documents, wanted)), nil
 	case slices.Contains(keys, "machine") || slices.Contains(keys, "cluster"):
 		mergeFix(documents[0], wanted)
-	case mapping != nil && !slices.Contains(keys, "vip") || mapping != nil && scalarOf(mapping.node, "interface")+scalarOf(mapping.node, "vlanId")+scalarOf(mapping.node, "dhcp") != "":
+	case mapping != nil && !slices.Contains(keys, "vip") ||
+		mapping != nil && scalarOf(mapping.node, "interface")+scalarOf(mapping.node, "vlanId")+scalarOf(mapping.node, "dhcp") != "":
 		mergeFix(mapping.node, wanted)
 	case scalar != nil && scalar.parent.Kind == yaml.MappingNode:
 		mergeFix(scalar.parent, wanted)
@@ -251,51 +253,51 @@ func encodeDocuments(documents []*yaml.Node) string {
 // typos lists common typing and placement mistakes, each as a pattern in a machine's file and its
 // replacement.
 var typos = []struct{ name, old, new string }{
-	{"the VIP is off the subnet", `(ip: "?|name: )10\.5\.0\.50`, "${1}10.6.0.50"},
-	{"the VIP has a netmask", `(ip: "?|name: )10\.5\.0\.50`, "${1}10.5.0.50/24"},
-	{"the VIP has the netmask of one address", `(ip: "?|name: )10\.5\.0\.50`, "${1}10.5.0.50/32"},
-	{"the VIP of another cluster", `(ip: "?|name: )10\.5\.0\.50`, "${1}10.5.0.51"},
-	{"vips", `\bvip:`, "vips:"},
-	{"VIP", `\bvip:`, "VIP:"},
-	{"interface", `(?m)^( +)interfaces:`, "${1}interface:"},
-	{"adresses", `addresses:`, "adresses:"},
-	{"address", `(?m)^( *)addresses:`, "${1}address:"},
-	{"intreface", `interface: (eth|bond)`, "intreface: ${1}"},
-	{"deviceSelectors", `deviceSelector:`, "deviceSelectors:"},
-	{"DHCP", `dhcp: true`, "DHCP: true"},
-	{"no DHCP", `dhcp: true(\n +vip:)`, "dhcp: false$1"},
-	{"vlan", `vlans:`, "vlan:"},
-	{"vlanID", `vlanId:`, "vlanID:"},
-	{"vlanId", `vlanID:`, "vlanId:"},
-	{"gatway", `gateway:`, "gatway:"},
-	{"a gateway elsewhere", `gateway: 10\.5\.0\.1`, "gateway: 10.9.0.1"},
-	{"the gateway is the VIP", `gateway: 10\.5\.0\.1\n`, "gateway: 10.5.0.50\n"},
-	{"no prefix length", `(10\.5\.0\.1\d)/24`, "$1"},
-	{"the prefix length of one address", `(10\.5\.0\.1\d)/24`, "$1/32"},
-	{"the VIP without its mapping", `vip:\n +ip: `, "vip: "},
-	{"a document's kind", `Layer2VIPConfig`, "Layer2VipConfig"},
-	{"a document without its version", `apiVersion: v1alpha1\nkind: Layer2`, "kind: Layer2"},
-	{"link for parent", `parent: bond0`, "link: bond0"},
-	{"interface for link", `(?m)^link: (eth0|lan0|bond0.20)`, "interface: $1"},
-	{"ip for name", `name: 10\.5`, "ip: 10.5"},
-	{"interfaces for links", `(?m)^links:`, "interfaces:"},
-	{"another VLAN", `vlanId: 20`, "vlanId: 30"},
-	{"another VLAN, in a document", `vlanID: 20`, "vlanID: 30"},
-	{"control-plane", `type: controlplane`, "type: control-plane"},
-	{"master", `type: controlplane`, "type: master"},
-	{"http", `ndpoint: https://10`, "ndpoint: http://10"},
-	{"no scheme", `ndpoint: https://10`, "ndpoint: 10"},
-	{"no port", `(ndpoint: https://10\.5\.0\.50):6443`, "$1"},
-	{"another port", `(ndpoint: https://10\.5\.0\.50):6443`, "$1:443"},
-	{"another endpoint", `(ndpoint: https://10\.5\.0\.5)0`, "${1}1"},
-	{"the host name a level too high", `(?m)^  network:\n    hostname: (\S+)\n`, "  hostname: $1\n  network:\n"},
-	{"certificates a level too high", `(?m)^  apiServer:`, "  api:"},
-	{"no space after a colon", `(?m)^( +)hostname: `, "${1}hostname:"},
-	{"a tab", `\n    (interfaces|kind|hostname):`, "\n\t$1:"},
-	{"a no-break space", `(interface|kind|hostname): `, "$1:\u00a0"},
-	{"an etcd that has only the VIP", `advertisedSubnets: \[10\.5\.0\.0/24\]`, "advertisedSubnets: [10.5.0.50/32]"},
-	{"KubePrism is off", `enabled: true\n( +)port: 7445`, "enabled: false\n${1}port: 7445"},
-	{"a flag that etcd has lost", `listen-metrics-urls: http://0.0.0.0:2381`, "experimental-corrupt-check-time: 5m"},
+	{name: "the VIP is off the subnet", old: `(ip: "?|name: )10\.5\.0\.50`, new: "${1}10.6.0.50"},
+	{name: "the VIP has a netmask", old: `(ip: "?|name: )10\.5\.0\.50`, new: "${1}10.5.0.50/24"},
+	{name: "the VIP has the netmask of one address", old: `(ip: "?|name: )10\.5\.0\.50`, new: "${1}10.5.0.50/32"},
+	{name: "the VIP of another cluster", old: `(ip: "?|name: )10\.5\.0\.50`, new: "${1}10.5.0.51"},
+	{name: "vips", old: `\bvip:`, new: "vips:"},
+	{name: "VIP", old: `\bvip:`, new: "VIP:"},
+	{name: "interface", old: `(?m)^( +)interfaces:`, new: "${1}interface:"},
+	{name: "adresses", old: `addresses:`, new: "adresses:"},
+	{name: "address", old: `(?m)^( *)addresses:`, new: "${1}address:"},
+	{name: "intreface", old: `interface: (eth|bond)`, new: "intreface: ${1}"},
+	{name: "deviceSelectors", old: `deviceSelector:`, new: "deviceSelectors:"},
+	{name: "DHCP", old: `dhcp: true`, new: "DHCP: true"},
+	{name: "no DHCP", old: `dhcp: true(\n +vip:)`, new: "dhcp: false$1"},
+	{name: "vlan", old: `vlans:`, new: "vlan:"},
+	{name: "vlanID", old: `vlanId:`, new: "vlanID:"},
+	{name: "vlanId", old: `vlanID:`, new: "vlanId:"},
+	{name: "gatway", old: `gateway:`, new: "gatway:"},
+	{name: "a gateway elsewhere", old: `gateway: 10\.5\.0\.1`, new: "gateway: 10.9.0.1"},
+	{name: "the gateway is the VIP", old: `gateway: 10\.5\.0\.1\n`, new: "gateway: 10.5.0.50\n"},
+	{name: "no prefix length", old: `(10\.5\.0\.1\d)/24`, new: "$1"},
+	{name: "the prefix length of one address", old: `(10\.5\.0\.1\d)/24`, new: "$1/32"},
+	{name: "the VIP without its mapping", old: `vip:\n +ip: `, new: "vip: "},
+	{name: "a document's kind", old: `Layer2VIPConfig`, new: "Layer2VipConfig"},
+	{name: "a document without its version", old: `apiVersion: v1alpha1\nkind: Layer2`, new: "kind: Layer2"},
+	{name: "link for parent", old: `parent: bond0`, new: "link: bond0"},
+	{name: "interface for link", old: `(?m)^link: (eth0|lan0|bond0.20)`, new: "interface: $1"},
+	{name: "ip for name", old: `name: 10\.5`, new: "ip: 10.5"},
+	{name: "interfaces for links", old: `(?m)^links:`, new: "interfaces:"},
+	{name: "another VLAN", old: `vlanId: 20`, new: "vlanId: 30"},
+	{name: "another VLAN, in a document", old: `vlanID: 20`, new: "vlanID: 30"},
+	{name: "control-plane", old: `type: controlplane`, new: "type: control-plane"},
+	{name: "master", old: `type: controlplane`, new: "type: master"},
+	{name: "http", old: `ndpoint: https://10`, new: "ndpoint: http://10"},
+	{name: "no scheme", old: `ndpoint: https://10`, new: "ndpoint: 10"},
+	{name: "no port", old: `(ndpoint: https://10\.5\.0\.50):6443`, new: "$1"},
+	{name: "another port", old: `(ndpoint: https://10\.5\.0\.50):6443`, new: "$1:443"},
+	{name: "another endpoint", old: `(ndpoint: https://10\.5\.0\.5)0`, new: "${1}1"},
+	{name: "the host name a level too high", old: `(?m)^  network:\n    hostname: (\S+)\n`, new: "  hostname: $1\n  network:\n"},
+	{name: "certificates a level too high", old: `(?m)^  apiServer:`, new: "  api:"},
+	{name: "no space after a colon", old: `(?m)^( +)hostname: `, new: "${1}hostname:"},
+	{name: "a tab", old: `\n    (interfaces|kind|hostname):`, new: "\n\t$1:"},
+	{name: "a no-break space", old: `(interface|kind|hostname): `, new: "$1:\u00a0"},
+	{name: "an etcd that has only the VIP", old: `advertisedSubnets: \[10\.5\.0\.0/24\]`, new: "advertisedSubnets: [10.5.0.50/32]"},
+	{name: "KubePrism is off", old: `enabled: true\n( +)port: 7445`, new: "enabled: false\n${1}port: 7445"},
+	{name: "a flag that etcd has lost", old: `listen-metrics-urls: http://0.0.0.0:2381`, new: "experimental-corrupt-check-time: 5m"},
 }
 
 // TestSuggestedFixesResolveFindings checks that applying a fix removes its finding and that the VIP is then
@@ -332,9 +334,12 @@ func TestSuggestedFixesResolveFindings(t *testing.T) {
 						continue
 					}
 					_, after := lintAndFormat(t, changed)
-					still := slices.ContainsFunc(after.Findings, func(g Finding) bool { return g.ID == f.ID && g.What == f.What && g.File == f.File })
+					still := slices.ContainsFunc(after.Findings, func(g Finding) bool {
+						return g.ID == f.ID && g.What == f.What && g.File == f.File
+					})
 					if still || len(after.VIPs) == 0 {
-						t.Errorf("%s: after %q instead, in answer to %q, lint says %+v of\n%s", name, f.Instead, f.What, after.Findings, text)
+						t.Errorf("%s: after %q instead, in answer to %q, lint says %+v of\n%s",
+							name, f.Instead, f.What, after.Findings, text)
 					}
 				}
 			}

@@ -33,9 +33,17 @@ func genConfig(t *testing.T, release int, kind talos.Type) string {
 	}
 	pair := &x509.PEMEncodedCertificateAndKey{Crt: []byte("none"), Key: []byte("none")}
 	input, err := generate.NewInput("lab", "https://10.5.0.50:6443", "1.33.0", generate.WithSecretsBundle(&secrets.Bundle{
-		Clock: secrets.NewClock(), Cluster: &secrets.Cluster{ID: "lab", Secret: "none"},
-		Secrets: &secrets.Secrets{BootstrapToken: "none", SecretboxEncryptionSecret: "none"}, TrustdInfo: &secrets.TrustdInfo{Token: "none"},
-		Certs: &secrets.Certs{Etcd: pair, K8s: pair, K8sAggregator: pair, K8sServiceAccount: &x509.PEMEncodedKey{Key: []byte("none")}, OS: pair},
+		Clock:      secrets.NewClock(),
+		Cluster:    &secrets.Cluster{ID: "lab", Secret: "none"},
+		Secrets:    &secrets.Secrets{BootstrapToken: "none", SecretboxEncryptionSecret: "none"},
+		TrustdInfo: &secrets.TrustdInfo{Token: "none"},
+		Certs: &secrets.Certs{
+			Etcd:              pair,
+			K8s:               pair,
+			K8sAggregator:     pair,
+			K8sServiceAccount: &x509.PEMEncodedKey{Key: []byte("none")},
+			OS:                pair,
+		},
 	}), generate.WithVersionContract(&config.VersionContract{Major: 1, Minor: release}), generate.WithInstallDisk("/dev/sda"))
 	if err != nil {
 		t.Fatal(err)
@@ -56,20 +64,53 @@ func genConfig(t *testing.T, release int, kind talos.Type) string {
 func TestGeneratedConfigsOfEachRelease(t *testing.T) {
 	const oldest, newest = 8, 14
 	legacyVIP := "machine: {network: {interfaces: [{interface: eth0, addresses: [10.5.0.2/24], vip: {ip: 10.5.0.50}}]}}\n"
-	vip := "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\naddresses: [{address: 10.5.0.2/24}]\n---\napiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n"
+	vip := "apiVersion: v1alpha1\n" +
+		"kind: LinkConfig\n" +
+		"name: eth0\n" +
+		"addresses: [{address: 10.5.0.2/24}]\n" +
+		"---\n" +
+		"apiVersion: v1alpha1\n" +
+		"kind: Layer2VIPConfig\n" +
+		"name: 10.5.0.50\n" +
+		"link: eth0\n"
 	document := "apiVersion: v1alpha1\nkind: "
 	for _, tt := range []struct {
 		name, patch, from14 string // from14 replaces patch from Talos 1.14 on
 		want                string
 	}{
-		{"nothing", "", "", ""},
-		{"KubePrism is off", "machine: {features: {kubePrism: {enabled: false}}}", document + "KubePrismConfig\n$patch: delete\n", "warning: kubeprism-off"},
-		{"the kubelet has only the VIP", "machine: {kubelet: {nodeIP: {validSubnets: [10.5.0.50/32]}}}", document + "KubeNodeConfig\nnodeIP: {validSubnets: [10.5.0.50/32]}\n", "error: subnets-only-vip"},
-		{"etcd has only the VIP", "cluster: {etcd: {advertisedSubnets: [10.5.0.50/32]}}", "", "error: subnets-only-vip"},
-		{"timeouts", "cluster: {etcd: {extraArgs: {election-timeout: '5000'}}}", "", "note: etcd-timeouts"},
-		{"the VIP is a service's", "cluster: {network: {serviceSubnets: [10.5.0.32/27]}}", document + "KubeNetworkConfig\nserviceSubnets: [10.5.0.32/27]\n", "error: vip-cluster-network"},
-		{"the endpoint is one machine", "cluster: {controlPlane: {endpoint: 'https://10.5.0.2:6443'}}", document + "KubeClusterConfig\nendpoint: https://10.5.0.2:6443\n", "note: endpoint-one-machine"},
-		{"the endpoint has no port", "cluster: {controlPlane: {endpoint: 'https://10.5.0.50'}}", document + "KubeClusterConfig\nendpoint: https://10.5.0.50\n", "error: endpoint-reached"},
+		{name: "nothing", want: ""},
+		{
+			name:   "KubePrism is off",
+			patch:  "machine: {features: {kubePrism: {enabled: false}}}",
+			from14: document + "KubePrismConfig\n$patch: delete\n",
+			want:   "warning: kubeprism-off",
+		},
+		{
+			name:   "the kubelet has only the VIP",
+			patch:  "machine: {kubelet: {nodeIP: {validSubnets: [10.5.0.50/32]}}}",
+			from14: document + "KubeNodeConfig\nnodeIP: {validSubnets: [10.5.0.50/32]}\n",
+			want:   "error: subnets-only-vip",
+		},
+		{name: "etcd has only the VIP", patch: "cluster: {etcd: {advertisedSubnets: [10.5.0.50/32]}}", want: "error: subnets-only-vip"},
+		{name: "timeouts", patch: "cluster: {etcd: {extraArgs: {election-timeout: '5000'}}}", want: "note: etcd-timeouts"},
+		{
+			name:   "the VIP is a service's",
+			patch:  "cluster: {network: {serviceSubnets: [10.5.0.32/27]}}",
+			from14: document + "KubeNetworkConfig\nserviceSubnets: [10.5.0.32/27]\n",
+			want:   "error: vip-cluster-network",
+		},
+		{
+			name:   "the endpoint is one machine",
+			patch:  "cluster: {controlPlane: {endpoint: 'https://10.5.0.2:6443'}}",
+			from14: document + "KubeClusterConfig\nendpoint: https://10.5.0.2:6443\n",
+			want:   "note: endpoint-one-machine",
+		},
+		{
+			name:   "the endpoint has no port",
+			patch:  "cluster: {controlPlane: {endpoint: 'https://10.5.0.50'}}",
+			from14: document + "KubeClusterConfig\nendpoint: https://10.5.0.50\n",
+			want:   "error: endpoint-reached",
+		},
 	} {
 		for release := oldest; release <= newest; release++ {
 			patches := []string{legacyVIP}
@@ -98,7 +139,10 @@ func TestGeneratedConfigsOfEachRelease(t *testing.T) {
 		}
 	}
 	for release := oldest; release <= newest; release++ {
-		all := files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane), "worker.yaml": genConfig(t, release, talos.TypeWorker)}
+		all := files{
+			"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane),
+			"worker.yaml":       genConfig(t, release, talos.TypeWorker),
+		}
 		expectFindings(t, fmt.Sprintf("Talos 1.%d", release), all, nil)
 	}
 }
@@ -106,9 +150,18 @@ func TestGeneratedConfigsOfEachRelease(t *testing.T) {
 // TestJSONPatches checks that JSON patches are accepted up to Talos 1.11, as Talos does.
 func TestJSONPatches(t *testing.T) {
 	const patch = `[{"op":"add","path":"/machine/network/interfaces","value":[{"interface":"eth0","dhcp":true,"vip":{"ip":"10.5.0.50"}}]}]`
-	for release, want := range map[int][]string{11: nil, 12: {"patch-0.yaml:1:1: error: invalid"}, 14: {"patch-0.yaml:1:1: error: invalid"}} {
+	for release, want := range map[int][]string{
+		11: nil,
+		12: {"patch-0.yaml:1:1: error: invalid"},
+		14: {"patch-0.yaml:1:1: error: invalid"},
+	} {
 		_, result := lintAndFormat(t, files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane)}, patch)
-		expectFindings(t, fmt.Sprintf("Talos 1.%d", release), files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane)}, []string{patch}, want...)
+		expectFindings(t,
+			fmt.Sprintf("Talos 1.%d", release),
+			files{"controlplane.yaml": genConfig(t, release, talos.TypeControlPlane)},
+			[]string{patch},
+			want...,
+		)
 		if !slices.Equal(result.VIPs, []string{"10.5.0.50"}) {
 			t.Errorf("Talos 1.%d: the VIPs are %q; want 10.5.0.50", release, result.VIPs)
 		}
@@ -151,15 +204,27 @@ func TestTalos114Documents(t *testing.T) {
 		header  = "---\napiVersion: v1alpha1\nkind: "
 		volume  = "VolumeConfig\nprovisioning: {maxSize: 8GB}\nname: "
 	)
-	whole := replaceText(controlPlane("cp-1", 2), "  type:", "  ca: {crt: op://talos/crt}\n  install: {disk: /dev/sda, image: 'x/installer:v1.14.1'}\n  type:")
+	whole := replaceText(
+		controlPlane("cp-1", 2),
+		"  type:",
+		"  ca: {crt: op://talos/crt}\n  install: {disk: /dev/sda, image: 'x/installer:v1.14.1'}\n  type:",
+	)
 	for _, tt := range []struct {
 		name, text string
 		want       []string
 	}{
 		{name: "etcd volume", text: whole + header + volume + "ETCD"},
 		{name: "unknown volume", text: whole + header + volume + "DATA", want: []string{"cp.yaml:14: error: invalid"}},
-		{name: "misspelled key", text: release + header + "KubeClusterConfig\nendpiont: https://10.5.0.50:6443", want: []string{"cp.yaml:5: error: invalid"}},
-		{name: "misspelled key in a list", text: release + header + "VethConfig\naddresses: [{addrexs: 10.5.0.2/24}]", want: []string{"cp.yaml:5: error: invalid"}},
+		{
+			name: "misspelled key",
+			text: release + header + "KubeClusterConfig\nendpiont: https://10.5.0.50:6443",
+			want: []string{"cp.yaml:5: error: invalid"},
+		},
+		{
+			name: "misspelled key in a list",
+			text: release + header + "VethConfig\naddresses: [{addrexs: 10.5.0.2/24}]",
+			want: []string{"cp.yaml:5: error: invalid"},
+		},
 		{name: "free-form mapping", text: release + header + "KubeletConfig\nconfig: {maxPods: 200}"},
 		{name: "deleted document", text: release + header + "KubeProxyConfig\n$patch: delete"},
 	} {

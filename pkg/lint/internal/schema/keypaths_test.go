@@ -8,14 +8,23 @@ import (
 )
 
 func TestSuggestsCorrectKeyName(t *testing.T) {
-	schemas := map[string]*tree.Node{"": {}, "LinkConfig": tree.Mapping(tree.Null, "apiVersion", tree.Scalar(tree.Null, "v1alpha1"), "kind", tree.Scalar(tree.Null, "LinkConfig"))}
+	schemas := map[string]*tree.Node{
+		"": {},
+		"LinkConfig": tree.Mapping(
+			tree.Null,
+			"apiVersion",
+			tree.Scalar(tree.Null, "v1alpha1"),
+			"kind",
+			tree.Scalar(tree.Null, "LinkConfig"),
+		),
+	}
 	for _, tt := range []struct{ kind, place, key, want string }{
-		{"", "machine.network.interfaces[]", "vips", "vip"},
-		{"", "machine.network.interfaces[].vlans[]", "VIP", "vip"},
-		{"", "machine.network.interfaces[]", "interfaxe", "interface"}, // its parent's name begins alike
-		{"LinkConfig", "addresses[]", "addrexs", "address"},
-		{"", "machine.network.interfaces[]", "colour", ""},
-		{"", "machine", "interfaxe", ""},
+		{kind: "", place: "machine.network.interfaces[]", key: "vips", want: "vip"},
+		{kind: "", place: "machine.network.interfaces[].vlans[]", key: "VIP", want: "vip"},
+		{kind: "", place: "machine.network.interfaces[]", key: "interfaxe", want: "interface"}, // its parent's name begins alike
+		{kind: "LinkConfig", place: "addresses[]", key: "addrexs", want: "address"},
+		{kind: "", place: "machine.network.interfaces[]", key: "colour", want: ""},
+		{kind: "", place: "machine", key: "interfaxe", want: ""},
 	} {
 		if got := typo.Closest(tt.key, ListKeys(LookupPathType(Lookup(schemas[tt.kind]), tt.place))); got != tt.want {
 			t.Errorf("%s %s.%s: got %q, want %q", tt.kind, tt.place, tt.key, got, tt.want)

@@ -25,8 +25,14 @@ func node(y *yaml.Node) *tree.Node {
 func TestFind(t *testing.T) {
 	vip := netip.MustParseAddr("10.40.0.10")
 	for _, tt := range []struct{ text, pool string }{
-		{"{kind: CiliumLoadBalancerIPPool, metadata: {name: lan}, spec: {blocks: [{cidr: 10.9.0.0/24}, {cidr: 10.40.0.0/24}]}}", "Cilium pool lan"},
-		{"{kind: CiliumLoadBalancerIPPool, metadata: {name: lan}, spec: {disabled: false, serviceSelector: {}, blocks: [{start: 10.40.0.5, stop: 10.40.0.10}]}}", "Cilium pool lan"},
+		{
+			"{kind: CiliumLoadBalancerIPPool, metadata: {name: lan}, spec: {blocks: [{cidr: 10.9.0.0/24}, {cidr: 10.40.0.0/24}]}}",
+			"Cilium pool lan",
+		},
+		{
+			"{kind: CiliumLoadBalancerIPPool, metadata: {name: lan}, spec: {disabled: false, serviceSelector: {}, blocks: [{start: 10.40.0.5, stop: 10.40.0.10}]}}",
+			"Cilium pool lan",
+		},
 		{"{kind: CiliumLoadBalancerIPPool, metadata: {name: lan}, spec: {blocks: [{start: 10.40.0.10}]}}", "Cilium pool lan"},
 		{"{kind: CiliumLoadBalancerIPPool, spec: {blocks: [{start: 10.40.0.11, stop: 10.40.0.20}]}}", "none"},
 		{"{kind: CiliumLoadBalancerIPPool, spec: {blocks: [{}, 1, null]}}", "none"},
@@ -40,7 +46,10 @@ func TestFind(t *testing.T) {
 		{"{kind: IPAddressPool, spec: {autoAssign: false, addresses: [10.40.0.0/28]}}", "none"},
 		{"{kind: IPAddressPool, spec: {serviceAllocation: {namespaces: [dns]}, addresses: [10.40.0.0/28]}}", "none"},
 
-		{"{kind: ConfigMap, metadata: {name: kubevip}, data: {range-global: \"10.9.0.1-10.9.0.2,10.40.0.10-10.40.0.12\"}}", "kube-vip pool range-global"},
+		{
+			"{kind: ConfigMap, metadata: {name: kubevip}, data: {range-global: \"10.9.0.1-10.9.0.2,10.40.0.10-10.40.0.12\"}}",
+			"kube-vip pool range-global",
+		},
 		{"{kind: ConfigMap, metadata: {name: kubevip}, data: {cidr-dns: 10.40.0.8/29}}", "kube-vip pool cidr-dns"},
 		{"{kind: ConfigMap, metadata: {name: other}, data: {cidr-dns: 10.40.0.8/29}}", "none"},
 
