@@ -52,41 +52,83 @@ func TestDigest(t *testing.T) {
 		log    string
 		want   []string
 	}{
-		{"numbers and addresses", etcd,
-			etcdLine(1, "warn", "slow fdatasync", `,"took":"1.2s"`) + etcdLine(2, "info", "compacted", "") + etcdLine(3, "warn", "slow fdatasync", `,"took":"6s"`) +
+		{
+			name:   "numbers and addresses",
+			source: etcd,
+			log: etcdLine(1, "warn", "slow fdatasync", `,"took":"1.2s"`) + etcdLine(2, "info", "compacted", "") +
+				etcdLine(3, "warn", "slow fdatasync", `,"took":"6s"`) +
 				etcdLine(4, "warn", "probe", `,"error":"dial tcp 10.0.0.1:2380: connect: no route to host"`) +
 				etcdLine(5, "warn", "probe", `,"error":"dial tcp [fd00::a]:2380: connect: no route to host"`),
-			[]string{"2x warning slow fdatasync (took=6s)", "2x warning probe: dial tcp [fd00::a]:2380: connect: no route to host [secondary]"}},
-		{"an orderly etcd restart after a failed start", etcd,
-			etcdLine(1, "info", etcdStopping, "") + etcdLine(1, "error", "serving failed", "") +
+			want: []string{
+				"2x warning slow fdatasync (took=6s)",
+				"2x warning probe: dial tcp [fd00::a]:2380: connect: no route to host [secondary]",
+			},
+		},
+		{
+			name:   "an orderly etcd restart after a failed start",
+			source: etcd,
+			log: etcdLine(1, "info", etcdStopping, "") + etcdLine(1, "error", "serving failed", "") +
 				etcdLine(5, "info", EtcdStarting, "") + etcdLine(5, "fatal", "failed to open WAL", "") +
-				etcdLine(9, "info", EtcdStarting, "") + etcdLine(9, "warn", "simple token is not cryptographically signed", "") + etcdLine(10, "info", EtcdReady, ""),
-			[]string{"1x fatal failed to open WAL"}},
-		{"kernel levels and dumps", kernel,
-			kernelLine(1, "info", "eth0: renamed from tmp1") + kernelLine(2, "info", "igb eth0: NIC Link is Down") + kernelLine(3, "err", "ata1.00: exception Emask 0x0") +
-				kernelLine(4, "warning", "Call Trace:") + kernelLine(4, "warning", " do_page_fault_error+0x1/0x2") + kernelLine(4, "warning", "RAX: ffffffffffffffda RBX: 0") +
-				kernelLine(5, "warning", "nf_conntrack: table full, dropping packet") + kernelLine(6, "info", "mce: [Hardware Error]: Machine check events logged"),
-			[]string{
+				etcdLine(9, "info", EtcdStarting, "") + etcdLine(9, "warn", "simple token is not cryptographically signed", "") +
+				etcdLine(10, "info", EtcdReady, ""),
+			want: []string{"1x fatal failed to open WAL"},
+		},
+		{
+			name:   "kernel levels and dumps",
+			source: kernel,
+			log: kernelLine(1, "info", "eth0: renamed from tmp1") + kernelLine(2, "info", "igb eth0: NIC Link is Down") +
+				kernelLine(3, "err", "ata1.00: exception Emask 0x0") +
+				kernelLine(4, "warning", "Call Trace:") + kernelLine(4, "warning", " do_page_fault_error+0x1/0x2") +
+				kernelLine(4, "warning", "RAX: ffffffffffffffda RBX: 0") +
+				kernelLine(5, "warning", "nf_conntrack: table full, dropping packet") +
+				kernelLine(6, "info", "mce: [Hardware Error]: Machine check events logged"),
+			want: []string{
 				"1x warning igb eth0: NIC Link is Down", "1x error ata1.00: exception Emask 0x0",
 				"1x warning nf_conntrack: table full, dropping packet", "1x error mce: [Hardware Error]: Machine check events logged",
-			}},
-		{"Talos messages", kernel,
-			talosLine(1, `rendered new static pod {"id": "failover"}`) +
-				talosLine(2, `volume status {"component": "controller-runtime", "volume": "STATE", "error": "wrong \"key\"\n\ngoroutine 1`) +
-				talosLine(3, "task writeUserFiles (1/1): failed:") + "user: warning: [" + formatTimestamp(3) + "]:  read-only file system\n" + talosLine(3, "boot sequence: failed"),
-			[]string{
+			},
+		},
+		{
+			name:   "Talos messages",
+			source: kernel,
+			log: talosLine(1, `rendered new static pod {"id": "failover"}`) +
+				talosLine(2,
+					`volume status {"component": "controller-runtime", "volume": "STATE", "error": "wrong \"key\"\n\ngoroutine 1`,
+				) +
+				talosLine(3, "task writeUserFiles (1/1): failed:") + "user: warning: [" + formatTimestamp(3) +
+				"]:  read-only file system\n" +
+				talosLine(3, "boot sequence: failed"),
+			want: []string{
 				`1x error [talos] volume status: wrong "key" (volume=STATE)`,
-				"1x fatal [talos] task writeUserFiles (1/1): failed: read-only file system", "1x error [talos] boot sequence: failed [secondary]",
-			}},
-		{"the slowest operation", etcd,
-			etcdLine(1, "warn", "slow fdatasync", `,"took":"6s"`) + etcdLine(2, "warn", "slow fdatasync", `,"took":"1.2s"`),
-			[]string{"2x warning slow fdatasync (took=6s)"}},
-		{"usage text", etcd, "bad flag -x\nUsage:\n  --strict  fail on error\n", []string{"1x fatal bad flag -x"}},
-		{"a panic", etcd, "panic: page 3 already freed\n\ngoroutine 1 [running]:\npanic({0x1})\n", []string{"1x fatal panic: page 3 already freed"}},
-		{"plain text before an exit", Source{Name: "ext-a", HasExited: true}, "starting\nlicense expired\n\n", []string{"1x error license expired"}},
-		{"a recovered program", Source{Name: "kube-scheduler", RecoveredAt: bootTime.Add(time.Minute)},
-			formatTimestamp(50) + " stderr F E1201 03:00:50.000000 1 a.go:1] bad \x1b[31mprofile\a\n" + formatTimestamp(70) + " stderr F E1201 03:01:10.000000 1 a.go:1] routine\n",
-			[]string{"1x error bad profile\uFFFD"}},
+				"1x fatal [talos] task writeUserFiles (1/1): failed: read-only file system",
+				"1x error [talos] boot sequence: failed [secondary]",
+			},
+		},
+		{
+			name:   "the slowest operation",
+			source: etcd,
+			log:    etcdLine(1, "warn", "slow fdatasync", `,"took":"6s"`) + etcdLine(2, "warn", "slow fdatasync", `,"took":"1.2s"`),
+			want:   []string{"2x warning slow fdatasync (took=6s)"},
+		},
+		{name: "usage text", source: etcd, log: "bad flag -x\nUsage:\n  --strict  fail on error\n", want: []string{"1x fatal bad flag -x"}},
+		{
+			name:   "a panic",
+			source: etcd,
+			log:    "panic: page 3 already freed\n\ngoroutine 1 [running]:\npanic({0x1})\n",
+			want:   []string{"1x fatal panic: page 3 already freed"},
+		},
+		{
+			name:   "plain text before an exit",
+			source: Source{Name: "ext-a", HasExited: true},
+			log:    "starting\nlicense expired\n\n",
+			want:   []string{"1x error license expired"},
+		},
+		{
+			name:   "a recovered program",
+			source: Source{Name: "kube-scheduler", RecoveredAt: bootTime.Add(time.Minute)},
+			log: formatTimestamp(50) + " stderr F E1201 03:00:50.000000 1 a.go:1] bad \x1b[31mprofile\a\n" + formatTimestamp(70) +
+				" stderr F E1201 03:01:10.000000 1 a.go:1] routine\n",
+			want: []string{"1x error bad profile\uFFFD"},
+		},
 	} {
 		if got := describeGroups(Digest(tt.source, tt.log)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s:\ngot  %q\nwant %q", tt.name, got, tt.want)
@@ -187,7 +229,9 @@ func TestDigestIsBounded(t *testing.T) {
 	for i := range 2 * maxParsedGroups {
 		log += etcdLine(100*i, "warn", "message "+strings.Repeat("o", i+1), "") + etcdLine(100*i, "error", "repeated", "")
 	}
-	snap := &cluster.Snapshot{Nodes: []cluster.Node{{Reachable: cluster.Got(true), Digests: []cluster.LogDigest{Digest(Source{Name: "etcd"}, log)}}}}
+	snap := &cluster.Snapshot{
+		Nodes: []cluster.Node{{Reachable: cluster.Got(true), Digests: []cluster.LogDigest{Digest(Source{Name: "etcd"}, log)}}},
+	}
 	DropNoise(snap)
 	d := snap.Nodes[0].Digests[0]
 	if len(d.Groups) != maxGroups || d.Omitted != 2*maxParsedGroups+2-maxGroups || d.Groups[0].Line != "the oldest message" {
@@ -210,25 +254,61 @@ func TestDropNoise(t *testing.T) {
 	const ready, noNodeIP = "machine is running and ready", "no suitable node IP found"
 	booting := kernelLine(0, "err", "ACPI Error") + talosLine(20, "pull failed")
 	booted := booting + talosLine(200, ready)
-	peerDown := etcdLine(hour-400, "warn", "slow fdatasync", "") + etcdLine(hour-300, "warn", "probe", refused) + etcdLine(hour+50, "warn", "stream closed", "")
+	peerDown := etcdLine(hour-400, "warn", "slow fdatasync", "") + etcdLine(hour-300, "warn", "probe", refused) +
+		etcdLine(hour+50, "warn", "stream closed", "")
 	for _, tt := range []struct {
 		name  string
 		nodes []cluster.Node
 		want  []string // the groups of the first node
 	}{
-		{"a healthy start", []cluster.Node{newNode(0, true, booted, etcdLine(230, "warn", "stream closed", ""))}, nil},
-		{"never ready", []cluster.Node{newNode(0, false, booting, "")}, []string{"1x error ACPI Error", "1x error [talos] pull failed"}},
-		{"a failure right after the start", []cluster.Node{newNode(0, false, booted+talosLine(210, "mount failed"), "")}, []string{"1x error [talos] mount failed"}},
-		{"no node IP during the start", []cluster.Node{newNode(0, false, talosLine(5, noNodeIP)+booted, "")}, nil},
-		{"no node IP after the start", []cluster.Node{newNode(0, false, booted+talosLine(hour, noNodeIP), "")},
-			[]string{"1x warning [talos] " + noNodeIP}},
-		{"a message that recurs", []cluster.Node{newNode(0, true, booted+talosLine(hour, "pull failed"), "")}, []string{"1x error [talos] pull failed"}},
-		{"kernel faults", []cluster.Node{newNode(0, true, kernelLine(0, "err", "I/O error, dev sda")+booted+kernelLine(210, "err", "Out of memory"), "")},
-			[]string{"1x error I/O error, dev sda", "1x error Out of memory"}},
-		{"a recovery in a wrapped log", []cluster.Node{newNode(0, true, talosLine(hour, "mount failed")+talosLine(hour+9, ready), "")}, []string{"1x error [talos] mount failed"}},
-		{"a peer rebooted", []cluster.Node{newNode(0, true, booted, peerDown), newNode(hour, true, talosLine(hour+30, ready), "")}, []string{"1x warning slow fdatasync"}},
-		{"a peer did not recover", []cluster.Node{newNode(0, true, booted, peerDown), newNode(hour, false, "", "")},
-			[]string{"1x warning slow fdatasync", "1x warning probe: dial tcp 10.0.0.2:2380: connect: connection refused [secondary]", "1x warning stream closed"}},
+		{name: "a healthy start", nodes: []cluster.Node{newNode(0, true, booted, etcdLine(230, "warn", "stream closed", ""))}, want: nil},
+		{
+			name:  "never ready",
+			nodes: []cluster.Node{newNode(0, false, booting, "")},
+			want:  []string{"1x error ACPI Error", "1x error [talos] pull failed"},
+		},
+		{
+			name:  "a failure right after the start",
+			nodes: []cluster.Node{newNode(0, false, booted+talosLine(210, "mount failed"), "")},
+			want:  []string{"1x error [talos] mount failed"},
+		},
+		{name: "no node IP during the start", nodes: []cluster.Node{newNode(0, false, talosLine(5, noNodeIP)+booted, "")}, want: nil},
+		{
+			name:  "no node IP after the start",
+			nodes: []cluster.Node{newNode(0, false, booted+talosLine(hour, noNodeIP), "")},
+			want:  []string{"1x warning [talos] " + noNodeIP},
+		},
+		{
+			name:  "a message that recurs",
+			nodes: []cluster.Node{newNode(0, true, booted+talosLine(hour, "pull failed"), "")},
+			want:  []string{"1x error [talos] pull failed"},
+		},
+		{
+			name: "kernel faults",
+			nodes: []cluster.Node{
+				newNode(0, true, kernelLine(0, "err", "I/O error, dev sda")+booted+kernelLine(210, "err", "Out of memory"), ""),
+			},
+			want: []string{"1x error I/O error, dev sda", "1x error Out of memory"},
+		},
+		{
+			name:  "a recovery in a wrapped log",
+			nodes: []cluster.Node{newNode(0, true, talosLine(hour, "mount failed")+talosLine(hour+9, ready), "")},
+			want:  []string{"1x error [talos] mount failed"},
+		},
+		{
+			name:  "a peer rebooted",
+			nodes: []cluster.Node{newNode(0, true, booted, peerDown), newNode(hour, true, talosLine(hour+30, ready), "")},
+			want:  []string{"1x warning slow fdatasync"},
+		},
+		{
+			name:  "a peer did not recover",
+			nodes: []cluster.Node{newNode(0, true, booted, peerDown), newNode(hour, false, "", "")},
+			want: []string{
+				"1x warning slow fdatasync",
+				"1x warning probe: dial tcp 10.0.0.2:2380: connect: connection refused [secondary]",
+				"1x warning stream closed",
+			},
+		},
 	} {
 		DropNoise(&cluster.Snapshot{Nodes: tt.nodes})
 		if got := describeGroups(tt.nodes[0].Digests...); !slices.Equal(got, tt.want) {

@@ -13,22 +13,84 @@ func TestExitReason(t *testing.T) {
 	for _, tt := range []struct {
 		name, log, want string
 	}{
-		{"unknown etcd flag followed by usage text", "flag provided but not defined: -listen-metrics-url\nUsage:\n  etcd [flags]\n    Start an etcd server.\n", "flag provided but not defined: -listen-metrics-url"},
-		{"panic with a stack trace", "panic: assertion failed: Page expected to be: 874, but self identifies as 0\n\ngoroutine 1 [running]:\nmain.main()\n\t/etcd/main.go:12 +0x1\n", "panic: assertion failed: Page expected to be: 874, but self identifies as 0"},
-		{"fatal JSON entry followed by a warning", `{"level":"fatal","msg":"failed to open WAL","error":"permission denied"}` + "\n" + `{"level":"warn","msg":"closing"}` + "\n", "failed to open WAL: permission denied"},
-		{"removed member logs only a warning", `{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}` + "\n" + `{"level":"error","msg":"rejected message"}` + "\n",
-			"server error: the member has been permanently removed from the cluster"},
-		{"SIGBUS from an unreadable disk page", "unexpected fault address 0x7f2b\nfatal error: fault\n[signal SIGBUS: bus error code=0x2 addr=0x7f2b pc=0x8f]\n\ngoroutine 1 [running]:\nmain.main()\n", "[signal SIGBUS: bus error code=0x2 addr=0x7f2b pc=0x8f]"},
-		{"the first of two fatal errors", "Error: invalid authentication config: no such file\nError: exiting\n", "invalid authentication config: no such file"},
-		{"container runtime and klog headers", runtime + `E1201 05:14:46.761948       1 run.go:72] "command failed" err="unrecognized feature gate: UserNamespaces"` + "\n", "unrecognized feature gate: UserNamespaces"},
-		{"an error outranks warnings", "W1201 05:14:46.000000 1 a.go:1] deprecated flag\nE1201 05:14:46.000000 1 b.go:1] no such file\nW1201 05:14:47.000000 1 a.go:1] deprecated flag\n", "no such file"},
-		{"errors before etcd became ready are ignored", `{"level":"error","msg":"no leader"}` + "\n" + `{"level":"info","msg":"ready to serve client requests"}` + "\n", ""},
-		{"only secondary errors", "E1201 05:14:46.000000 1 a.go:1] dial tcp 127.0.0.1:2379: connect: connection refused\nE1201 05:14:47.000000 1 b.go:1] leaderelection lost\n", ""},
-		{"a line with a secret", "Error: cannot log in with token=abc\n", "cannot log in with token=[redacted]"},
-		{"colors and control characters", "Error: \x1b[31mno such\x07 file\x1b[0m\n", "no such\uFFFD file"},
-		{"log format of etcd before 3.5", "2026-12-01 16:59:59.776094 C | etcdmain: invalid value \"8G\" for ETCD_QUOTA_BACKEND_BYTES\n", `invalid value "8G" for ETCD_QUOTA_BACKEND_BYTES`},
-		{"logfmt", `time="2026-12-01T09:40:50Z" level=fatal msg="failed to start" error="bad \"hosts.toml\""` + "\n", `failed to start: bad "hosts.toml"`},
-		{"empty log", "", ""},
+		{
+			name: "unknown etcd flag followed by usage text",
+			log:  "flag provided but not defined: -listen-metrics-url\nUsage:\n  etcd [flags]\n    Start an etcd server.\n",
+			want: "flag provided but not defined: -listen-metrics-url",
+		},
+		{
+			name: "panic with a stack trace",
+			log: "panic: assertion failed: Page expected to be: 874, but self identifies as 0\n" +
+				"\n" +
+				"goroutine 1 [running]:\n" +
+				"main.main()\n" +
+				"\t/etcd/main.go:12 +0x1\n",
+			want: "panic: assertion failed: Page expected to be: 874, but self identifies as 0",
+		},
+		{
+			name: "fatal JSON entry followed by a warning",
+			log: `{"level":"fatal","msg":"failed to open WAL","error":"permission denied"}` + "\n" +
+				`{"level":"warn","msg":"closing"}` + "\n",
+			want: "failed to open WAL: permission denied",
+		},
+		{
+			name: "removed member logs only a warning",
+			log: `{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}` + "\n" +
+				`{"level":"error","msg":"rejected message"}` + "\n",
+			want: "server error: the member has been permanently removed from the cluster",
+		},
+		{
+			name: "SIGBUS from an unreadable disk page",
+			log: "unexpected fault address 0x7f2b\n" +
+				"fatal error: fault\n" +
+				"[signal SIGBUS: bus error code=0x2 addr=0x7f2b pc=0x8f]\n" +
+				"\n" +
+				"goroutine 1 [running]:\n" +
+				"main.main()\n",
+			want: "[signal SIGBUS: bus error code=0x2 addr=0x7f2b pc=0x8f]",
+		},
+		{
+			name: "the first of two fatal errors",
+			log:  "Error: invalid authentication config: no such file\nError: exiting\n",
+			want: "invalid authentication config: no such file",
+		},
+		{
+			name: "container runtime and klog headers",
+			log: runtime +
+				`E1201 05:14:46.761948       1 run.go:72] "command failed" err="unrecognized feature gate: UserNamespaces"` + "\n",
+			want: "unrecognized feature gate: UserNamespaces",
+		},
+		{
+			name: "an error outranks warnings",
+			log: "W1201 05:14:46.000000 1 a.go:1] deprecated flag\n" +
+				"E1201 05:14:46.000000 1 b.go:1] no such file\n" +
+				"W1201 05:14:47.000000 1 a.go:1] deprecated flag\n",
+			want: "no such file",
+		},
+		{
+			name: "errors before etcd became ready are ignored",
+			log:  `{"level":"error","msg":"no leader"}` + "\n" + `{"level":"info","msg":"ready to serve client requests"}` + "\n",
+			want: "",
+		},
+		{
+			name: "only secondary errors",
+			log: "E1201 05:14:46.000000 1 a.go:1] dial tcp 127.0.0.1:2379: connect: connection refused\n" +
+				"E1201 05:14:47.000000 1 b.go:1] leaderelection lost\n",
+			want: "",
+		},
+		{name: "a line with a secret", log: "Error: cannot log in with token=abc\n", want: "cannot log in with token=[redacted]"},
+		{name: "colors and control characters", log: "Error: \x1b[31mno such\x07 file\x1b[0m\n", want: "no such\uFFFD file"},
+		{
+			name: "log format of etcd before 3.5",
+			log:  "2026-12-01 16:59:59.776094 C | etcdmain: invalid value \"8G\" for ETCD_QUOTA_BACKEND_BYTES\n",
+			want: `invalid value "8G" for ETCD_QUOTA_BACKEND_BYTES`,
+		},
+		{
+			name: "logfmt",
+			log:  `time="2026-12-01T09:40:50Z" level=fatal msg="failed to start" error="bad \"hosts.toml\""` + "\n",
+			want: `failed to start: bad "hosts.toml"`,
+		},
+		{name: "empty log", log: "", want: ""},
 	} {
 		if got, _ := ExitReason(tt.log); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)

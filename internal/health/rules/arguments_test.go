@@ -23,7 +23,10 @@ func TestEtcdArgumentManagedByTalosIsReported(t *testing.T) {
 }
 
 func TestDeprecatedEtcdFlagsHaveOneFixPerNode(t *testing.T) {
-	a := checks.Assess(snap.Healthy(3, snap.SetEtcdArgument(1, "experimental-corrupt-check-time"), snap.SetEtcdArgument(2, "experimental-enable-lease-checkpoint")))
+	a := checks.Assess(snap.Healthy(3,
+		snap.SetEtcdArgument(1, "experimental-corrupt-check-time"),
+		snap.SetEtcdArgument(2, "experimental-enable-lease-checkpoint"),
+	))
 	var got []string
 	for _, p := range a.Problems(a.Run(checks.All())) {
 		for _, step := range p.Do {

@@ -35,19 +35,60 @@ func TestNodeResourceProblems(t *testing.T) {
 		snapshot *cluster.Snapshot
 		want     string // the severity and check of each root cause
 	}{
-		{"overlap on all nodes", snap.Healthy(3, snap.ForEachNode(noAddress), snap.ForEachNode(snap.AddressOverlap), snap.ReleaseVIP(), snap.VIPUnreachable), "fail talos-diagnostics"},
-		{"overlap on a running node", snap.Healthy(3, snap.AddressOverlap(2)), "warn talos-diagnostics"},
-		{"a diagnostic does not hide a stopped etcd", snap.Healthy(3, snap.AddDiagnostic(2, "future", "a new problem"), snap.EtcdStopped(2)), "fail etcd-voters-healthy, warn talos-diagnostics"},
-		{"pending CSR", snap.Healthy(3, snap.AddDiagnostic(2, "kubelet-csr", "CSR is not approved", "pending CSRs: csr-1")), "warn talos-diagnostics"},
-		{"EPHEMERAL did not grow", snap.Healthy(3, snap.ForEachNode(smallPartition)), "fail disk-space"},
-		{"a user volume fills the rest of the disk", snap.Healthy(3, smallPartition(2), snap.EditNode(2, func(n *cluster.Node) {
-			n.Volumes.Value = append(n.Volumes.Value, cluster.Volume{ID: "u-data", Phase: "ready", Disk: "/dev/sda", Size: 97 << 30})
-		})), "fail disk-space"},
-		{"a full disk explains a stopped etcd", snap.Healthy(3, snap.SetEphemeralSpace(2, 100_000, 1), snap.EtcdStopped(2), etcdFailed), "fail disk-space"},
-		{"a nearly full disk does not explain a stopped etcd", snap.Healthy(3, snap.SetEphemeralSpace(2, 100_000, 5000), snap.EtcdStopped(2)), "fail disk-space, fail etcd-voters-healthy"},
-		{"a full EPHEMERAL does not explain a stopped etcd that has its own partition", snap.Healthy(3, snap.SetEphemeralSpace(2, 100_000, 1), snap.AddEtcdPartition(2, 8000, 7000), snap.EtcdStopped(2)), "fail disk-space, fail etcd-voters-healthy"},
-		{"EPHEMERAL is locked", snap.Healthy(3, noAddress(2), snap.FailedVolume(2, "EPHEMERAL", "no handlers available to get encryption keys from")), "fail talos-volumes"},
-		{"a user volume does not hide a stopped etcd", snap.Healthy(3, snap.FailedVolume(2, "u-data", "no disks matched"), snap.EtcdStopped(2)), "fail etcd-voters-healthy, warn talos-volumes"},
+		{
+			name: "overlap on all nodes",
+			snapshot: snap.Healthy(3,
+				snap.ForEachNode(noAddress),
+				snap.ForEachNode(snap.AddressOverlap),
+				snap.ReleaseVIP(),
+				snap.VIPUnreachable,
+			),
+			want: "fail talos-diagnostics",
+		},
+		{name: "overlap on a running node", snapshot: snap.Healthy(3, snap.AddressOverlap(2)), want: "warn talos-diagnostics"},
+		{
+			name:     "a diagnostic does not hide a stopped etcd",
+			snapshot: snap.Healthy(3, snap.AddDiagnostic(2, "future", "a new problem"), snap.EtcdStopped(2)),
+			want:     "fail etcd-voters-healthy, warn talos-diagnostics",
+		},
+		{
+			name:     "pending CSR",
+			snapshot: snap.Healthy(3, snap.AddDiagnostic(2, "kubelet-csr", "CSR is not approved", "pending CSRs: csr-1")),
+			want:     "warn talos-diagnostics",
+		},
+		{name: "EPHEMERAL did not grow", snapshot: snap.Healthy(3, snap.ForEachNode(smallPartition)), want: "fail disk-space"},
+		{
+			name: "a user volume fills the rest of the disk",
+			snapshot: snap.Healthy(3, smallPartition(2), snap.EditNode(2, func(n *cluster.Node) {
+				n.Volumes.Value = append(n.Volumes.Value, cluster.Volume{ID: "u-data", Phase: "ready", Disk: "/dev/sda", Size: 97 << 30})
+			})),
+			want: "fail disk-space",
+		},
+		{
+			name:     "a full disk explains a stopped etcd",
+			snapshot: snap.Healthy(3, snap.SetEphemeralSpace(2, 100_000, 1), snap.EtcdStopped(2), etcdFailed),
+			want:     "fail disk-space",
+		},
+		{
+			name:     "a nearly full disk does not explain a stopped etcd",
+			snapshot: snap.Healthy(3, snap.SetEphemeralSpace(2, 100_000, 5000), snap.EtcdStopped(2)),
+			want:     "fail disk-space, fail etcd-voters-healthy",
+		},
+		{
+			name:     "a full EPHEMERAL does not explain a stopped etcd that has its own partition",
+			snapshot: snap.Healthy(3, snap.SetEphemeralSpace(2, 100_000, 1), snap.AddEtcdPartition(2, 8000, 7000), snap.EtcdStopped(2)),
+			want:     "fail disk-space, fail etcd-voters-healthy",
+		},
+		{
+			name:     "EPHEMERAL is locked",
+			snapshot: snap.Healthy(3, noAddress(2), snap.FailedVolume(2, "EPHEMERAL", "no handlers available to get encryption keys from")),
+			want:     "fail talos-volumes",
+		},
+		{
+			name:     "a user volume does not hide a stopped etcd",
+			snapshot: snap.Healthy(3, snap.FailedVolume(2, "u-data", "no disks matched"), snap.EtcdStopped(2)),
+			want:     "fail etcd-voters-healthy, warn talos-volumes",
+		},
 	} {
 		verifyStatements(t, tt.name, tt.snapshot)
 		text, problems := doctorOutput(tt.snapshot)
@@ -69,7 +110,14 @@ func TestNodeResourceProblems(t *testing.T) {
 }
 
 func TestUnavailableResourceFactsAreSkipped(t *testing.T) {
-	for _, reason := range []cluster.Reason{cluster.NotAsked, cluster.Unsupported, cluster.Unauthorized, cluster.Silent, cluster.Absent, cluster.Failed} {
+	for _, reason := range []cluster.Reason{
+		cluster.NotAsked,
+		cluster.Unsupported,
+		cluster.Unauthorized,
+		cluster.Silent,
+		cluster.Absent,
+		cluster.Failed,
+	} {
 		a := checks.Assess(snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
 			n.Diagnostics, n.Volumes = snap.Missing[[]cluster.Diagnostic](reason), snap.Missing[[]cluster.Volume](reason)
 			n.DiskUsage, n.Memory = snap.Missing[cluster.DiskUsage](reason), snap.Missing[cluster.Capacity](reason)
@@ -108,14 +156,46 @@ func TestDiskSpaceLimitsApplyToEachPartition(t *testing.T) {
 		want   checks.Status
 		volume string
 	}{
-		{"all have space", cluster.DiskUsage{Ephemeral: partition(50), Kubelet: partition(50), CRI: partition(50)}, checks.Pass, ""},
-		{"KUBELET is below the nodefs limit", cluster.DiskUsage{Ephemeral: partition(50), Kubelet: partition(9)}, checks.Fail, "KUBELET"},
-		{"KUBELET has no imagefs limit", cluster.DiskUsage{Ephemeral: partition(50), Kubelet: partition(12)}, checks.Pass, ""},
-		{"CRI is below the imagefs limit", cluster.DiskUsage{Ephemeral: partition(50), CRI: partition(12)}, checks.Warn, "CRI"},
-		{"CRI is nearly full", cluster.DiskUsage{Ephemeral: partition(50), CRI: partition(2)}, checks.Fail, "CRI"},
-		{"EPHEMERAL holds the images", cluster.DiskUsage{Ephemeral: partition(12), Kubelet: partition(50)}, checks.Warn, "EPHEMERAL"},
-		{"EPHEMERAL holds no images", cluster.DiskUsage{Ephemeral: partition(12), CRI: partition(50)}, checks.Pass, ""},
-		{"EPHEMERAL holds only etcd", cluster.DiskUsage{Ephemeral: partition(5), Kubelet: partition(50), CRI: partition(50)}, checks.Pass, ""},
+		{
+			name:  "all have space",
+			usage: cluster.DiskUsage{Ephemeral: partition(50), Kubelet: partition(50), CRI: partition(50)},
+			want:  checks.Pass,
+		},
+		{
+			name:   "KUBELET is below the nodefs limit",
+			usage:  cluster.DiskUsage{Ephemeral: partition(50), Kubelet: partition(9)},
+			want:   checks.Fail,
+			volume: "KUBELET",
+		},
+		{
+			name:  "KUBELET has no imagefs limit",
+			usage: cluster.DiskUsage{Ephemeral: partition(50), Kubelet: partition(12)},
+			want:  checks.Pass,
+		},
+		{
+			name:   "CRI is below the imagefs limit",
+			usage:  cluster.DiskUsage{Ephemeral: partition(50), CRI: partition(12)},
+			want:   checks.Warn,
+			volume: "CRI",
+		},
+		{
+			name:   "CRI is nearly full",
+			usage:  cluster.DiskUsage{Ephemeral: partition(50), CRI: partition(2)},
+			want:   checks.Fail,
+			volume: "CRI",
+		},
+		{
+			name:   "EPHEMERAL holds the images",
+			usage:  cluster.DiskUsage{Ephemeral: partition(12), Kubelet: partition(50)},
+			want:   checks.Warn,
+			volume: "EPHEMERAL",
+		},
+		{name: "EPHEMERAL holds no images", usage: cluster.DiskUsage{Ephemeral: partition(12), CRI: partition(50)}, want: checks.Pass},
+		{
+			name:  "EPHEMERAL holds only etcd",
+			usage: cluster.DiskUsage{Ephemeral: partition(5), Kubelet: partition(50), CRI: partition(50)},
+			want:  checks.Pass,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			got := runDoctor(snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) { n.DiskUsage = cluster.Got(tt.usage) })))
@@ -154,7 +234,11 @@ func TestFailingDiskIsOneProblem(t *testing.T) {
 	servicesFail := snap.EditNode(3, func(n *cluster.Node) {
 		n.Services.Value = []cluster.Service{
 			{ID: "cri", State: "Running", HealthKnown: true},
-			{ID: "etcd", State: "Waiting", Why: `Error running Containerd(etcd), going to restart forever: task "etcd" failed: exit code 2`},
+			{
+				ID:    "etcd",
+				State: "Waiting",
+				Why:   `Error running Containerd(etcd), going to restart forever: task "etcd" failed: exit code 2`,
+			},
 			{ID: "kubelet", State: "Running", HealthKnown: true},
 		}
 		n.Stage.Value = cluster.Stage{Stage: "running", Unmet: []string{"services: cri not healthy, etcd not running, kubelet not healthy"}}

@@ -16,7 +16,7 @@ import (
 // doctorCase is a cluster with the doctor's expected problems, in the format of formatProblems.
 type doctorCase struct {
 	name     string
-	s        *cluster.Snapshot
+	snapshot *cluster.Snapshot
 	problems string
 }
 
@@ -25,9 +25,9 @@ func expectProblems(t *testing.T, file string, list []doctorCase) {
 	t.Helper()
 	output := ""
 	for _, tt := range list {
-		verifyStatements(t, tt.name, tt.s)
-		a := checks.Assess(tt.s)
-		caseOutput, problems := doctorOutput(tt.s)
+		verifyStatements(t, tt.name, tt.snapshot)
+		a := checks.Assess(tt.snapshot)
+		caseOutput, problems := doctorOutput(tt.snapshot)
 		output += tt.name + "\n" + caseOutput
 		if got := formatProblems(problems); got != tt.problems {
 			t.Errorf("%s: problems are %s; want %s", tt.name, got, tt.problems)
@@ -38,7 +38,7 @@ func expectProblems(t *testing.T, file string, list []doctorCase) {
 			if p.What == "" || (p.Severity != string(checks.Note) && p.So == "") {
 				t.Errorf("%s: %+v; want a summary and an impact", tt.name, p)
 			}
-			for _, n := range tt.s.Nodes {
+			for _, n := range tt.snapshot.Nodes {
 				permission, _ := a.CanI(checks.Reboot, n.Name)
 				if strings.Contains(p.So, "etcd has no quorum") && (permission.Answer != checks.No || permission.Blockers[0].ID != checks.BlockerQuorum) {
 					t.Errorf("%s: can-i reboot %s = %+v; want no, because etcd has lost quorum", tt.name, n.Name, permission)
@@ -92,7 +92,9 @@ var rebootPattern = regexp.MustCompile(`^talosctl -n \S+ reboot`)
 const otherNodeMarker = "HARMS ANOTHER NODE"
 
 func disruptsOtherNode(s *cluster.Snapshot, p checks.Problem, do string) bool {
-	if !strings.HasPrefix(do, "talosctl -n ") || !disruptiveStepPattern.MatchString(do) || strings.Contains(do, "remove-member") || strings.Contains(do, "bootstrap") || strings.Contains(do, "db .") {
+	isDisruptive := strings.HasPrefix(do, "talosctl -n ") && disruptiveStepPattern.MatchString(do)
+	repairsEtcd := strings.Contains(do, "remove-member") || strings.Contains(do, "bootstrap") || strings.Contains(do, "db .")
+	if !isDisruptive || repairsEtcd {
 		return false
 	}
 	for _, addr := range strings.Split(strings.Fields(do)[2], ",") {

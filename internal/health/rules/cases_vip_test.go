@@ -47,16 +47,33 @@ func TestNoRebootIsAdvisedDuringHandover(t *testing.T) {
 // Without etcd quorum, the owner cannot renew its lease.
 func TestOwnerWithoutQuorum(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want string
+		name     string
+		snapshot *cluster.Snapshot
+		want     string
 	}{
-		{"two of three nodes are powered off", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.SetEtcdLeader(1, "")), "cp-1 will release 192.0.2.50 within 60s"},
-		{"two of three nodes are powered off, and the lease TTL is 5s", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.SetEtcdLeader(1, ""), func(s *cluster.Snapshot) { s.LeaseTTL = 5 }), "cp-1 will release 192.0.2.50 within 5s"},
-		{"one of three nodes is powered off", snap.Healthy(3, snap.PoweredOff(3)), ""},
-		{"two of three nodes are powered off, and the VIP has no owner", snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.SetEtcdLeader(1, ""), snap.ReleaseVIP()), ""},
+		{
+			name:     "two of three nodes are powered off",
+			snapshot: snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.SetEtcdLeader(1, "")),
+			want:     "cp-1 will release 192.0.2.50 within 60s",
+		},
+		{
+			name: "two of three nodes are powered off, and the lease TTL is 5s",
+			snapshot: snap.Healthy(3,
+				snap.PoweredOff(2),
+				snap.PoweredOff(3),
+				snap.SetEtcdLeader(1, ""),
+				func(s *cluster.Snapshot) { s.LeaseTTL = 5 },
+			),
+			want: "cp-1 will release 192.0.2.50 within 5s",
+		},
+		{name: "one of three nodes is powered off", snapshot: snap.Healthy(3, snap.PoweredOff(3)), want: ""},
+		{
+			name:     "two of three nodes are powered off, and the VIP has no owner",
+			snapshot: snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.SetEtcdLeader(1, ""), snap.ReleaseVIP()),
+			want:     "",
+		},
 	} {
-		v := checks.Assess(tt.s).VIPs[0]
+		v := checks.Assess(tt.snapshot).VIPs[0]
 		got := ""
 		for _, f := range v.Findings {
 			if f.Kind == vip.NoMajority {

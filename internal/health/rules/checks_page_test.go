@@ -23,8 +23,8 @@ import (
 
 // example is a cluster in which a check fails.
 type example struct {
-	check string
-	s     *cluster.Snapshot
+	check    string
+	snapshot *cluster.Snapshot
 }
 
 // examples returns the most common problems of each check, for docs/checks.md. Examples are optional.
@@ -48,10 +48,22 @@ func examples() []example {
 		{nodes.ReachableID, snap.Healthy(3, snap.PoweredOff(3), unreachable(3, cluster.Maintenance, "the node is in maintenance mode"))},
 		{nodes.ReachableID, snap.Healthy(3, snap.TalosAPIDown(3))},
 		{nodes.ReachableID, snap.Healthy(3, snap.TalosAPITimesOutDirectly(3))},
-		{nodes.ReachableID, snap.Healthy(3, snap.ForEachNode(func(i int) snap.Change { return unreachable(i, cluster.NoConnection, "no connection within 5s") }), snap.VIPUnreachable)},
+		{
+			nodes.ReachableID,
+			snap.Healthy(3,
+				snap.ForEachNode(func(i int) snap.Change { return unreachable(i, cluster.NoConnection, "no connection within 5s") }),
+				snap.VIPUnreachable,
+			),
+		},
 		{nodes.UpID, snap.Healthy(3, stage(3, "booting", "time: time is not synced"))},
 		{nodes.UpID, snap.Healthy(3, stage(3, "rebooting"), kubeletStops)},
-		{nodes.ReadyID, snap.Healthy(3, stage(2, "running", "nodeReady: cp-2 is not ready"), snap.EditNode(2, func(n *cluster.Node) { n.KubernetesReady = cluster.Got(false) }))},
+		{
+			nodes.ReadyID,
+			snap.Healthy(3,
+				stage(2, "running", "nodeReady: cp-2 is not ready"),
+				snap.EditNode(2, func(n *cluster.Node) { n.KubernetesReady = cluster.Got(false) }),
+			),
+		},
 		{nodes.ReadyID, snap.Healthy(3, snap.BlockedBoot(3))},
 		{nodes.DiagnosticsID, snap.Healthy(3, snap.AddressOverlap(2))},
 		{nodes.VolumesID, snap.Healthy(3, snap.FailedVolume(2, "u-data", "no disks matched for volume"))},
@@ -61,7 +73,10 @@ func examples() []example {
 		{nodes.HostnamesID, snap.Healthy(3, snap.SetHostname(3, "cp-1"))},
 		{nodes.ClocksID, snap.Healthy(3, snap.SetClockOffset(2, 90, 0))},
 		{nodes.TimeServersID, snap.Healthy(3, snap.ForEachNode(snap.NoTimeServer("192.0.2.9")))},
-		{nodes.EndpointsID, snap.Healthy(3, snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "k8s.example", Addresses: []netip.Addr{snap.TestVIP}}))},
+		{
+			nodes.EndpointsID,
+			snap.Healthy(3, snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "k8s.example", Addresses: []netip.Addr{snap.TestVIP}})),
+		},
 		{nodes.TalosconfigID, snap.Healthy(3, snap.TalosconfigExpiresIn(20))},
 
 		{vips.ConfiguredID, snap.Healthy(3, snap.SetConfiguredVIPs(3))},
@@ -75,36 +90,72 @@ func examples() []example {
 		{vips.OwnerID, snap.Healthy(3, snap.AddAddress(2, "192.0.2.50/32", "eth0"))},
 		{vips.SourcesID, snap.Healthy(3, snap.SetARPReplies(snap.MAC(1), snap.MAC(9)))},
 		{vips.SourcesID, snap.Healthy(3, snap.SetARPReplies(snap.MAC(2)))},
-		{vips.ResponseID, snap.Healthy(3, snap.SetVIPResponse(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"}))},
+		{
+			vips.ResponseID,
+			snap.Healthy(3, snap.SetVIPResponse(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"})),
+		},
 		{vips.ResponderID, snap.Healthy(3, snap.SetVIPResponse(snap.APIServerResponse(2, 200)))},
 		{vips.UsedID, snap.Healthy(3, snap.EndpointResolvesTo("192.0.2.2"))},
 		{vips.UsedID, snap.Healthy(3, snap.NoVIPs, snap.ExternalClusterEndpoint(404, "proxy.example"))},
-		{vips.UsedID, snap.Healthy(3, snap.ForEachNode(snap.RequiresAuthentication), snap.AddKubeconfig("https://192.0.2.50:6443", cluster.Endpoint{ServerName: "192.0.2.50", ClientExpires: snap.TestTime.AddDate(0, 0, -1)}))},
+		{
+			vips.UsedID,
+			snap.Healthy(3,
+				snap.ForEachNode(snap.RequiresAuthentication),
+				snap.AddKubeconfig(
+					"https://192.0.2.50:6443",
+					cluster.Endpoint{ServerName: "192.0.2.50", ClientExpires: snap.TestTime.AddDate(0, 0, -1)},
+				),
+			),
+		},
 		{vips.AgentsID, snap.Healthy(3, snap.SetAgentsRunning(true, true, false))},
 
 		{kubernetes.KubeletID, snap.Healthy(3, snap.KubeletWaiting(2, "Failed to pull image: not found"))},
 		{kubernetes.APIServerID, snap.Healthy(3, snap.SetNodeResponse(2, snap.APIServerResponse(2, 500)))},
 		{kubernetes.APIServerID, snap.Healthy(3, refuses, snap.SetAPIServerPodPhase(2, "Pending"))},
-		{kubernetes.CertificateNamesID, snap.Healthy(3, snap.EditVIP(func(v *cluster.VIP) { v.APIServer.Value.Certificate.Addresses = nil }))},
+		{
+			kubernetes.CertificateNamesID,
+			snap.Healthy(3, snap.EditVIP(func(v *cluster.VIP) { v.APIServer.Value.Certificate.Addresses = nil })),
+		},
 		{kubernetes.CertificateExpiryID, snap.Healthy(3, snap.CertificateExpiresIn(2, 3*24*time.Hour))},
 		{kubernetes.NodeIPID, snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) { n.NodeIPs.Value = []netip.Addr{snap.TestVIP} }))},
 
-		{etcd.BootstrappedID, snap.Healthy(3, snap.ForEachNode(snap.Leaderless), snap.ForEachNode(func(i int) snap.Change { return snap.NonMember(i, "Preparing") }), snap.SetDiscoveredNodeCount(3), snap.ReleaseVIP(), snap.VIPUnreachable)},
-		{etcd.ArgumentsID, snap.Healthy(3, snap.ForEachNode(func(i int) snap.Change { return snap.SetEtcdArgument(i, "enable-v2") }), snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosReleaseOnMetal(i, "v1.10.9") }))},
+		{
+			etcd.BootstrappedID,
+			snap.Healthy(3,
+				snap.ForEachNode(snap.Leaderless),
+				snap.ForEachNode(func(i int) snap.Change { return snap.NonMember(i, "Preparing") }),
+				snap.SetDiscoveredNodeCount(3),
+				snap.ReleaseVIP(),
+				snap.VIPUnreachable,
+			),
+		},
+		{
+			etcd.ArgumentsID,
+			snap.Healthy(3,
+				snap.ForEachNode(func(i int) snap.Change { return snap.SetEtcdArgument(i, "enable-v2") }),
+				snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosReleaseOnMetal(i, "v1.10.9") }),
+			),
+		},
 		{etcd.ArgumentsID, snap.Healthy(3, snap.SetEtcdArgumentOnAll("quota-backend-bytes", "8G"))},
 		{etcd.StaleMembersID, snap.Healthy(3, snap.AddStaleMember("192.0.2.33"))},
 		{etcd.LearnersID, snap.Healthy(4, snap.LearnerStuck(4))},
 		{etcd.LearnersID, snap.Healthy(3, snap.EditAllMemberLists(func(l []cluster.Member) []cluster.Member {
 			return append(l, cluster.Member{ID: "91049bd8137166f5", Learner: true})
 		}))},
-		{etcd.AlarmsID, snap.Healthy(3, snap.SetDatabaseSize(2, 2048), snap.SetDatabaseSizeInUse(2, 900), snap.RaiseAlarm("a2", "NOSPACE"))},
+		{
+			etcd.AlarmsID,
+			snap.Healthy(3, snap.SetDatabaseSize(2, 2048), snap.SetDatabaseSizeInUse(2, 900), snap.RaiseAlarm("a2", "NOSPACE")),
+		},
 		{etcd.AlarmsID, snap.Healthy(3, snap.SetDatabaseSize(2, 1800), snap.SetDatabaseSizeInUse(2, 900))},
 		{etcd.MemberListsID, snap.Healthy(3, snap.NonMember(3, "Waiting"), snap.EtcdError(3, snap.WasRemoved))},
 		{etcd.MemberListsID, snap.Healthy(3, snap.WaitingToJoin(3, 25*time.Minute))},
 		{etcd.PeerAddressesID, snap.Healthy(3, snap.WrongPeerAddress("198.51.100.", 2))},
 		{etcd.PeersID, snap.Healthy(3, snap.Partitioned(2, 3))},
 		{etcd.VotersID, snap.Healthy(3, snap.EtcdStopped(2), snap.EtcdError(2, "failed to commit tx: no space left on device"))},
-		{etcd.VotersID, snap.Healthy(3, snap.SetEtcdResponseTime(1, 0.01), snap.SetEtcdResponseTime(2, 2.3), snap.SetEtcdResponseTime(3, 0.01))},
+		{
+			etcd.VotersID,
+			snap.Healthy(3, snap.SetEtcdResponseTime(1, 0.01), snap.SetEtcdResponseTime(2, 2.3), snap.SetEtcdResponseTime(3, 0.01)),
+		},
 		{etcd.OddVotersID, snap.Healthy(4)},
 		{etcd.QuorumID, snap.Healthy(3, snap.EtcdStopped(3))},
 		{etcd.LeaderID, snap.Healthy(3, snap.Leaderless(3))},
@@ -150,7 +201,7 @@ func exampleRows(t *testing.T) map[string]string {
 	t.Helper()
 	rows := map[string]string{}
 	for _, e := range examples() {
-		d := rules.Diagnose(e.s)
+		d := rules.Diagnose(e.snapshot)
 		i := slices.IndexFunc(d.Symptoms(), func(f *diagnosis.Symptom) bool { return f.Check == e.check && f.Severity != diagnosis.Note })
 		if i < 0 {
 			t.Errorf("%s does not fail in its example %d", e.check, strings.Count(rows[e.check], "\n")+1)

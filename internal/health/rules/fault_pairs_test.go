@@ -35,121 +35,264 @@ func (f injectedFault) hides(other injectedFault) bool {
 }
 
 var injectedFaults = []injectedFault{
-	{"power outage", nodes.ReachableID, "node", func(s *cluster.Snapshot, n *cluster.Node) {
-		for i := range s.Nodes {
-			for j := range s.Nodes[i].Peers.Value {
-				if c := &s.Nodes[i].Peers.Value[j]; c.Remote.Addr() == n.Addr {
-					c.State = "SYN_SENT"
+	{
+		name:      "power outage",
+		check:     nodes.ReachableID,
+		component: "node",
+		inject: func(s *cluster.Snapshot, n *cluster.Node) {
+			for i := range s.Nodes {
+				for j := range s.Nodes[i].Peers.Value {
+					if c := &s.Nodes[i].Peers.Value[j]; c.Remote.Addr() == n.Addr {
+						c.State = "SYN_SENT"
+					}
 				}
 			}
-		}
-		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: snap.Missing[bool](cluster.NoConnection), APIServer: cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no route to host"})}
-	}},
-	{"no network", nodes.ReachableID, "node", func(s *cluster.Snapshot, n *cluster.Node) { // the other members still have their connections
-		for i := range s.Nodes {
-			for j := range s.Nodes[i].Peers.Value {
-				if c := &s.Nodes[i].Peers.Value[j]; c.Remote.Addr() == n.Addr {
-					c.Timer, c.Retransmits = "ON", 6
+			*n = cluster.Node{
+				Name:      n.Name,
+				Addr:      n.Addr,
+				Reachable: snap.Missing[bool](cluster.NoConnection),
+				APIServer: cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no route to host"}),
+			}
+		},
+	},
+	{
+		name:      "no network",
+		check:     nodes.ReachableID,
+		component: "node",
+		inject: func(s *cluster.Snapshot, n *cluster.Node) { // the other members still have their connections
+			for i := range s.Nodes {
+				for j := range s.Nodes[i].Peers.Value {
+					if c := &s.Nodes[i].Peers.Value[j]; c.Remote.Addr() == n.Addr {
+						c.Timer, c.Retransmits = "ON", 6
+					}
 				}
 			}
-		}
-		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: snap.Missing[bool](cluster.NoConnection), APIServer: cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no route to host"})}
-	}},
-	{"no Talos API", nodes.ReachableID, "node", func(_ *cluster.Snapshot, n *cluster.Node) {
-		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: snap.Missing[bool](cluster.Refused), APIServer: n.APIServer, Neighbour: n.Neighbour}
-	}},
-	{"reboot", nodes.UpID, "node", func(_ *cluster.Snapshot, n *cluster.Node) {
-		stopEtcd(n)
-		stopAPIServer(n)
-		n.Stage = cluster.Got(cluster.Stage{Stage: "rebooting"})
-	}},
-	{"no etcd", etcd.VotersID, "etcd", func(_ *cluster.Snapshot, n *cluster.Node) {
-		stopEtcd(n)
-		n.Stage.Value = cluster.Stage{Stage: "running", Unmet: append(n.Stage.Value.Unmet, "services: etcd not running")}
-	}},
-	{"slow disk", etcd.VotersID, "disk", func(s *cluster.Snapshot, n *cluster.Node) {
-		for i := range s.Nodes {
-			if s.Nodes[i].EtcdTook.Value < 1 {
-				s.Nodes[i].EtcdTook = cluster.Got(0.01)
+			*n = cluster.Node{
+				Name:      n.Name,
+				Addr:      n.Addr,
+				Reachable: snap.Missing[bool](cluster.NoConnection),
+				APIServer: cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no route to host"}),
 			}
-		}
-		n.EtcdTook = cluster.Got(1.9)
-	}},
-	{"no kubelet", kubernetes.KubeletID, "kubelet", func(_ *cluster.Snapshot, n *cluster.Node) {
-		snap.SetService("kubelet", "Finished", false)(n)
-		n.Stage.Value = cluster.Stage{Stage: "running", Unmet: append(n.Stage.Value.Unmet, "services: kubelet not running")}
-		n.StaticPod, n.Campaigns = snap.Missing[cluster.APIServerPod](cluster.Absent), cluster.Got([]string{})
-	}},
-	{"no kube-apiserver", kubernetes.APIServerID, "apiserver", func(_ *cluster.Snapshot, n *cluster.Node) {
-		stopAPIServer(n)
-		n.Stage.Value = cluster.Stage{Stage: "running", Unmet: append(n.Stage.Value.Unmet, "staticPods: kube-system/kube-apiserver-"+n.Name+" not ready")}
-	}},
-	{"a kube-apiserver that hangs", kubernetes.APIServerID, "apiserver", func(_ *cluster.Snapshot, n *cluster.Node) {
-		n.APIServer, n.StaticPod.Value.Ready = cluster.Got(cluster.APIServer{Reason: cluster.Silent, Error: "no answer within 5s"}), false
-	}},
-	{"a firewall in front of the kube-apiserver", kubernetes.APIServerID, "apiserver", func(_ *cluster.Snapshot, n *cluster.Node) {
-		n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"})
-	}},
-	{"an expired certificate", "apiserver-certificate-lasts", "apiserver", func(s *cluster.Snapshot, n *cluster.Node) {
-		n.APIServer.Value.Certificate.NotAfter = s.TakenAt.Add(-time.Hour)
-	}},
-	{"a learner that never started", etcd.LearnersID, "learner", func(s *cluster.Snapshot, _ *cluster.Node) {
-		for i := range s.Nodes {
-			if s.Nodes[i].Members.Known() {
-				s.Nodes[i].Members.Value = append(slices.Clone(s.Nodes[i].Members.Value), cluster.Member{ID: "f9", Learner: true})
+		},
+	},
+	{
+		name:      "no Talos API",
+		check:     nodes.ReachableID,
+		component: "node",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			*n = cluster.Node{
+				Name:      n.Name,
+				Addr:      n.Addr,
+				Reachable: snap.Missing[bool](cluster.Refused),
+				APIServer: n.APIServer,
+				Neighbour: n.Neighbour,
 			}
-		}
-	}},
-	{"a full disk", etcd.VotersID, "etcd", func(_ *cluster.Snapshot, n *cluster.Node) {
-		stopEtcd(n)
-		n.EtcdError = cluster.Got("write 0.wal: no space left on device")
-	}},
-	{"an extension that does not start", nodes.ReadyID, "extension", func(_ *cluster.Snapshot, n *cluster.Node) {
-		n.Stage.Value = cluster.Stage{Stage: "running", Unmet: append(n.Stage.Value.Unmet, "services: ext-qemu not healthy")}
-	}},
-	{"a wrong clock", nodes.ClocksID, "clock", func(_ *cluster.Snapshot, n *cluster.Node) { n.Clock.Value.Ahead += 90 }},
-	{"no time server", nodes.TimeServersID, "clock", func(_ *cluster.Snapshot, n *cluster.Node) {
-		n.Clock, n.TimeSync = snap.Missing[cluster.Clock](cluster.Silent), cluster.Got(cluster.TimeSync{Servers: []string{"time.example.com"}})
-	}},
-	{"a wrong etcd peer address", etcd.PeerAddressesID, "address", func(s *cluster.Snapshot, n *cluster.Node) {
-		for i := range s.Nodes {
-			for j := range s.Nodes[i].Members.Value {
-				if m := &s.Nodes[i].Members.Value[j]; m.Hostname == n.Name {
-					m.PeerURLs = []string{"https://203.0.113.9:2380"}
+		},
+	},
+	{
+		name:      "reboot",
+		check:     nodes.UpID,
+		component: "node",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			stopEtcd(n)
+			stopAPIServer(n)
+			n.Stage = cluster.Got(cluster.Stage{Stage: "rebooting"})
+		},
+	},
+	{
+		name:      "no etcd",
+		check:     etcd.VotersID,
+		component: "etcd",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			stopEtcd(n)
+			n.Stage.Value = cluster.Stage{Stage: "running", Unmet: append(n.Stage.Value.Unmet, "services: etcd not running")}
+		},
+	},
+	{
+		name:      "slow disk",
+		check:     etcd.VotersID,
+		component: "disk",
+		inject: func(s *cluster.Snapshot, n *cluster.Node) {
+			for i := range s.Nodes {
+				if s.Nodes[i].EtcdTook.Value < 1 {
+					s.Nodes[i].EtcdTook = cluster.Got(0.01)
 				}
 			}
-		}
-	}},
-	{"no VIP in the machine configuration", "vip-configured-alike", "configuration", func(_ *cluster.Snapshot, n *cluster.Node) {
-		n.VIPs, n.Campaigns = cluster.Got([]netip.Addr{}), cluster.Got([]string{})
-	}},
-	{"a certificate that expires soon", "apiserver-certificate-lasts", "apiserver", func(s *cluster.Snapshot, n *cluster.Node) {
-		n.APIServer.Value.Certificate.NotAfter = s.TakenAt.Add(48 * time.Hour)
-	}},
-	{"another subnet", vips.SegmentID, "subnet", func(_ *cluster.Snapshot, n *cluster.Node) {
-		n.Addresses = cluster.Got([]cluster.Address{{Prefix: netip.PrefixFrom(n.Addr, 28), Link: "eth0"}, {Prefix: netip.MustParsePrefix("198.51.100.7/24"), Link: "eth1"}})
-	}},
-	{"a stale entry in the local neighbor table", vips.SourcesID, "vip", func(s *cluster.Snapshot, n *cluster.Node) {
-		s.VIPs[0].APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no route to host"})
-		s.VIPs[0].Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.MACOf(n), State: "reachable", Link: "eth0"})
-	}},
-	{"a static VIP", vips.OwnerID, "vip", func(s *cluster.Snapshot, n *cluster.Node) {
-		own := netip.PrefixFrom(s.VIPs[0].Addr, 32)
-		n.Addresses.Value = append(slices.Clone(n.Addresses.Value), cluster.Address{Prefix: own, Link: "eth0"})
-		n.Layers.Value = append(slices.Clone(n.Layers.Value), cluster.Layered{Prefix: own, Link: "eth0", Layer: "configuration"})
-	}},
-	{"a full quota", etcd.AlarmsID, "quota", func(s *cluster.Snapshot, n *cluster.Node) {
-		list := []cluster.Alarm{{MemberID: n.LatestEtcd().Value.MemberID, Alarm: "NOSPACE"}}
-		for i := range s.Nodes {
-			if s.Nodes[i].Alarms.Known() {
-				s.Nodes[i].Alarms = cluster.Got(list)
+			n.EtcdTook = cluster.Got(1.9)
+		},
+	},
+	{
+		name:      "no kubelet",
+		check:     kubernetes.KubeletID,
+		component: "kubelet",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			snap.SetService("kubelet", "Finished", false)(n)
+			n.Stage.Value = cluster.Stage{Stage: "running", Unmet: append(n.Stage.Value.Unmet, "services: kubelet not running")}
+			n.StaticPod, n.Campaigns = snap.Missing[cluster.APIServerPod](cluster.Absent), cluster.Got([]string{})
+		},
+	},
+	{
+		name:      "no kube-apiserver",
+		check:     kubernetes.APIServerID,
+		component: "apiserver",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			stopAPIServer(n)
+			n.Stage.Value = cluster.Stage{
+				Stage: "running",
+				Unmet: append(n.Stage.Value.Unmet, "staticPods: kube-system/kube-apiserver-"+n.Name+" not ready"),
 			}
-		}
-	}},
+		},
+	},
+	{
+		name:      "a kube-apiserver that hangs",
+		check:     kubernetes.APIServerID,
+		component: "apiserver",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			n.APIServer = cluster.Got(cluster.APIServer{
+				Reason: cluster.Silent,
+				Error:  "no answer within 5s",
+			})
+			n.StaticPod.Value.Ready = false
+		},
+	},
+	{
+		name:      "a firewall in front of the kube-apiserver",
+		check:     kubernetes.APIServerID,
+		component: "apiserver",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection within 5s"})
+		},
+	},
+	{
+		name:      "an expired certificate",
+		check:     "apiserver-certificate-lasts",
+		component: "apiserver",
+		inject: func(s *cluster.Snapshot, n *cluster.Node) {
+			n.APIServer.Value.Certificate.NotAfter = s.TakenAt.Add(-time.Hour)
+		},
+	},
+	{
+		name:      "a learner that never started",
+		check:     etcd.LearnersID,
+		component: "learner",
+		inject: func(s *cluster.Snapshot, _ *cluster.Node) {
+			for i := range s.Nodes {
+				if s.Nodes[i].Members.Known() {
+					s.Nodes[i].Members.Value = append(slices.Clone(s.Nodes[i].Members.Value), cluster.Member{ID: "f9", Learner: true})
+				}
+			}
+		},
+	},
+	{
+		name:      "a full disk",
+		check:     etcd.VotersID,
+		component: "etcd",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			stopEtcd(n)
+			n.EtcdError = cluster.Got("write 0.wal: no space left on device")
+		},
+	},
+	{
+		name:      "an extension that does not start",
+		check:     nodes.ReadyID,
+		component: "extension",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			n.Stage.Value = cluster.Stage{Stage: "running", Unmet: append(n.Stage.Value.Unmet, "services: ext-qemu not healthy")}
+		},
+	},
+	{
+		name:      "a wrong clock",
+		check:     nodes.ClocksID,
+		component: "clock",
+		inject:    func(_ *cluster.Snapshot, n *cluster.Node) { n.Clock.Value.Ahead += 90 },
+	},
+	{
+		name:      "no time server",
+		check:     nodes.TimeServersID,
+		component: "clock",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			n.Clock, n.TimeSync = snap.Missing[cluster.Clock](cluster.Silent), cluster.Got(cluster.TimeSync{Servers: []string{"time.example.com"}})
+		},
+	},
+	{
+		name:      "a wrong etcd peer address",
+		check:     etcd.PeerAddressesID,
+		component: "address",
+		inject: func(s *cluster.Snapshot, n *cluster.Node) {
+			for i := range s.Nodes {
+				for j := range s.Nodes[i].Members.Value {
+					if m := &s.Nodes[i].Members.Value[j]; m.Hostname == n.Name {
+						m.PeerURLs = []string{"https://203.0.113.9:2380"}
+					}
+				}
+			}
+		},
+	},
+	{
+		name:      "no VIP in the machine configuration",
+		check:     "vip-configured-alike",
+		component: "configuration",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			n.VIPs, n.Campaigns = cluster.Got([]netip.Addr{}), cluster.Got([]string{})
+		},
+	},
+	{
+		name:      "a certificate that expires soon",
+		check:     "apiserver-certificate-lasts",
+		component: "apiserver",
+		inject: func(s *cluster.Snapshot, n *cluster.Node) {
+			n.APIServer.Value.Certificate.NotAfter = s.TakenAt.Add(48 * time.Hour)
+		},
+	},
+	{
+		name:      "another subnet",
+		check:     vips.SegmentID,
+		component: "subnet",
+		inject: func(_ *cluster.Snapshot, n *cluster.Node) {
+			n.Addresses = cluster.Got([]cluster.Address{
+				{Prefix: netip.PrefixFrom(n.Addr, 28), Link: "eth0"},
+				{Prefix: netip.MustParsePrefix("198.51.100.7/24"), Link: "eth1"},
+			})
+		},
+	},
+	{
+		name:      "a stale entry in the local neighbor table",
+		check:     vips.SourcesID,
+		component: "vip",
+		inject: func(s *cluster.Snapshot, n *cluster.Node) {
+			s.VIPs[0].APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no route to host"})
+			s.VIPs[0].Neighbour = cluster.Got(cluster.Neighbour{HardwareAddr: snap.MACOf(n), State: "reachable", Link: "eth0"})
+		},
+	},
+	{
+		name:      "a static VIP",
+		check:     vips.OwnerID,
+		component: "vip",
+		inject: func(s *cluster.Snapshot, n *cluster.Node) {
+			own := netip.PrefixFrom(s.VIPs[0].Addr, 32)
+			n.Addresses.Value = append(slices.Clone(n.Addresses.Value), cluster.Address{Prefix: own, Link: "eth0"})
+			n.Layers.Value = append(slices.Clone(n.Layers.Value), cluster.Layered{Prefix: own, Link: "eth0", Layer: "configuration"})
+		},
+	},
+	{
+		name:      "a full quota",
+		check:     etcd.AlarmsID,
+		component: "quota",
+		inject: func(s *cluster.Snapshot, n *cluster.Node) {
+			list := []cluster.Alarm{{MemberID: n.LatestEtcd().Value.MemberID, Alarm: "NOSPACE"}}
+			for i := range s.Nodes {
+				if s.Nodes[i].Alarms.Known() {
+					s.Nodes[i].Alarms = cluster.Got(list)
+				}
+			}
+		},
+	},
 }
 
 func stopEtcd(n *cluster.Node) {
-	n.Etcd, n.Members, n.Alarms = snap.Missing[cluster.EtcdStatus](cluster.Refused), snap.Missing[[]cluster.Member](cluster.Refused), snap.Missing[[]cluster.Alarm](cluster.Refused)
+	n.Etcd = snap.Missing[cluster.EtcdStatus](cluster.Refused)
+	n.Members = snap.Missing[[]cluster.Member](cluster.Refused)
+	n.Alarms = snap.Missing[[]cluster.Alarm](cluster.Refused)
 	snap.SetService("etcd", "Waiting", false)(n)
 	n.APIServer.Value.Status, n.StaticPod.Value.Ready, n.Campaigns = 500, false, cluster.Got([]string{})
 }

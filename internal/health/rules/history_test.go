@@ -41,98 +41,326 @@ func TestPastEvents(t *testing.T) {
 	}
 	const s = time.Second
 	cases := []doctorCase{
-		{"the switch was off for two minutes", snap.Healthy(3, losesPeer(1, 2, 20*s, 120*s), losesPeer(1, 3, 20*s, 120*s), losesPeer(2, 1, 15*s, 120*s), losesPeer(2, 3, 20*s, 120*s), losesPeer(3, 1, 9*s, 120*s), losesPeer(3, 2, 20*s, 120*s)),
-			""},
-		{"the switch was off for ten seconds", snap.Healthy(3, event(1, cluster.LeaderLost, 1, 2*s, 11*s), event(2, cluster.LeaderLost, 1, 1*s, 11*s), event(3, cluster.LeaderLost, 1, 1*s, 12*s)),
-			""},
-		{"one member was partitioned", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 1*s, 60*s), losesPeer(2, 1, 20*s, 60*s), losesPeer(2, 3, 20*s, 60*s), losesPeer(1, 2, 15*s, 60*s), losesPeer(3, 2, 20*s, 60*s)),
-			""},
-		{"one member hung", snap.Healthy(3, losesPeer(1, 3, 15*s, 60*s), losesPeer(2, 3, 20*s, 60*s), losesPeer(3, 1, 61*s, 61*s)), ""},
-		{"etcd elected another leader for an unknown reason", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s)), ""},
-		{"the leader rebooted, and the VIP stayed", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s), snap.EditNode(1, func(n *cluster.Node) {
-			n.BootTime = cluster.Got(began.Add(30 * s))
-		})), ""},
-		{"the leader was too slow twice", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s), event(2, cluster.LeaderLost, 1, 600*s, 601*s), event(3, cluster.LeaderLost, 1, 600*s, 601*s)),
-			""},
-		{"a node was unreachable until it was power-cycled", snap.Healthy(3, losesPeer(1, 3, 15*s, 600*s), losesPeer(2, 3, 20*s, 600*s), snap.BootedAfterCrash(3, 1, 100*time.Hour), snap.EditNode(3, func(n *cluster.Node) {
-			n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(600*s)), began.Add(605*s)
-		})), "note nodes-up [cp-3]"},
-		{"all kube-apiservers were reconfigured", snap.Healthy(3, snap.ForEachNode(func(i int) snap.Change {
-			return snap.EditNode(i, func(n *cluster.Node) {
-				n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began.Add(time.Duration(i)*s)
-			})
-		})), ""},
-		{"the kernel killed a kube-apiserver", snap.Healthy(3, snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosReleaseOnMetal(i, "v1.14.0") }), snap.APIServerKilled(2), snap.EditNode(2, func(n *cluster.Node) {
-			n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began
-		})), ""},
-		{"one follower was too slow", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s)), ""},
-		{"two of three nodes were down for half an hour", snap.Healthy(3, event(1, cluster.LeaderLost, 1, 0, 1800*s), snap.EditNode(2, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(1790 * s)) }),
-			snap.EditNode(3, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(1795 * s)) })), ""},
-		{"a disk was full", snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
-			n.Past = cluster.Got([]cluster.Event{{What: cluster.EtcdEnded, From: began, To: began, Of: "write 0.wal: no space left on device"}})
-		})), "note etcd-voters-healthy [cp-2]"},
-		{"etcd exited without logging an error", snap.Healthy(3, losesPeer(1, 2, 0, 15*s), losesPeer(3, 2, 0, 15*s), snap.EtcdExits(2, 9*time.Hour)), "note etcd-voters-healthy [cp-2]"},
-		{"etcd exited twice within ten minutes without logging an error", snap.Healthy(3, snap.EtcdExits(2, 9*time.Minute, time.Minute)), "note etcd-voters-healthy [cp-2]"},
-		{"the kernel killed the etcd leader", snap.Healthy(3, snap.EtcdExits(1, 9*time.Hour), event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s)), "note etcd-voters-healthy [cp-1]"},
-		{"a node's container runtime crashed", snap.Healthy(3, snap.EtcdExits(2, 9*time.Hour), snap.EditNode(2, func(n *cluster.Node) {
-			n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began.Add(12*s)
-		})), "note etcd-voters-healthy [cp-2]"},
-		{"a kube-apiserver restarted after etcd was unavailable", snap.Healthy(3, event(1, cluster.LeaderLost, 1, 0, 60*s), event(2, cluster.LeaderLost, 1, 0, 60*s), event(3, cluster.LeaderLost, 1, 0, 60*s),
-			snap.EditNode(2, func(n *cluster.Node) { n.StaticPod.Value.StartedAt = began.Add(70 * s) })), ""},
-		{"one member was partitioned twice", snap.Healthy(3, losesPeer(2, 1, 0, 60*s), losesPeer(1, 2, 0, 60*s), losesPeer(3, 2, 0, 60*s), losesPeer(2, 1, 3600*s, 3660*s), losesPeer(1, 2, 3600*s, 3660*s), losesPeer(3, 2, 3600*s, 3660*s)),
-			""},
-		{"two members lost the leadership in turn", snap.Healthy(3, event(3, cluster.LeaderLost, 1, 0, 1*s), event(1, cluster.LeaderLost, 1, 0, 1*s), event(1, cluster.LeaderLost, 2, 600*s, 601*s), event(3, cluster.LeaderLost, 2, 600*s, 601*s)),
-			""},
-		{"the leader's machine was replaced", snap.Healthy(3, event(1, cluster.LeaderLost, 2, 0, 1*s), event(3, cluster.LeaderLost, 2, 0, 1*s), snap.ForEachNode(func(i int) snap.Change {
-			return snap.EditNode(i, func(n *cluster.Node) {
-				for e := range n.Past.Value {
-					n.Past.Value[e].Of = "dead"
-				}
-			})
-		})), ""},
-		{"the kernel killed etcd on all nodes, twice", snap.Healthy(3, losesPeer(1, 2, 30*s, 300*s), losesPeer(2, 3, 30*s, 300*s), losesPeer(3, 1, 30*s, 300*s), snap.ForEachNode(func(i int) snap.Change {
-			return snap.EtcdExits(i, 9*time.Hour, 9*time.Hour-200*s)
-		})), "note etcd-voters-healthy [cp-1 cp-2 cp-3]"},
-		{"the nodes were powered on one at a time, and the first could not reach its peers", snap.Healthy(3, losesPeer(1, 2, 40*s, 100*s), losesPeer(1, 3, 40*s, 200*s), snap.ForEachNode(func(i int) snap.Change {
-			return snap.EditNode(i, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(time.Duration(i-1) * 100 * s)) })
-		})), ""},
-		{"a node crashed again, and its peers lost contact with it", snap.Healthy(3, snap.BootedAfterCrash(3, 2, time.Minute), losesPeer(1, 3, 9*time.Hour-40*s, 9*time.Hour-20*s), losesPeer(2, 3, 9*time.Hour-40*s, 9*time.Hour-20*s), snap.BootedAfterCrash(3, 2, time.Minute)),
-			"note nodes-up [cp-3]"},
-		{"one node went down, and another 95 minutes later", snap.Healthy(3, losesPeer(1, 2, 0, 8500*s), event(1, cluster.LeaderLost, 1, 5700*s, 8500*s), snap.BootedAfterCrash(2, 1, 100*time.Hour), snap.BootedAfterCrash(3, 1, 100*time.Hour),
-			snap.EditNode(2, func(n *cluster.Node) {
-				n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(8400*s)), began.Add(8430*s)
-			}),
-			snap.EditNode(3, func(n *cluster.Node) {
-				n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(8450*s)), began.Add(8480*s)
-			})), "note nodes-up [cp-2 cp-3]"},
-		{"an etcd certificate had expired", snap.Healthy(3, losesPeer(1, 2, 0, 60*s), losesPeer(3, 2, 0, 60*s), losesPeer(2, 1, 20*s, 60*s), snap.EditNode(1, func(n *cluster.Node) {
-			n.Past.Value[0].Why = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"
-		})), ""},
-		{"etcd's database had reached its quota", snap.Healthy(3, event(2, cluster.SpaceAlarm, 0, 0, 0)), "note etcd-alarms [cp-2]"},
-		{"the leadership was transferred", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s), snap.EditNode(2, func(n *cluster.Node) {
-			n.Past.Value[0].Transferred = true
-		})), ""},
-		{"the leader was stalled for three seconds", snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, s/100), event(3, cluster.LeaderLost, 1, 0, s/100), event(1, cluster.LeaderLost, 1, 2*s, 2*s+s/100)),
-			""},
-		{"two members lost contact", snap.Healthy(3, losesPeer(2, 3, 0, 60*s), losesPeer(3, 2, 0, 60*s)), ""},
-		{"two nodes were rebooted in turn, and again later", snap.Healthy(3, losesPeer(1, 2, 0, 60*s), losesPeer(1, 3, 80*s, 140*s), bootedAt(2, time.Hour), bootedAt(3, 2*time.Hour)), ""},
-		{"a node joined long after its boot", snap.Healthy(3, losesPeer(1, 3, 0, 10*s), losesPeer(2, 3, 0, 10*s), snap.EditNode(3, func(n *cluster.Node) {
-			n.BootTime, n.Past = cluster.Got(began.Add(-time.Hour)), cluster.Got([]cluster.Event{})
-			n.Services.Value[0].Since, n.StaticPod.Value.StartedAt = began.Add(11*s), began.Add(20*s)
-		})), ""},
-		{"a node was shut down for an hour", snap.Healthy(3, losesPeer(1, 3, 0, time.Hour), losesPeer(2, 3, 0, time.Hour), snap.BootedAfterShutdown(3), bootedAt(3, time.Hour), snap.EditNode(3, func(n *cluster.Node) {
-			n.StaticPod.Value.Ended.At = began
-		})), ""},
-		{"two nodes lost power 90s apart and were powered on together", snap.Healthy(3, losesPeer(3, 1, 0, 130*s), losesPeer(3, 2, 90*s, 130*s),
-			snap.BootedAfterCrash(1, 1, 100*time.Hour), snap.BootedAfterCrash(2, 1, 100*time.Hour), bootedAt(1, 125*s), bootedAt(2, 125*s)),
-			"note nodes-up [cp-1 cp-2]"},
-		{"a peer was lost two days ago", snap.Healthy(3, losesPeer(1, 3, -40*time.Hour, -40*time.Hour+30*s)), ""},
+		{
+			name: "the switch was off for two minutes",
+			snapshot: snap.Healthy(3,
+				losesPeer(1, 2, 20*s, 120*s),
+				losesPeer(1, 3, 20*s, 120*s),
+				losesPeer(2, 1, 15*s, 120*s),
+				losesPeer(2, 3, 20*s, 120*s),
+				losesPeer(3, 1, 9*s, 120*s),
+				losesPeer(3, 2, 20*s, 120*s),
+			),
+			problems: "",
+		},
+		{
+			name: "the switch was off for ten seconds",
+			snapshot: snap.Healthy(3,
+				event(1, cluster.LeaderLost, 1, 2*s, 11*s),
+				event(2, cluster.LeaderLost, 1, 1*s, 11*s),
+				event(3, cluster.LeaderLost, 1, 1*s, 12*s),
+			),
+			problems: "",
+		},
+		{
+			name: "one member was partitioned",
+			snapshot: snap.Healthy(3,
+				event(2, cluster.LeaderLost, 1, 1*s, 60*s),
+				losesPeer(2, 1, 20*s, 60*s),
+				losesPeer(2, 3, 20*s, 60*s),
+				losesPeer(1, 2, 15*s, 60*s),
+				losesPeer(3, 2, 20*s, 60*s),
+			),
+			problems: "",
+		},
+		{
+			name:     "one member hung",
+			snapshot: snap.Healthy(3, losesPeer(1, 3, 15*s, 60*s), losesPeer(2, 3, 20*s, 60*s), losesPeer(3, 1, 61*s, 61*s)),
+			problems: "",
+		},
+		{
+			name:     "etcd elected another leader for an unknown reason",
+			snapshot: snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s)),
+			problems: "",
+		},
+		{
+			name: "the leader rebooted, and the VIP stayed",
+			snapshot: snap.Healthy(3,
+				event(2, cluster.LeaderLost, 1, 0, 1*s),
+				event(3, cluster.LeaderLost, 1, 0, 1*s),
+				snap.EditNode(1, func(n *cluster.Node) {
+					n.BootTime = cluster.Got(began.Add(30 * s))
+				}),
+			),
+			problems: "",
+		},
+		{
+			name: "the leader was too slow twice",
+			snapshot: snap.Healthy(3,
+				event(2, cluster.LeaderLost, 1, 0, 1*s),
+				event(3, cluster.LeaderLost, 1, 0, 1*s),
+				event(2, cluster.LeaderLost, 1, 600*s, 601*s),
+				event(3, cluster.LeaderLost, 1, 600*s, 601*s),
+			),
+			problems: "",
+		},
+		{
+			name: "a node was unreachable until it was power-cycled",
+			snapshot: snap.Healthy(3,
+				losesPeer(1, 3, 15*s, 600*s),
+				losesPeer(2, 3, 20*s, 600*s),
+				snap.BootedAfterCrash(3, 1, 100*time.Hour),
+				snap.EditNode(3, func(n *cluster.Node) {
+					n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(600*s)), began.Add(605*s)
+				}),
+			),
+			problems: "note nodes-up [cp-3]",
+		},
+		{
+			name: "all kube-apiservers were reconfigured",
+			snapshot: snap.Healthy(3, snap.ForEachNode(func(i int) snap.Change {
+				return snap.EditNode(i, func(n *cluster.Node) {
+					n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began.Add(time.Duration(i)*s)
+				})
+			})),
+			problems: "",
+		},
+		{
+			name: "the kernel killed a kube-apiserver",
+			snapshot: snap.Healthy(3,
+				snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosReleaseOnMetal(i, "v1.14.0") }),
+				snap.APIServerKilled(2),
+				snap.EditNode(2, func(n *cluster.Node) {
+					n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began
+				}),
+			),
+			problems: "",
+		},
+		{name: "one follower was too slow", snapshot: snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s)), problems: ""},
+		{
+			name: "two of three nodes were down for half an hour",
+			snapshot: snap.Healthy(3,
+				event(1, cluster.LeaderLost, 1, 0, 1800*s),
+				snap.EditNode(2, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(1790 * s)) }),
+				snap.EditNode(3, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(1795 * s)) }),
+			),
+			problems: "",
+		},
+		{
+			name: "a disk was full",
+			snapshot: snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
+				n.Past = cluster.Got([]cluster.Event{
+					{What: cluster.EtcdEnded, From: began, To: began, Of: "write 0.wal: no space left on device"},
+				})
+			})),
+			problems: "note etcd-voters-healthy [cp-2]",
+		},
+		{
+			name:     "etcd exited without logging an error",
+			snapshot: snap.Healthy(3, losesPeer(1, 2, 0, 15*s), losesPeer(3, 2, 0, 15*s), snap.EtcdExits(2, 9*time.Hour)),
+			problems: "note etcd-voters-healthy [cp-2]",
+		},
+		{
+			name:     "etcd exited twice within ten minutes without logging an error",
+			snapshot: snap.Healthy(3, snap.EtcdExits(2, 9*time.Minute, time.Minute)),
+			problems: "note etcd-voters-healthy [cp-2]",
+		},
+		{
+			name: "the kernel killed the etcd leader",
+			snapshot: snap.Healthy(3,
+				snap.EtcdExits(1, 9*time.Hour),
+				event(2, cluster.LeaderLost, 1, 0, 1*s),
+				event(3, cluster.LeaderLost, 1, 0, 1*s),
+			),
+			problems: "note etcd-voters-healthy [cp-1]",
+		},
+		{
+			name: "a node's container runtime crashed",
+			snapshot: snap.Healthy(3, snap.EtcdExits(2, 9*time.Hour), snap.EditNode(2, func(n *cluster.Node) {
+				n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(snap.TestTime.Add(-100*time.Hour)), began.Add(12*s)
+			})),
+			problems: "note etcd-voters-healthy [cp-2]",
+		},
+		{
+			name: "a kube-apiserver restarted after etcd was unavailable",
+			snapshot: snap.Healthy(3,
+				event(1, cluster.LeaderLost, 1, 0, 60*s),
+				event(2, cluster.LeaderLost, 1, 0, 60*s),
+				event(3, cluster.LeaderLost, 1, 0, 60*s),
+				snap.EditNode(2, func(n *cluster.Node) { n.StaticPod.Value.StartedAt = began.Add(70 * s) }),
+			),
+			problems: "",
+		},
+		{
+			name: "one member was partitioned twice",
+			snapshot: snap.Healthy(3,
+				losesPeer(2, 1, 0, 60*s),
+				losesPeer(1, 2, 0, 60*s),
+				losesPeer(3, 2, 0, 60*s),
+				losesPeer(2, 1, 3600*s, 3660*s),
+				losesPeer(1, 2, 3600*s, 3660*s),
+				losesPeer(3, 2, 3600*s, 3660*s),
+			),
+			problems: "",
+		},
+		{
+			name: "two members lost the leadership in turn",
+			snapshot: snap.Healthy(3,
+				event(3, cluster.LeaderLost, 1, 0, 1*s),
+				event(1, cluster.LeaderLost, 1, 0, 1*s),
+				event(1, cluster.LeaderLost, 2, 600*s, 601*s),
+				event(3, cluster.LeaderLost, 2, 600*s, 601*s),
+			),
+			problems: "",
+		},
+		{
+			name: "the leader's machine was replaced",
+			snapshot: snap.Healthy(3,
+				event(1, cluster.LeaderLost, 2, 0, 1*s),
+				event(3, cluster.LeaderLost, 2, 0, 1*s),
+				snap.ForEachNode(func(i int) snap.Change {
+					return snap.EditNode(i, func(n *cluster.Node) {
+						for e := range n.Past.Value {
+							n.Past.Value[e].Of = "dead"
+						}
+					})
+				}),
+			),
+			problems: "",
+		},
+		{
+			name: "the kernel killed etcd on all nodes, twice",
+			snapshot: snap.Healthy(3,
+				losesPeer(1, 2, 30*s, 300*s),
+				losesPeer(2, 3, 30*s, 300*s),
+				losesPeer(3, 1, 30*s, 300*s),
+				snap.ForEachNode(func(i int) snap.Change {
+					return snap.EtcdExits(i, 9*time.Hour, 9*time.Hour-200*s)
+				}),
+			),
+			problems: "note etcd-voters-healthy [cp-1 cp-2 cp-3]",
+		},
+		{
+			name: "the nodes were powered on one at a time, and the first could not reach its peers",
+			snapshot: snap.Healthy(3, losesPeer(1, 2, 40*s, 100*s), losesPeer(1, 3, 40*s, 200*s), snap.ForEachNode(func(i int) snap.Change {
+				return snap.EditNode(i, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(time.Duration(i-1) * 100 * s)) })
+			})),
+			problems: "",
+		},
+		{
+			name: "a node crashed again, and its peers lost contact with it",
+			snapshot: snap.Healthy(3,
+				snap.BootedAfterCrash(3, 2, time.Minute),
+				losesPeer(1, 3, 9*time.Hour-40*s, 9*time.Hour-20*s),
+				losesPeer(2, 3, 9*time.Hour-40*s, 9*time.Hour-20*s),
+				snap.BootedAfterCrash(3, 2, time.Minute),
+			),
+			problems: "note nodes-up [cp-3]",
+		},
+		{
+			name: "one node went down, and another 95 minutes later",
+			snapshot: snap.Healthy(3,
+				losesPeer(1, 2, 0, 8500*s),
+				event(1, cluster.LeaderLost, 1, 5700*s, 8500*s),
+				snap.BootedAfterCrash(2, 1, 100*time.Hour),
+				snap.BootedAfterCrash(3, 1, 100*time.Hour),
+				snap.EditNode(2, func(n *cluster.Node) {
+					n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(8400*s)), began.Add(8430*s)
+				}),
+				snap.EditNode(3, func(n *cluster.Node) {
+					n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(8450*s)), began.Add(8480*s)
+				}),
+			),
+			problems: "note nodes-up [cp-2 cp-3]",
+		},
+		{
+			name: "an etcd certificate had expired",
+			snapshot: snap.Healthy(3,
+				losesPeer(1, 2, 0, 60*s),
+				losesPeer(3, 2, 0, 60*s),
+				losesPeer(2, 1, 20*s, 60*s),
+				snap.EditNode(1, func(n *cluster.Node) {
+					n.Past.Value[0].Why = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"
+				}),
+			),
+			problems: "",
+		},
+		{
+			name:     "etcd's database had reached its quota",
+			snapshot: snap.Healthy(3, event(2, cluster.SpaceAlarm, 0, 0, 0)),
+			problems: "note etcd-alarms [cp-2]",
+		},
+		{
+			name: "the leadership was transferred",
+			snapshot: snap.Healthy(3,
+				event(2, cluster.LeaderLost, 1, 0, 1*s),
+				event(3, cluster.LeaderLost, 1, 0, 1*s),
+				snap.EditNode(2, func(n *cluster.Node) {
+					n.Past.Value[0].Transferred = true
+				}),
+			),
+			problems: "",
+		},
+		{
+			name: "the leader was stalled for three seconds",
+			snapshot: snap.Healthy(3,
+				event(2, cluster.LeaderLost, 1, 0, s/100),
+				event(3, cluster.LeaderLost, 1, 0, s/100),
+				event(1, cluster.LeaderLost, 1, 2*s, 2*s+s/100),
+			),
+			problems: "",
+		},
+		{name: "two members lost contact", snapshot: snap.Healthy(3, losesPeer(2, 3, 0, 60*s), losesPeer(3, 2, 0, 60*s)), problems: ""},
+		{
+			name: "two nodes were rebooted in turn, and again later",
+			snapshot: snap.Healthy(3,
+				losesPeer(1, 2, 0, 60*s),
+				losesPeer(1, 3, 80*s, 140*s),
+				bootedAt(2, time.Hour),
+				bootedAt(3, 2*time.Hour),
+			),
+			problems: "",
+		},
+		{
+			name: "a node joined long after its boot",
+			snapshot: snap.Healthy(3, losesPeer(1, 3, 0, 10*s), losesPeer(2, 3, 0, 10*s), snap.EditNode(3, func(n *cluster.Node) {
+				n.BootTime, n.Past = cluster.Got(began.Add(-time.Hour)), cluster.Got([]cluster.Event{})
+				n.Services.Value[0].Since, n.StaticPod.Value.StartedAt = began.Add(11*s), began.Add(20*s)
+			})),
+			problems: "",
+		},
+		{
+			name: "a node was shut down for an hour",
+			snapshot: snap.Healthy(3,
+				losesPeer(1, 3, 0, time.Hour),
+				losesPeer(2, 3, 0, time.Hour),
+				snap.BootedAfterShutdown(3),
+				bootedAt(3, time.Hour),
+				snap.EditNode(3, func(n *cluster.Node) {
+					n.StaticPod.Value.Ended.At = began
+				}),
+			),
+			problems: "",
+		},
+		{
+			name: "two nodes lost power 90s apart and were powered on together",
+			snapshot: snap.Healthy(3,
+				losesPeer(3, 1, 0, 130*s),
+				losesPeer(3, 2, 90*s, 130*s),
+				snap.BootedAfterCrash(1, 1, 100*time.Hour),
+				snap.BootedAfterCrash(2, 1, 100*time.Hour),
+				bootedAt(1, 125*s),
+				bootedAt(2, 125*s),
+			),
+			problems: "note nodes-up [cp-1 cp-2]",
+		},
+		{name: "a peer was lost two days ago", snapshot: snap.Healthy(3, losesPeer(1, 3, -40*time.Hour, -40*time.Hour+30*s)), problems: ""},
 	}
 	expectProblems(t, "doctor-history.txt", cases)
 
 	var reasons strings.Builder
 	for _, tt := range cases {
-		reason := etcd.DescribeEventAt(rules.Diagnose(tt.s), began.Add(5*s))
+		reason := etcd.DescribeEventAt(rules.Diagnose(tt.snapshot), began.Add(5*s))
 		reasons.WriteString(tt.name + "\n  " + cmp.Or(reason, "-") + "\n")
 	}
 	golden.Compare(t, "testdata/outage-reasons.txt", reasons.String())
@@ -149,8 +377,16 @@ func TestDescribeEventAt(t *testing.T) {
 		}
 	}
 	const s = time.Second
-	d := rules.Diagnose(snap.Healthy(3, event("cp-1", "", cluster.EtcdEnded, 0, 0), event("cp-2", "a1", cluster.LeaderLost, 80*s, 81*s), event("cp-3", "a1", cluster.LeaderLost, 80*s, 81*s)))
-	for after, want := range map[time.Duration]string{-time.Hour: "", 5 * s: "etcd on cp-1 exited", 85 * s: "etcd held an election after losing contact with its leader on cp-1"} {
+	d := rules.Diagnose(snap.Healthy(3,
+		event("cp-1", "", cluster.EtcdEnded, 0, 0),
+		event("cp-2", "a1", cluster.LeaderLost, 80*s, 81*s),
+		event("cp-3", "a1", cluster.LeaderLost, 80*s, 81*s),
+	))
+	for after, want := range map[time.Duration]string{
+		-time.Hour: "",
+		5 * s:      "etcd on cp-1 exited",
+		85 * s:     "etcd held an election after losing contact with its leader on cp-1",
+	} {
 		if got := etcd.DescribeEventAt(d, at.Add(after)); !strings.HasPrefix(got, want) || (want == "" && got != "") {
 			t.Errorf("%v later: %q; want %q", after, got, want)
 		}
@@ -161,9 +397,13 @@ func TestDescribeEventAt(t *testing.T) {
 func TestPastEventsInSavedSnapshots(t *testing.T) {
 	const settings = "note time-server-answers [cp-1 cp-2 cp-3]; note vip-used [cp-1 cp-2 cp-3]" // no time server and no discovery
 	expectProblems(t, "doctor-history-saved.txt", []doctorCase{
-		{"members joined a new cluster", snapshot(t, "talos-main-just-bootstrapped"), settings},
-		{"all nodes were rebooted, and later the leadership was transferred", snapshot(t, "talos-main-leadership-transferred"), "note nodes-up [cp-1 cp-2 cp-3]; " + settings},
-		{"the owner was partitioned for 20s", snapshot(t, "talos-main-after-partition"), settings},
+		{name: "members joined a new cluster", snapshot: snapshot(t, "talos-main-just-bootstrapped"), problems: settings},
+		{
+			name:     "all nodes were rebooted, and later the leadership was transferred",
+			snapshot: snapshot(t, "talos-main-leadership-transferred"),
+			problems: "note nodes-up [cp-1 cp-2 cp-3]; " + settings,
+		},
+		{name: "the owner was partitioned for 20s", snapshot: snapshot(t, "talos-main-after-partition"), problems: settings},
 	})
 }
 
@@ -174,9 +414,17 @@ func TestKernelMessagesDoNotHideFailedServices(t *testing.T) {
 		}))
 	}
 	expectProblems(t, "doctor-disks.txt", []doctorCase{
-		{"a storage volume", logged("EXT4-fs error (device sde): ext4_find_entry:1683: inode #2"), "fail kubelet-runs [cp-3]"},
-		{"an optical drive", logged("I/O error, dev sr0, sector 0"), "fail kubelet-runs [cp-3]"},
-		{"an NVMe setting", logged("nvme nvme0: Shutdown timeout set to 8 seconds"), "fail kubelet-runs [cp-3]"},
-		{"a medium error", logged("critical medium error, dev nvme0n1, sector 8"), "fail kubelet-runs [cp-3]; warn nodes-up [cp-3]"},
+		{
+			name:     "a storage volume",
+			snapshot: logged("EXT4-fs error (device sde): ext4_find_entry:1683: inode #2"),
+			problems: "fail kubelet-runs [cp-3]",
+		},
+		{name: "an optical drive", snapshot: logged("I/O error, dev sr0, sector 0"), problems: "fail kubelet-runs [cp-3]"},
+		{name: "an NVMe setting", snapshot: logged("nvme nvme0: Shutdown timeout set to 8 seconds"), problems: "fail kubelet-runs [cp-3]"},
+		{
+			name:     "a medium error",
+			snapshot: logged("critical medium error, dev nvme0n1, sector 8"),
+			problems: "fail kubelet-runs [cp-3]; warn nodes-up [cp-3]",
+		},
 	})
 }

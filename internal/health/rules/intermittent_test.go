@@ -43,42 +43,110 @@ func TestIntermittentFaults(t *testing.T) {
 	}
 	slowWrites := snap.AddLogGroups(2, "etcd", snap.NewLogGroup(cluster.LogWarning, "slow fdatasync took=3.2s", 14, time.Second))
 	expectProblems(t, "doctor-intermittent.txt", []doctorCase{
-		{"one node loses half of the connections", snap.Healthy(3, connectionResults("........", "........", ".-x.-.x.")), "warn nodes-answer [cp-3]"},
-		{"one node accepts few new connections", snap.Healthy(3, connectionResults("........", "xxx.xxxx", "........")), "fail nodes-answer [cp-2]"},
-		{"all nodes lose connections at the same rate", snap.Healthy(3, connectionResults(".x.x....", "..x.x...", "x.x.....")), "fail nodes-answer [cp-1 cp-2 cp-3]"},
-		{"one node has high latency", snap.Healthy(3, connectionResults("........", "ssssssss", "........")), "warn nodes-answer [cp-2]"},
-		{"all nodes have high latency", snap.Healthy(3, connectionResults("ssssssss", "ssssssss", "ssssssss")), ""},
-		{"the VIP moved six times in six minutes", snap.Healthy(3, movedMinutesAgo(6, 5, 4, 3, 2, 1)), "warn vip-one-owner [cp-1]"},
-		{"the VIP moved for an upgrade of each node", snap.Healthy(3, movedMinutesAgo(50, 30, 9, 5, 1)), ""},
-		{"etcd waits for its disk", snap.Healthy(3, snap.SetEtcdResponseTime(2, 0.4), slowWrites), "warn etcd-voters-healthy [cp-2]"},
-		{"etcd waits for its disk, in an older snapshot", snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
-			n.Logs = []cluster.LogLine{{Of: "etcd", Line: "14 times, taking up to 3.2s"}}
-		})), "warn etcd-voters-healthy [cp-2]"},
-		{"a node is unreachable behind Omni", snap.Healthy(3, snap.AccessedThroughProxy, snap.PoweredOff(2)), "fail nodes-answer [cp-2]"},
-		{"an upgraded node rejects the talosconfig, with the legacy error text", snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
-			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "it refuses our certificate", cluster.WrongCertificate
-		})), "warn talosconfig-lasts [cp-2]"},
-		{"an upgraded node rejects the talosconfig, with the current error text", snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
-			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", cluster.DetailCertificateRejected, cluster.WrongCertificate
-		})), "warn talosconfig-lasts [cp-2]"},
-		{"a node presents another cluster's certificate, and was queried through another node", snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
-			n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "server certificate is signed by an unknown authority", cluster.WrongCertificate
-		})), "note nodes-answer [cp-2]"},
-		{"a node rebooted soon after another", snap.Healthy(3, snap.BootedAfterShutdown(1), snap.BootedAfterShutdown(2), snap.EditNode(2, func(n *cluster.Node) {
-			n.StaticPod.Value.Ended.At = n.StaticPod.Value.Ended.At.Add(25 * time.Second)
-		})), "note nodes-up [cp-2]"},
-		{"a node crashed 20 minutes after a boot", snap.Healthy(3, snap.BootedAfterCrash(2, 1, 20*time.Minute)), "note nodes-up [cp-2]"},
-		{"a node crashed again 20 minutes after a boot", snap.Healthy(3, snap.BootedAfterCrash(2, 2, 20*time.Minute)), "note nodes-up [cp-2]"},
-		{"this machine blocks outbound connections, with the legacy error text", snap.Healthy(3, snap.ForEachNode(snap.PoweredOff), snap.ForEachNode(func(i int) snap.Change {
-			return snap.EditNode(i, func(n *cluster.Node) {
-				n.Reachable.Detail, n.ARP = "no route to it", cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.MAC(i)}})
-			})
-		})), "fail nodes-answer [cp-1 cp-2 cp-3]"},
-		{"this machine blocks outbound connections, with the current error text", snap.Healthy(3, snap.ForEachNode(snap.PoweredOff), snap.ForEachNode(func(i int) snap.Change {
-			return snap.EditNode(i, func(n *cluster.Node) {
-				n.Reachable.Detail, n.ARP = cluster.DetailNoRoute, cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.MAC(i)}})
-			})
-		})), "fail nodes-answer [cp-1 cp-2 cp-3]"},
+		{
+			name:     "one node loses half of the connections",
+			snapshot: snap.Healthy(3, connectionResults("........", "........", ".-x.-.x.")),
+			problems: "warn nodes-answer [cp-3]",
+		},
+		{
+			name:     "one node accepts few new connections",
+			snapshot: snap.Healthy(3, connectionResults("........", "xxx.xxxx", "........")),
+			problems: "fail nodes-answer [cp-2]",
+		},
+		{
+			name:     "all nodes lose connections at the same rate",
+			snapshot: snap.Healthy(3, connectionResults(".x.x....", "..x.x...", "x.x.....")),
+			problems: "fail nodes-answer [cp-1 cp-2 cp-3]",
+		},
+		{
+			name:     "one node has high latency",
+			snapshot: snap.Healthy(3, connectionResults("........", "ssssssss", "........")),
+			problems: "warn nodes-answer [cp-2]",
+		},
+		{
+			name:     "all nodes have high latency",
+			snapshot: snap.Healthy(3, connectionResults("ssssssss", "ssssssss", "ssssssss")),
+			problems: "",
+		},
+		{
+			name:     "the VIP moved six times in six minutes",
+			snapshot: snap.Healthy(3, movedMinutesAgo(6, 5, 4, 3, 2, 1)),
+			problems: "warn vip-one-owner [cp-1]",
+		},
+		{name: "the VIP moved for an upgrade of each node", snapshot: snap.Healthy(3, movedMinutesAgo(50, 30, 9, 5, 1)), problems: ""},
+		{
+			name:     "etcd waits for its disk",
+			snapshot: snap.Healthy(3, snap.SetEtcdResponseTime(2, 0.4), slowWrites),
+			problems: "warn etcd-voters-healthy [cp-2]",
+		},
+		{
+			name: "etcd waits for its disk, in an older snapshot",
+			snapshot: snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
+				n.Logs = []cluster.LogLine{{Of: "etcd", Line: "14 times, taking up to 3.2s"}}
+			})),
+			problems: "warn etcd-voters-healthy [cp-2]",
+		},
+		{
+			name:     "a node is unreachable behind Omni",
+			snapshot: snap.Healthy(3, snap.AccessedThroughProxy, snap.PoweredOff(2)),
+			problems: "fail nodes-answer [cp-2]",
+		},
+		{
+			name: "an upgraded node rejects the talosconfig, with the legacy error text",
+			snapshot: snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
+				n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "it refuses our certificate", cluster.WrongCertificate
+			})),
+			problems: "warn talosconfig-lasts [cp-2]",
+		},
+		{
+			name: "an upgraded node rejects the talosconfig, with the current error text",
+			snapshot: snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
+				n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", cluster.DetailCertificateRejected, cluster.WrongCertificate
+			})),
+			problems: "warn talosconfig-lasts [cp-2]",
+		},
+		{
+			name: "a node presents another cluster's certificate, and was queried through another node",
+			snapshot: snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
+				n.Via, n.ViaReason, n.ViaCause = "192.0.2.1", "server certificate is signed by an unknown authority", cluster.WrongCertificate
+			})),
+			problems: "note nodes-answer [cp-2]",
+		},
+		{
+			name: "a node rebooted soon after another",
+			snapshot: snap.Healthy(3, snap.BootedAfterShutdown(1), snap.BootedAfterShutdown(2), snap.EditNode(2, func(n *cluster.Node) {
+				n.StaticPod.Value.Ended.At = n.StaticPod.Value.Ended.At.Add(25 * time.Second)
+			})),
+			problems: "note nodes-up [cp-2]",
+		},
+		{
+			name:     "a node crashed 20 minutes after a boot",
+			snapshot: snap.Healthy(3, snap.BootedAfterCrash(2, 1, 20*time.Minute)),
+			problems: "note nodes-up [cp-2]",
+		},
+		{
+			name:     "a node crashed again 20 minutes after a boot",
+			snapshot: snap.Healthy(3, snap.BootedAfterCrash(2, 2, 20*time.Minute)),
+			problems: "note nodes-up [cp-2]",
+		},
+		{
+			name: "this machine blocks outbound connections, with the legacy error text",
+			snapshot: snap.Healthy(3, snap.ForEachNode(snap.PoweredOff), snap.ForEachNode(func(i int) snap.Change {
+				return snap.EditNode(i, func(n *cluster.Node) {
+					n.Reachable.Detail, n.ARP = "no route to it", cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.MAC(i)}})
+				})
+			})),
+			problems: "fail nodes-answer [cp-1 cp-2 cp-3]",
+		},
+		{
+			name: "this machine blocks outbound connections, with the current error text",
+			snapshot: snap.Healthy(3, snap.ForEachNode(snap.PoweredOff), snap.ForEachNode(func(i int) snap.Change {
+				return snap.EditNode(i, func(n *cluster.Node) {
+					n.Reachable.Detail, n.ARP = cluster.DetailNoRoute, cluster.Got([]cluster.ARPReply{{HardwareAddr: snap.MAC(i)}})
+				})
+			})),
+			problems: "fail nodes-answer [cp-1 cp-2 cp-3]",
+		},
 	})
 }
 

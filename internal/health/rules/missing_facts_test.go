@@ -23,16 +23,38 @@ import (
 var factLosses = map[string]func(s *cluster.Snapshot, n *cluster.Node){
 	"the node cannot be reached from here": func(_ *cluster.Snapshot, n *cluster.Node) {
 		unreachable := snap.Missing[bool](cluster.NoConnection)
-		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: unreachable, APIServer: cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection"})}
+		*n = cluster.Node{
+			Name:      n.Name,
+			Addr:      n.Addr,
+			Reachable: unreachable,
+			APIServer: cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection"}),
+		}
 	},
 	"port 50000 is filtered": func(_ *cluster.Snapshot, n *cluster.Node) {
-		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: snap.Missing[bool](cluster.NoConnection), APIServer: n.APIServer, Neighbour: n.Neighbour}
+		*n = cluster.Node{
+			Name:      n.Name,
+			Addr:      n.Addr,
+			Reachable: snap.Missing[bool](cluster.NoConnection),
+			APIServer: n.APIServer,
+			Neighbour: n.Neighbour,
+		}
 	},
 	"port 50000 refuses": func(_ *cluster.Snapshot, n *cluster.Node) {
-		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: snap.Missing[bool](cluster.Refused), APIServer: n.APIServer, Neighbour: n.Neighbour}
+		*n = cluster.Node{
+			Name:      n.Name,
+			Addr:      n.Addr,
+			Reachable: snap.Missing[bool](cluster.Refused),
+			APIServer: n.APIServer,
+			Neighbour: n.Neighbour,
+		}
 	},
 	"large packets are lost": func(_ *cluster.Snapshot, n *cluster.Node) {
-		*n = cluster.Node{Name: n.Name, Addr: n.Addr, Reachable: snap.Missing[bool](cluster.Silent), APIServer: cluster.Got(cluster.APIServer{Reason: cluster.Silent, Error: "no answer"})}
+		*n = cluster.Node{
+			Name:      n.Name,
+			Addr:      n.Addr,
+			Reachable: snap.Missing[bool](cluster.Silent),
+			APIServer: cluster.Got(cluster.APIServer{Reason: cluster.Silent, Error: "no answer"}),
+		}
 	},
 	"port 6443 is filtered": func(s *cluster.Snapshot, _ *cluster.Node) { // the apid certificate then identifies the VIP owner
 		filtered := cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection"})
@@ -160,15 +182,26 @@ func evaluate(a *checks.Assessment) evaluation {
 
 // ownershipConflicts lists the findings that another machine has the VIP or responds for it. With fewer facts, it
 // may be unclear which finding applies.
-var ownershipConflicts = []vip.Trouble{vip.TwoOwners, vip.ForeignHost, vip.LeftoverAddress, vip.StaticAddress, vip.StaleARP, vip.ProxyARP, vip.AnsweredElsewhere}
+var ownershipConflicts = []vip.Trouble{
+	vip.TwoOwners,
+	vip.ForeignHost,
+	vip.LeftoverAddress,
+	vip.StaticAddress,
+	vip.StaleARP,
+	vip.ProxyARP,
+	vip.AnsweredElsewhere,
+}
 
 // unfoundedClaims returns the results that appear with fewer facts but not with all facts.
 func unfoundedClaims(full, partial evaluation) (claims []string) {
 	report := func(format string, args ...any) { claims = append(claims, fmt.Sprintf(format, args...)) }
 	for i, v := range partial.vips {
 		old := full.vips[i]
-		isContradicted := slices.ContainsFunc(old.Findings, func(f checks.VIPFinding) bool { return slices.Contains(ownershipConflicts, f.Kind) })
-		isWeaker := v.Verdict == vip.Unknown || (v.Verdict == vip.Owned && slices.Contains(old.Owners, v.Owner)) || (v.Verdict == vip.Disputed && isContradicted)
+		isContradicted := slices.ContainsFunc(old.Findings, func(f checks.VIPFinding) bool {
+			return slices.Contains(ownershipConflicts, f.Kind)
+		})
+		isWeaker := v.Verdict == vip.Unknown || (v.Verdict == vip.Owned && slices.Contains(old.Owners, v.Owner)) ||
+			(v.Verdict == vip.Disputed && isContradicted)
 		if v.Verdict != old.Verdict && old.Verdict != vip.Unknown && !isWeaker {
 			report("verdict: %s is %s (%s); with all facts: %s (%s)", v.Addr, v.Verdict, v.Reason, old.Verdict, old.Reason)
 		}
@@ -184,13 +217,15 @@ func unfoundedClaims(full, partial evaluation) (claims []string) {
 	}
 	for name, now := range partial.reboot {
 		before, ok := full.reboot[name]
-		isUnreachable := now.Answer == checks.Yes && strings.HasPrefix(now.Reason, name+" is unreachable") // the node's own blockers are unknown
+		isUnreachable := now.Answer == checks.Yes &&
+			strings.HasPrefix(now.Reason, name+" is unreachable") // the node's own blockers are unknown
 		if ok && !isUnreachable && before.Answer != checks.CannotSay && now.Answer != checks.CannotSay && before.Answer != now.Answer {
 			report("can-i returns %s: %s: %s; with all facts %s: %s", now.Answer, name, now.Reason, before.Answer, before.Reason)
 		}
 	}
 	for _, p := range partial.problems {
-		isExpected := p.ID == nodes.ReachableID || (p.ID == vips.SourcesID && full.checks[vips.OwnerID] == checks.Fail) // fewer sources can turn an ownership failure into a disagreement
+		isExpected := p.ID == nodes.ReachableID ||
+			(p.ID == vips.SourcesID && full.checks[vips.OwnerID] == checks.Fail) // fewer sources can turn an ownership failure into a disagreement
 		if p.Severity == string(checks.Fail) && !isExpected && full.checks[p.ID] != checks.Fail && !full.hasFailureOn(p.Nodes) {
 			report("problem %s: %s; with all facts: %s", p.ID, p.What, full.checks[p.ID])
 		}
@@ -204,7 +239,9 @@ func unfoundedClaims(full, partial evaluation) (claims []string) {
 }
 
 // disruptiveStepPattern matches the steps that stop, wipe or restore something.
-var disruptiveStepPattern = regexp.MustCompile(`talosctl .*(reboot|shutdown|reset|upgrade|remove-member|bootstrap|apply-config|service \w+ (stop|restart)|db \.)|power-cycle|power button|power \S+ off`)
+var disruptiveStepPattern = regexp.MustCompile(
+	`talosctl .*(reboot|shutdown|reset|upgrade|remove-member|bootstrap|apply-config|service \w+ (stop|restart)|db \.)|power-cycle|power button|power \S+ off`,
+)
 
 // nodeFlagPattern matches the target node of a command.
 var nodeFlagPattern = regexp.MustCompile(` -n \S+`)
@@ -233,6 +270,7 @@ func (e evaluation) disruptiveSteps() (steps []string) {
 // report the same fault.
 func (e evaluation) hasFailureOn(nodes []string) bool {
 	return slices.ContainsFunc(e.problems, func(p checks.Problem) bool {
-		return p.Severity == string(checks.Fail) && slices.ContainsFunc(nodes, func(name string) bool { return slices.Contains(p.Nodes, name) })
+		return p.Severity == string(checks.Fail) &&
+			slices.ContainsFunc(nodes, func(name string) bool { return slices.Contains(p.Nodes, name) })
 	})
 }

@@ -11,7 +11,7 @@ func TestStoppedMemberIsReportedBeforeOtherEtcdProblems(t *testing.T) {
 		{"alarm", snap.Healthy(3, snap.RaiseAlarm("a2", "NOSPACE"), snap.EtcdStopped(3)), "fail etcd-voters-healthy [cp-3]; fail etcd-alarms []"},
 		{"partition", snap.Healthy(3, snap.Partitioned(2, 3), snap.EtcdStopped(3)), "fail etcd-voters-healthy [cp-3]; fail etcd-peers-connected [cp-2 cp-3]"},
 	} {
-		if _, problems := doctorOutput(tt.s); formatProblems(problems) != tt.problems {
+		if _, problems := doctorOutput(tt.snapshot); formatProblems(problems) != tt.problems {
 			t.Errorf("%s: problems are %s; want %s", tt.name, formatProblems(problems), tt.problems)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 func TestIPv6IsNotAnnounced(t *testing.T) {
 	const note = "note"
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want string
+		name     string
+		snapshot *cluster.Snapshot
+		want     string
 	}{
 		{"IPv4", snap.Healthy(3), ""},
 		{"IPv6", snap.Healthy(3, snap.IPv6VIP), note},
@@ -25,7 +25,7 @@ func TestIPv6IsNotAnnounced(t *testing.T) {
 		{"a cloud API moves the VIP", snap.Healthy(1, snap.IPv6VIP, snap.EditNode(1, func(n *cluster.Node) { n.Version.Value.Platform = "hcloud" })), ""},
 	} {
 		got := ""
-		for _, p := range problemsOf(tt.s) {
+		for _, p := range problemsOf(tt.snapshot) {
 			if p.ID == "vip-release" {
 				got = p.Severity
 			}

@@ -213,7 +213,9 @@ var claims = map[string]claim{
 	"nodes are reachable": countClaim(`^(\d+)/\d+ reachable`, func(o observations, count int) bool { return count > o.count(isReachable) }),
 	"a node is unreachable": nodeClaim(`^NODES (?:is|are) unreachable`,
 		func(_ observations, n *cluster.Node) bool { return isReachable(n) }),
-	"no node is reachable": clusterClaim(`no control plane node is reachable`, func(o observations) bool { return o.count(isReachable) > 0 }),
+	"no node is reachable": clusterClaim(`no control plane node is reachable`, func(o observations) bool {
+		return o.count(isReachable) > 0
+	}),
 
 	// Who votes.
 	"etcd has no quorum":   clusterClaim(`etcd has (?:lost|no) quorum`, hasMajority),
@@ -227,7 +229,9 @@ var claims = map[string]claim{
 	}),
 	"a member is in another cluster": nodeClaim(`etcd on NODES has the data of another`, isInMajority),
 	"a node is not a member": nodeClaim(
-		`NODES (?:is not an etcd member|are not etcd members|(?:was|were) removed from etcd|(?:has|have) not joined|cannot join)`, isInMajority),
+		`NODES (?:is not an etcd member|are not etcd members|(?:was|were) removed from etcd|(?:has|have) not joined|cannot join)`,
+		isInMajority,
+	),
 	"a member is stopped": nodeClaim(`etcd is not running on NODES`, isInMajority),
 	"a member has no leader": nodeClaim(`NODES (?:has|have) no leader`,
 		func(_ observations, n *cluster.Node) bool { return hasLeader(n) }),
@@ -295,7 +299,9 @@ func verifyFixes(t *testing.T, name string, problems []checks.Problem) {
 }
 
 // adminOnlyPattern matches the talosctl queries that the roles os:reader and os:operator cannot run.
-var adminOnlyPattern = regexp.MustCompile(`^talosctl .*\b(?:get (?:machineconfig|volumeconfig|oomaction|operatorspec|linkspec|kubelet(?:config|spec))|config new |read )`)
+var adminOnlyPattern = regexp.MustCompile(
+	`^talosctl .*\b(?:get (?:machineconfig|volumeconfig|oomaction|operatorspec|linkspec|kubelet(?:config|spec))|config new |read )`,
+)
 
 // defectOfFix returns what is wrong with the fix of a problem, or "".
 func defectOfFix(p checks.Problem) string {
@@ -334,7 +340,7 @@ func withEmptyLogs(s *cluster.Snapshot) *cluster.Snapshot {
 func TestStatementsAgreeWithSnapshot(t *testing.T) {
 	snapshots := allSnapshots(t)
 	for i, e := range examples() {
-		snapshots[fmt.Sprintf("example %d of docs/checks.md (%s)", i, e.check)] = e.s
+		snapshots[fmt.Sprintf("example %d of docs/checks.md (%s)", i, e.check)] = e.snapshot
 	}
 	var made []string
 	for name, s := range snapshots {

@@ -30,22 +30,64 @@ func TestAdviceFitsTalosVersion(t *testing.T) {
 		changes       []snap.Change
 		want, reject  string
 	}{
-		{"subnet overlap", "v1.13.9", []snap.Change{snap.AddressOverlap(2)}, "cluster.network", "KubeNetworkConfig"},
-		{"subnet overlap", "v1.14.1", []snap.Change{snap.AddressOverlap(2)}, "KubeNetworkConfig", "cluster.network.podSubnets"},
-		{"endpoint on one node", "v1.13.9", []snap.Change{snap.SetClusterEndpoint("https://192.0.2.2:6443")}, "cluster.controlPlane.endpoint", "KubeClusterConfig"},
 		{
-			"endpoint on one node, during an upgrade", "v1.13.9",
-			[]snap.Change{snap.SetClusterEndpoint("https://192.0.2.2:6443"), snap.SetTalosReleaseOnMetal(2, "v1.14.1")},
-			"cluster.controlPlane.endpoint (or endpoint of KubeClusterConfig)", "",
+			name:    "subnet overlap",
+			release: "v1.13.9",
+			changes: []snap.Change{snap.AddressOverlap(2)},
+			want:    "cluster.network",
+			reject:  "KubeNetworkConfig",
 		},
-		{"hung reboot", "v1.8.4", []snap.Change{rebootHangs}, powerCycle, forcedReboot},
-		{"hung reboot", "v1.11.6", []snap.Change{rebootHangs}, powerCycle, forcedReboot},
-		{"hung reboot", "v1.12.0", []snap.Change{rebootHangs}, forcedReboot, powerCycle},
-		{"hung reboot of the last node to upgrade", "v1.12.11", []snap.Change{rebootHangs, snap.SetTalosReleaseOnMetal(3, "v1.11.6")}, powerCycle, forcedReboot},
-		{"removed member", "v1.13.9", []snap.Change{removed, usageUnknown}, wipeEphemeral, "ETCD"},
-		{"removed member without an ETCD partition", "v1.14.1", []snap.Change{removed}, wipeEphemeral, "ETCD"},
-		{"removed member with an ETCD partition", "v1.14.1", []snap.Change{removed, snap.AddEtcdPartition(3, 8000, 7000)}, wipeEtcd, "EPHEMERAL"},
-		{"removed member with unknown partitions", "v1.14.1", []snap.Change{removed, usageUnknown}, "wipe ETCD instead", wipeEtcd},
+		{
+			name:    "subnet overlap",
+			release: "v1.14.1",
+			changes: []snap.Change{snap.AddressOverlap(2)},
+			want:    "KubeNetworkConfig",
+			reject:  "cluster.network.podSubnets",
+		},
+		{
+			name:    "endpoint on one node",
+			release: "v1.13.9",
+			changes: []snap.Change{snap.SetClusterEndpoint("https://192.0.2.2:6443")},
+			want:    "cluster.controlPlane.endpoint",
+			reject:  "KubeClusterConfig",
+		},
+		{
+			name: "endpoint on one node, during an upgrade", release: "v1.13.9",
+			changes: []snap.Change{snap.SetClusterEndpoint("https://192.0.2.2:6443"), snap.SetTalosReleaseOnMetal(2, "v1.14.1")},
+			want:    "cluster.controlPlane.endpoint (or endpoint of KubeClusterConfig)",
+		},
+		{name: "hung reboot", release: "v1.8.4", changes: []snap.Change{rebootHangs}, want: powerCycle, reject: forcedReboot},
+		{name: "hung reboot", release: "v1.11.6", changes: []snap.Change{rebootHangs}, want: powerCycle, reject: forcedReboot},
+		{name: "hung reboot", release: "v1.12.0", changes: []snap.Change{rebootHangs}, want: forcedReboot, reject: powerCycle},
+		{
+			name:    "hung reboot of the last node to upgrade",
+			release: "v1.12.11",
+			changes: []snap.Change{rebootHangs, snap.SetTalosReleaseOnMetal(3, "v1.11.6")},
+			want:    powerCycle,
+			reject:  forcedReboot,
+		},
+		{name: "removed member", release: "v1.13.9", changes: []snap.Change{removed, usageUnknown}, want: wipeEphemeral, reject: "ETCD"},
+		{
+			name:    "removed member without an ETCD partition",
+			release: "v1.14.1",
+			changes: []snap.Change{removed},
+			want:    wipeEphemeral,
+			reject:  "ETCD",
+		},
+		{
+			name:    "removed member with an ETCD partition",
+			release: "v1.14.1",
+			changes: []snap.Change{removed, snap.AddEtcdPartition(3, 8000, 7000)},
+			want:    wipeEtcd,
+			reject:  "EPHEMERAL",
+		},
+		{
+			name:    "removed member with unknown partitions",
+			release: "v1.14.1",
+			changes: []snap.Change{removed, usageUnknown},
+			want:    "wipe ETCD instead",
+			reject:  wipeEtcd,
+		},
 	} {
 		t.Run(tt.name+" on "+tt.release, func(t *testing.T) {
 			release := snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosReleaseOnMetal(i, tt.release) })

@@ -21,9 +21,9 @@ func TestImpactOfVIPWithoutKnownOwner(t *testing.T) {
 		return snap.Healthy(3, append([]snap.Change{snap.PoweredOff(1), snap.VIPUnreachable}, changes...)...)
 	}
 	for _, tt := range []struct {
-		name string
-		s    *cluster.Snapshot
-		want []string
+		name     string
+		snapshot *cluster.Snapshot
+		want     []string
 	}{
 		{"the owner is powered off", ownerOff(), []string{isDown, takesOver}},
 		{"a candidate is not serving", ownerOff(snap.SetNodeResponse(2, refused)), []string{isDown}},
@@ -39,7 +39,7 @@ func TestImpactOfVIPWithoutKnownOwner(t *testing.T) {
 		{"no node owns the VIP, and the VIP was not probed", snap.Healthy(3, snap.ReleaseVIP(), notProbed), []string{isDown}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			output, _ := doctorOutput(tt.s)
+			output, _ := doctorOutput(tt.snapshot)
 			var got []string
 			for _, statement := range []string{isDown, isUnreachable, takesOver} {
 				if strings.Contains(output, statement) {

@@ -21,7 +21,10 @@ var warningPatterns = []struct {
 	{regexp.MustCompile(`(?i)do not reboot (.+?) now`), []string{"reboot", "shutdown", "upgrade", "reset"}},
 	{regexp.MustCompile(`leave (.+?) up until`), []string{"reboot", "shutdown", "upgrade", "reset"}},
 	{regexp.MustCompile(`(?i)do not reset (\S+?(?:(?:, | and )\S+?)*)[:;,.](?:\s|$)`), []string{"reset"}},
-	{regexp.MustCompile(`Do not upgrade any (?:more nodes|node except)|upgrade no other node|another node gets a new release`), []string{"upgrade"}},
+	{
+		regexp.MustCompile(`Do not upgrade any (?:more nodes|node except)|upgrade no other node|another node gets a new release`),
+		[]string{"upgrade"},
+	},
 }
 
 // can-i must never allow an action that the doctor warns against.
@@ -40,12 +43,14 @@ func TestCanIAgreesWithDoctorWarnings(t *testing.T) {
 						isNamed := slices.Contains(p.Nodes, n.Name)
 						applies := !isNamed
 						if len(m) > 1 {
-							applies = regexp.MustCompile(`\b`+regexp.QuoteMeta(n.Name)+`\b`).MatchString(m[1]) || (isNamed && (m[1] == "it" || m[1] == "them"))
+							applies = regexp.MustCompile(`\b`+regexp.QuoteMeta(n.Name)+`\b`).MatchString(m[1]) ||
+								(isNamed && (m[1] == "it" || m[1] == "them"))
 						}
 						for _, action := range w.actions {
 							i := slices.IndexFunc(checks.Actions, func(a checks.Action) bool { return a.Name == action })
 							if permission, err := a.CanI(checks.Actions[i], n.Name); applies && (err != nil || permission.Answer == checks.Yes) {
-								t.Errorf("%s: doctor warns %q for %v, but can-i %s %s = %s: %s, %v", name, m[0], p.Nodes, action, n.Name, permission.Answer, permission.Reason, err)
+								t.Errorf("%s: doctor warns %q for %v, but can-i %s %s = %s: %s, %v",
+									name, m[0], p.Nodes, action, n.Name, permission.Answer, permission.Reason, err)
 							}
 							if applies {
 								found++
