@@ -23,7 +23,8 @@ func TestDocumentedCommands(t *testing.T) {
 	for name, source := range map[string]string{
 		"controlplane.yaml": "controlplane", "worker.yaml": "worker", "clusterconfig/cp-1.yaml": "controlplane", "talos/cp-1.yaml": "controlplane",
 	} {
-		file, text := filepath.Join(dir, name), strings.ReplaceAll(readRepoFile(t, "pkg/lint/internal/schema/talos/"+source+"-1.14.yaml"), "192.0.2.1", "10.5.0.50")
+		file := filepath.Join(dir, name)
+		text := strings.ReplaceAll(readRepoFile(t, "pkg/lint/internal/schema/talos/"+source+"-1.14.yaml"), "192.0.2.1", "10.5.0.50")
 		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}

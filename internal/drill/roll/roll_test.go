@@ -136,7 +136,8 @@ func TestRollCanBeContinuedFromTheStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = run.Close() }()
-		o, refused := &Roll{Options: drillenv.Options{DryRun: isDry}, Progress: runstate.Progress{Left: []string{"cp-1", "cp-2"}}}, errors.New("the VIP has no owner")
+		o := &Roll{Options: drillenv.Options{DryRun: isDry}, Progress: runstate.Progress{Left: []string{"cp-1", "cp-2"}}}
+		refused := errors.New("the VIP has no owner")
 		out := o.rollNode(t.Context(), &drillenv.Env{}, run, chaos.Drill{DryRun: isDry, Round: 1, Target: "cp-1", World: chaos.World{
 			Look:    func(context.Context) (chaos.State, error) { return chaos.State{}, refused },
 			Journal: func(chaos.Event) error { return nil },

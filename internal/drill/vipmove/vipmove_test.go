@@ -50,7 +50,8 @@ func TestHintWhenVIPHasNoOwner(t *testing.T) {
 		now.Snapshot.Nodes[i].Addresses.Value = nil
 	}
 	assessment := checks.Assess(now.Snapshot)
-	if _, err := planMove(&observer.Observer{Talosconfig: &talos.Config{}}, assessment, assessment.VIPs[0]); err == nil || usererr.HintOf(err) != "vipctl doctor" {
+	obs := &observer.Observer{Talosconfig: &talos.Config{}}
+	if _, err := planMove(obs, assessment, assessment.VIPs[0]); err == nil || usererr.HintOf(err) != "vipctl doctor" {
 		t.Errorf("planMove = %v, with the hint %q; want vipctl doctor", err, usererr.HintOf(err))
 	}
 }
