@@ -134,7 +134,7 @@ func TestPerNodePatches(t *testing.T) {
 		},
 	} {
 		if got, _ := messages.lintDirectory(tt.files); !slices.Equal(got, tt.want) {
-			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
+			t.Errorf("%s: lint reports\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}
 }
@@ -207,7 +207,7 @@ func TestGroupsMachinesByCluster(t *testing.T) {
 		},
 	} {
 		if got, _ := messages.lintDirectory(tt.files); !slices.Equal(got, tt.want) {
-			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
+			t.Errorf("%s: lint reports\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}
 }
@@ -243,7 +243,7 @@ cluster:
 		})
 		want := []string{"cp.yaml:7: error: vip-subnet", "talosconfig:3: error: talosconfig-endpoint"}
 		if !slices.Equal(got, want) {
-			t.Errorf("with %s for the secrets lint says\n  %s\nwant\n  %s", secret, strings.Join(got, "\n  "), strings.Join(want, "\n  "))
+			t.Errorf("with %s for the secrets lint reports\n  %s\nwant\n  %s", secret, strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 		}
 	}
 }
@@ -259,7 +259,7 @@ func TestSkipsLookalikeFiles(t *testing.T) {
 		"apiVersion: v1alpha1\nkind: Pipeline\nname: build\n",
 	} {
 		if got, result := lintDirectory(files{"nodes.yaml": text}); len(got)+len(result.Judged) > 0 {
-			t.Errorf("of %q lint says %q", text, got)
+			t.Errorf("of %q lint reports %q", text, got)
 		}
 	}
 }
@@ -275,7 +275,7 @@ func TestVIPInSharedPatch(t *testing.T) {
 		_, result := lintDirectory(files{"talconfig.yaml": text})
 		for _, f := range result.Findings {
 			if strings.HasPrefix(f.Instead, "Remove the VIP") || f.Severity != Note && version == "v1.13.8" {
-				t.Errorf("Talos %s: lint says %+v", version, f)
+				t.Errorf("Talos %s: lint reports %+v", version, f)
 			}
 		}
 		if len(result.VIPs) != 1 {
@@ -310,13 +310,13 @@ func TestReportsKeysRejectedAfterUpgrade(t *testing.T) {
 				}
 			}
 			if strings.Join(got, ", ") != want {
-				t.Errorf("a file for %s, judged for %q: lint says %q; want %q", version, talos, got, want)
+				t.Errorf("a file for %s, judged for %q: lint reports %q; want %q", version, talos, got, want)
 			}
 		}
 	}
 	vip := File{Name: "cp.yaml", Data: []byte("apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n")}
 	if found := LintFor("v1.11", []File{vip}, nil, nil).Findings; len(found) != 1 || found[0].ID != "release" || !strings.Contains(found[0].What, "1.11") {
-		t.Errorf("for Talos 1.11 lint says %+v of a document", found)
+		t.Errorf("for Talos 1.11 lint reports %+v of a document", found)
 	}
 }
 
@@ -329,7 +329,7 @@ func TestAcceptsKeysNewerThanLoader(t *testing.T) {
 		"apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nfilesystem: {type: zfs}\n":   1,
 	} {
 		if found, _ := lintDirectory(files{"a.yaml": text}); len(found) != want {
-			t.Errorf("of %q lint says %q; want %d findings", text, found, want)
+			t.Errorf("of %q lint reports %q; want %d findings", text, found, want)
 		}
 	}
 }
@@ -673,7 +673,7 @@ func TestReportsInconsistentValue(t *testing.T) {
 		{name: "an address of another cluster, which may be on another network", files: two, want: nil},
 	} {
 		if got, _ := messages.lintDirectory(tt.files); !slices.Equal(got, tt.want) {
-			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
+			t.Errorf("%s: lint reports\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}
 }

@@ -255,7 +255,7 @@ func TestSkipsUnrelatedFilesSilently(t *testing.T) {
 	} {
 		result := Lint([]File{{Name: "x.yaml", Data: []byte(text), Found: true}}, nil, nil)
 		if len(result.Findings) > 0 || !slices.Equal(result.Passed, []string{"x.yaml"}) || result.Left[0].Why != "" {
-			t.Errorf("of %q lint says %+v, and leaves %+v", strings.TrimSpace(text), result.Findings, result.Left)
+			t.Errorf("of %q lint reports %+v, and leaves %+v", strings.TrimSpace(text), result.Findings, result.Left)
 		}
 	}
 }

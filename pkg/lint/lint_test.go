@@ -42,7 +42,7 @@ func expectFindings(t *testing.T, name string, all files, patches []string, want
 	t.Helper()
 	got, result := lintAndFormat(t, all, patches...)
 	if !slices.Equal(got, want) {
-		t.Errorf("%s: lint says\n  %s\nwant\n  %s\nin words: %+v",
+		t.Errorf("%s: lint reports\n  %s\nwant\n  %s\nin words: %+v",
 			name, strings.Join(got, "\n  "), strings.Join(want, "\n  "), result.Findings)
 	}
 }
@@ -142,7 +142,7 @@ func TestRealWorldCases(t *testing.T) {
 			got = append(got, fmt.Sprintf("%s:%d:%d: %s: %s", f.File, f.Line, f.Column, f.Severity, f.ID))
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s: lint says\n  %s\nwant\n  %s", dir, strings.Join(got, "\n  "), strings.Join(want, "\n  "))
+			t.Errorf("%s: lint reports\n  %s\nwant\n  %s", dir, strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 		}
 	}
 }
@@ -317,91 +317,91 @@ func TestFindingsPointToPatchOrBase(t *testing.T) {
 func TestFileSelection(t *testing.T) {
 	good := controlPlane("cp-1", 2)
 	for _, tt := range []struct {
-		name, text string
-		found      bool // in a directory
-		judged     bool
-		want       string // the only finding, apart from the number of control-plane nodes
+		name, text  string
+		found       bool // in a directory
+		wantChecked bool
+		want        string // the only finding, apart from the number of control-plane nodes
 	}{
-		{name: "empty", found: false, judged: false, want: ""},
-		{name: "a comment", text: "# nothing\n", found: false, judged: false, want: ""},
-		{name: "only null", text: "---\n---\n", found: false, judged: false, want: ""},
-		{name: "Kubernetes", text: "apiVersion: v1\nkind: ConfigMap\ndata: {machine: x}\n", found: false, judged: false, want: ""},
-		{name: "Helm values", text: "cluster:\n  name: x\nmachine: small\n", found: false, judged: false, want: ""},
-		{name: "a list", text: "- a\n- b\n", found: false, judged: false, want: ""},
-		{name: "encrypted", text: "machine: {type: ENC}\nsops: {age: []}\n", found: false, judged: false, want: ""},
-		{name: "CRLF", text: strings.ReplaceAll(good, "\n", "\r\n"), found: false, judged: true, want: ""},
+		{name: "empty", found: false, wantChecked: false, want: ""},
+		{name: "a comment", text: "# nothing\n", found: false, wantChecked: false, want: ""},
+		{name: "only null", text: "---\n---\n", found: false, wantChecked: false, want: ""},
+		{name: "Kubernetes", text: "apiVersion: v1\nkind: ConfigMap\ndata: {machine: x}\n", found: false, wantChecked: false, want: ""},
+		{name: "Helm values", text: "cluster:\n  name: x\nmachine: small\n", found: false, wantChecked: false, want: ""},
+		{name: "a list", text: "- a\n- b\n", found: false, wantChecked: false, want: ""},
+		{name: "encrypted", text: "machine: {type: ENC}\nsops: {age: []}\n", found: false, wantChecked: false, want: ""},
+		{name: "CRLF", text: strings.ReplaceAll(good, "\n", "\r\n"), found: false, wantChecked: true, want: ""},
 		{
-			name:   "CRLF with a mistake",
-			text:   strings.ReplaceAll(strings.Replace(good, "50}", "255}", 1), "\n", "\r\n"),
-			found:  false,
-			judged: true,
-			want:   "8:19: vip-address; 10:28: endpoint-reached",
+			name:        "CRLF with a mistake",
+			text:        strings.ReplaceAll(strings.Replace(good, "50}", "255}", 1), "\n", "\r\n"),
+			found:       false,
+			wantChecked: true,
+			want:        "8:19: vip-address; 10:28: endpoint-reached",
 		},
 		{
-			name:   "CR, with a mistake in a text",
-			text:   strings.ReplaceAll("metadata: {type: MachineConfigs.config.talos.dev}\nspec: |\n  machine:\n    typo: x\n", "\n", "\r"),
-			found:  false,
-			judged: true,
-			want:   "4:3: invalid",
+			name:        "CR, with a mistake in a text",
+			text:        strings.ReplaceAll("metadata: {type: MachineConfigs.config.talos.dev}\nspec: |\n  machine:\n    typo: x\n", "\n", "\r"),
+			found:       false,
+			wantChecked: true,
+			want:        "4:3: invalid",
 		},
-		{name: "a byte order mark", text: "\ufeff" + good, found: false, judged: true, want: ""},
-		{name: "no end of a list", text: "machine:\n  a: [1,\n  b: 2\n", found: false, judged: true, want: "2:6: syntax"},
-		{name: "a tab", text: "machine:\n\ttype: x\n", found: false, judged: true, want: "2:1: syntax"},
-		{name: "no YAML at all", text: "# x\nsome words\nand: more\n", found: false, judged: true, want: "2:1: syntax"},
-		{name: "a key twice", text: "machine:\n  type: worker\n  type: worker\n", found: false, judged: true, want: "3:3: syntax"},
-		{name: "the second document", text: good + "---\n a: b: c\n", found: false, judged: true, want: "12:6: syntax"},
-		{name: "control characters", text: "machine:\n  a: \x01\n", found: false, judged: true, want: "2:1: syntax"},
-		{name: "garbage", text: "\x00\xff\xfe\x80", found: false, judged: true, want: "1:1: syntax"},
-		{name: "Latin-1", text: "machine:\n  type: worker # f\xfcr\n", found: false, judged: true, want: "2:19: syntax"},
+		{name: "a byte order mark", text: "\ufeff" + good, found: false, wantChecked: true, want: ""},
+		{name: "no end of a list", text: "machine:\n  a: [1,\n  b: 2\n", found: false, wantChecked: true, want: "2:6: syntax"},
+		{name: "a tab", text: "machine:\n\ttype: x\n", found: false, wantChecked: true, want: "2:1: syntax"},
+		{name: "no YAML at all", text: "# x\nsome words\nand: more\n", found: false, wantChecked: true, want: "2:1: syntax"},
+		{name: "a key twice", text: "machine:\n  type: worker\n  type: worker\n", found: false, wantChecked: true, want: "3:3: syntax"},
+		{name: "the second document", text: good + "---\n a: b: c\n", found: false, wantChecked: true, want: "12:6: syntax"},
+		{name: "control characters", text: "machine:\n  a: \x01\n", found: false, wantChecked: true, want: "2:1: syntax"},
+		{name: "garbage", text: "\x00\xff\xfe\x80", found: false, wantChecked: true, want: "1:1: syntax"},
+		{name: "Latin-1", text: "machine:\n  type: worker # f\xfcr\n", found: false, wantChecked: true, want: "2:19: syntax"},
 		{
-			name:   "a document twice",
-			text:   "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\n---\napiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\n",
-			found:  false,
-			judged: true,
-			want:   "1:1: machine-unaddressed; 5:1: invalid",
+			name:        "a document twice",
+			text:        "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\n---\napiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\n",
+			found:       false,
+			wantChecked: true,
+			want:        "1:1: machine-unaddressed; 5:1: invalid",
 		},
-		{name: "a newer document", text: "apiVersion: v1alpha1\nkind: HTTPProbeConfig\nname: x\n", found: false, judged: true, want: ""},
+		{name: "a newer document", text: "apiVersion: v1alpha1\nkind: HTTPProbeConfig\nname: x\n", found: false, wantChecked: true, want: ""},
 		{
-			name:   "a document of KubeSpan without its version",
-			text:   "kind: KubeSpanEndpointsConfig\nextraAnnouncedEndpoints: [192.0.2.2:51820]\n",
-			found:  false,
-			judged: true,
-			want:   "1:1: invalid",
-		},
-		{
-			name:   "one of images without its version",
-			text:   "kind: ImageVerificationConfig\n",
-			found:  false,
-			judged: true,
-			want:   "1:1: invalid",
+			name:        "a document of KubeSpan without its version",
+			text:        "kind: KubeSpanEndpointsConfig\nextraAnnouncedEndpoints: [192.0.2.2:51820]\n",
+			found:       false,
+			wantChecked: true,
+			want:        "1:1: invalid",
 		},
 		{
-			name:   "a document that nobody knows",
-			text:   "apiVersion: v1alpha1\nkind: FrobnicationConfig\nname: x\n",
-			found:  false,
-			judged: true,
-			want:   "2:7: invalid",
+			name:        "one of images without its version",
+			text:        "kind: ImageVerificationConfig\n",
+			found:       false,
+			wantChecked: true,
+			want:        "1:1: invalid",
 		},
 		{
-			name:   "a VIP that is no mapping",
-			text:   "machine:\n  network:\n    interfaces:\n      - interface: eth0\n        dhcp: true\n        vip: 10.5.0.50\n",
-			found:  false,
-			judged: true,
-			want:   "6:14: invalid",
+			name:        "a document that nobody knows",
+			text:        "apiVersion: v1alpha1\nkind: FrobnicationConfig\nname: x\n",
+			found:       false,
+			wantChecked: true,
+			want:        "2:7: invalid",
 		},
 		{
-			name:   "too many keys",
-			text:   "machine:\n  nodeLabels:\n" + strings.Repeat("    a: b\n", 80000),
-			found:  false,
-			judged: true,
-			want:   "3:5: syntax",
+			name:        "a VIP that is no mapping",
+			text:        "machine:\n  network:\n    interfaces:\n      - interface: eth0\n        dhcp: true\n        vip: 10.5.0.50\n",
+			found:       false,
+			wantChecked: true,
+			want:        "6:14: invalid",
 		},
 		{
-			name:   "too deep",
-			text:   "machine: " + strings.Repeat("[", 5000) + strings.Repeat("]", 5000),
-			found:  false,
-			judged: true,
-			want:   "1:110: syntax",
+			name:        "too many keys",
+			text:        "machine:\n  nodeLabels:\n" + strings.Repeat("    a: b\n", 80000),
+			found:       false,
+			wantChecked: true,
+			want:        "3:5: syntax",
+		},
+		{
+			name:        "too deep",
+			text:        "machine: " + strings.Repeat("[", 5000) + strings.Repeat("]", 5000),
+			found:       false,
+			wantChecked: true,
+			want:        "1:110: syntax",
 		},
 		{
 			name: "aliases of aliases",
@@ -411,42 +411,42 @@ func TestFileSelection(t *testing.T) {
 				"d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c]\n" +
 				"e: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d]\n" +
 				"machine: [*e,*e,*e,*e,*e,*e,*e,*e,*e]\n",
-			found:  false,
-			judged: true,
-			want:   "6:11: syntax",
+			found:       false,
+			wantChecked: true,
+			want:        "6:11: syntax",
 		},
 		{
-			name:   "too large",
-			text:   "machine:\n" + strings.Repeat("# nothing\n", MaxSize/10),
-			found:  false,
-			judged: true,
-			want:   "1:1: syntax",
+			name:        "too large",
+			text:        "machine:\n" + strings.Repeat("# nothing\n", MaxSize/10),
+			found:       false,
+			wantChecked: true,
+			want:        "1:1: syntax",
 		},
-		{name: "a template", text: "machine:\n  {{ .Values.x }}: y\n", found: false, judged: true, want: "2:1: syntax"},
-		{name: "a template in a directory", text: "machine:\n  {{ .Values.x }}: y\n", found: true, judged: false, want: ""},
-		{name: "somebody else's in a directory", text: "a: [\n", found: true, judged: false, want: ""},
-		{name: "one of ours in a directory", text: "machine:\n  type: [\n", found: true, judged: true, want: "3:1: syntax"},
-		{name: "an anchor in itself", text: "machine: &a {<<: *a}\n", found: false, judged: true, want: "1:18: syntax"},
+		{name: "a template", text: "machine:\n  {{ .Values.x }}: y\n", found: false, wantChecked: true, want: "2:1: syntax"},
+		{name: "a template in a directory", text: "machine:\n  {{ .Values.x }}: y\n", found: true, wantChecked: false, want: ""},
+		{name: "somebody else's in a directory", text: "a: [\n", found: true, wantChecked: false, want: ""},
+		{name: "one of ours in a directory", text: "machine:\n  type: [\n", found: true, wantChecked: true, want: "3:1: syntax"},
+		{name: "an anchor in itself", text: "machine: &a {<<: *a}\n", found: false, wantChecked: true, want: "1:18: syntax"},
 		{
-			name:   "an unknown key",
-			text:   "machine:\n  network:\n    interface:\n      - interface: eth0\n",
-			found:  false,
-			judged: true,
-			want:   "3:5: invalid",
-		},
-		{
-			name:   "an unknown key in a list",
-			text:   "machine:\n  network:\n    interfaces:\n      - interface: eth0\n        vips: {ip: 10.5.0.50}\n",
-			found:  false,
-			judged: true,
-			want:   "5:9: invalid",
+			name:        "an unknown key",
+			text:        "machine:\n  network:\n    interface:\n      - interface: eth0\n",
+			found:       false,
+			wantChecked: true,
+			want:        "3:5: invalid",
 		},
 		{
-			name:   "an unknown document",
-			text:   "apiVersion: v1alpha1\nkind: Layer2VipConfig\nname: 10.5.0.50\n",
-			found:  false,
-			judged: true,
-			want:   "2:7: invalid",
+			name:        "an unknown key in a list",
+			text:        "machine:\n  network:\n    interfaces:\n      - interface: eth0\n        vips: {ip: 10.5.0.50}\n",
+			found:       false,
+			wantChecked: true,
+			want:        "5:9: invalid",
+		},
+		{
+			name:        "an unknown document",
+			text:        "apiVersion: v1alpha1\nkind: Layer2VipConfig\nname: 10.5.0.50\n",
+			found:       false,
+			wantChecked: true,
+			want:        "2:7: invalid",
 		},
 		{
 			name: "values that a template fills in",
@@ -459,11 +459,11 @@ func TestFileSelection(t *testing.T) {
 				"kind: Layer2VIPConfig\n" +
 				"name: 10.5.0.50\n" +
 				"link: eth0\n",
-			found:  false,
-			judged: true,
-			want:   "",
+			found:       false,
+			wantChecked: true,
+			want:        "",
 		},
-		{name: "a wrong type", text: "machine:\n  type: [x]\n", found: false, judged: true, want: "2:9: invalid"},
+		{name: "a wrong type", text: "machine:\n  type: [x]\n", found: false, wantChecked: true, want: "2:9: invalid"},
 	} {
 		result := Lint([]File{{Name: "x.yaml", Data: []byte(tt.text), Found: tt.found}}, nil, nil)
 		var got []string
@@ -472,8 +472,8 @@ func TestFileSelection(t *testing.T) {
 				got = append(got, fmt.Sprintf("%d:%d: %s", f.Line, f.Column, f.ID))
 			}
 		}
-		if judged := len(result.Judged) == 1; judged != tt.judged || strings.Join(got, "; ") != tt.want {
-			t.Errorf("%s: judged = %t, %q (%+v); want %t, %q", tt.name, judged, got, result.Findings, tt.judged, tt.want)
+		if checked := len(result.Judged) == 1; checked != tt.wantChecked || strings.Join(got, "; ") != tt.want {
+			t.Errorf("%s: checked = %t, %q (%+v); want %t, %q", tt.name, checked, got, result.Findings, tt.wantChecked, tt.want)
 		}
 	}
 }
@@ -528,17 +528,17 @@ func TestDetectsTemplateLanguage(t *testing.T) {
 		text := "machine:\n  type: controlplane\n  network: {hostname: " + tt.variable + "\n" // masking leaves invalid YAML
 		result := Lint([]File{{Name: tt.name, Data: []byte(text), Found: true}}, nil, nil)
 		if why := append(result.Left, Left{})[0].Why; !strings.Contains(why, ": "+tt.tool) {
-			t.Errorf("of %s with %s lint says %q; want %s", tt.name, tt.variable, why, tt.tool)
+			t.Errorf("of %s with %s lint reports %q; want %s", tt.name, tt.variable, why, tt.tool)
 		}
 	}
 	terraform := "data \"talos_machine_configuration\" \"cp\" {\n  cluster_endpoint = \"https://${var.vip}:6443\"\n}\n"
 	module := []File{{Name: "talos.tf", Data: []byte(terraform), Found: true}}
 	if result := Lint(module, nil, nil); !strings.Contains(result.Left[0].Why, "terraform output -raw NAME") {
-		t.Errorf("of a file of Terraform lint says %+v", result.Left)
+		t.Errorf("of a file of Terraform lint reports %+v", result.Left)
 	}
 	_, result := lintAndFormat(t, files{"stdin": "<<EOT\n" + controlPlane("cp-1", 2) + "EOT\n"})
 	if f := result.Findings[0]; f.Line != 1 || !strings.HasPrefix(f.Instead, "terraform output -raw") {
-		t.Errorf("of what terraform output prints without -raw lint says %+v", f)
+		t.Errorf("of what terraform output prints without -raw lint reports %+v", f)
 	}
 }
 
@@ -566,7 +566,7 @@ func TestTalhelperKeys(t *testing.T) {
 		}
 		hasFix := slices.ContainsFunc(result.Findings, func(f Finding) bool { return f.ID == Invalid && f.Instead == tt.instead })
 		if !slices.Equal(got, want) || (want != nil && !hasFix) || len(result.VIPs) != 1 {
-			t.Errorf("of %q for %q lint says %+v, with the VIPs %q; want %q", tt.new, tt.old, result.Findings, result.VIPs, want)
+			t.Errorf("of %q for %q lint reports %+v, with the VIPs %q; want %q", tt.new, tt.old, result.Findings, result.VIPs, want)
 		}
 	}
 }
@@ -609,7 +609,7 @@ func TestReleaseCompatibility(t *testing.T) {
 			}
 		}
 		if got != tt.want {
-			t.Errorf("%s, %s: lint says %q; want %q", tt.version, tt.patch, got, tt.want)
+			t.Errorf("%s, %s: lint reports %q; want %q", tt.version, tt.patch, got, tt.want)
 		}
 	}
 }

@@ -94,7 +94,7 @@ func TestMessagesForCommonMistakes(t *testing.T) {
 		messages.add(result)
 		f := append(result.Findings, Finding{})[0]
 		if got := fmt.Sprintf("%d:%d", f.Line, f.Column); got != tt.place || f.ID != tt.id || literalFix(f) != tt.yaml {
-			t.Errorf("of %q lint says %s %q, instead %q; want %s %q, %q", tt.text, got, f.ID, f.Instead, tt.place, tt.id, tt.yaml)
+			t.Errorf("of %q lint reports %s %q, instead %q; want %s %q, %q", tt.text, got, f.ID, f.Instead, tt.place, tt.id, tt.yaml)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func TestOneMistakeYieldsOneFinding(t *testing.T) {
 		_, result := lintAndFormat(t, files{"a.yaml": generated}, patch)
 		const wantFix = "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: cp-1\nauto: off"
 		if f := result.Findings[0]; f.File != "patch-0.yaml" || f.Line != 3 || f.Instead != wantFix {
-			t.Errorf("of a host name from Talos 1.12 on lint says %+v", f)
+			t.Errorf("of a host name from Talos 1.12 on lint reports %+v", f)
 		}
 	}
 }

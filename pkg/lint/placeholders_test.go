@@ -146,7 +146,7 @@ func TestToleratesUnknownValues(t *testing.T) {
 		},
 	} {
 		if got, _ := messages.lintDirectory(tt.files); !slices.Equal(got, tt.want) {
-			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
+			t.Errorf("%s: lint reports\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestToleratesPartialConfigs(t *testing.T) {
 						got = slices.DeleteFunc(got, func(line string) bool { return strings.Contains(line, " warning: ") })
 					}
 					if len(got) > 0 {
-						t.Errorf("Talos 1.%d, with %s %s: lint says\n  %s", release, name, where, strings.Join(got, "\n  "))
+						t.Errorf("Talos 1.%d, with %s %s: lint reports\n  %s", release, name, where, strings.Join(got, "\n  "))
 					}
 				}
 			}

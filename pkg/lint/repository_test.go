@@ -382,7 +382,7 @@ func TestAcceptsTypicalRepositories(t *testing.T) {
 	} {
 		got, result := messages.lintDirectory(tt.files)
 		if !slices.Equal(got, tt.want) {
-			t.Errorf("%s: lint says\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
+			t.Errorf("%s: lint reports\n  %s\nwant\n  %s", tt.name, strings.Join(got, "\n  "), strings.Join(tt.want, "\n  "))
 		}
 		for _, left := range result.Left {
 			if left.Why != "" && !strings.Contains(tt.name, ".gitignore") { // the patch is missing
@@ -435,7 +435,7 @@ func TestServicesOfSeveralClusters(t *testing.T) {
 		},
 	} {
 		if got, _ := messages.lintDirectory(tt.files); !slices.Equal(got, tt.want) {
-			t.Errorf("%s: lint says %q; want %q", name, got, tt.want)
+			t.Errorf("%s: lint reports %q; want %q", name, got, tt.want)
 		}
 	}
 	if _, result := messages.lintDirectory(files{"apps/pool.yaml": pool("10.5.0.48/28")}); len(result.Judged) > 0 {
@@ -496,13 +496,13 @@ func TestFollowingAdviceFixesFile(t *testing.T) {
 		_, before := lintDirectory(files{"a.yaml": tt.text})
 		f := append(before.Findings, Finding{})[0]
 		if f.Instead == "" || literalFix(f) != tt.instead {
-			t.Errorf("%s: lint says %+v; want instead %q", tt.name, before.Findings, tt.instead)
+			t.Errorf("%s: lint reports %+v; want instead %q", tt.name, before.Findings, tt.instead)
 			continue
 		}
 		text, err := applyFix(tt.text, f)
 		found, after := lintDirectory(files{"a.yaml": text})
 		if err != nil || len(found) > 0 || !slices.Equal(after.VIPs, []string{"10.5.0.50"}) {
-			t.Errorf("%s: after that lint says %q, with the VIPs %q, of\n%s(%v)", tt.name, found, after.VIPs, text, err)
+			t.Errorf("%s: after that lint reports %q, with the VIPs %q, of\n%s(%v)", tt.name, found, after.VIPs, text, err)
 		}
 	}
 }

@@ -364,7 +364,7 @@ func TestRules(t *testing.T) {
 		},
 		{name: "the default timeouts", files: threeNodeCluster(cp + "  etcd: {extraArgs: {election-timeout: \"1000\"}}\n"), want: nil},
 		{
-			name:  "a flag that is gone",
+			name:  "a removed etcd flag",
 			files: threeNodeCluster(cp + "  etcd: {extraArgs: {experimental-enable-lease-checkpoint: \"true\"}}\n"),
 			want:  []string{"1.yaml:11:22: warning: etcd-flags"},
 		},
@@ -374,7 +374,7 @@ func TestRules(t *testing.T) {
 			want:  []string{"1.yaml:11:22: error: etcd-flags"},
 		},
 		{
-			name: "a flag that is gone, with Talos 1.14",
+			name: "a removed etcd flag, with Talos 1.14",
 			files: files{
 				"a.yaml": cp +
 					"  etcd: {extraArgs: {experimental-compact-hash-check-enabled: \"true\"}}\n" +

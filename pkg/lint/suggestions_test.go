@@ -338,7 +338,7 @@ func TestSuggestedFixesResolveFindings(t *testing.T) {
 						return g.ID == f.ID && g.What == f.What && g.File == f.File
 					})
 					if still || len(after.VIPs) == 0 {
-						t.Errorf("%s: after %q instead, in answer to %q, lint says %+v of\n%s",
+						t.Errorf("%s: after %q instead, in answer to %q, lint reports %+v of\n%s",
 							name, f.Instead, f.What, after.Findings, text)
 					}
 				}

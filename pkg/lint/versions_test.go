@@ -134,7 +134,7 @@ func TestGeneratedConfigsOfEachRelease(t *testing.T) {
 				}
 			}
 			if strings.Join(got, ", ") != tt.want || !slices.Equal(result.VIPs, []string{"10.5.0.50"}) {
-				t.Errorf("%s, Talos 1.%d: lint says %q of %q; want %q. %+v", tt.name, release, got, result.VIPs, tt.want, result.Findings)
+				t.Errorf("%s, Talos 1.%d: lint reports %q of %q; want %q. %+v", tt.name, release, got, result.VIPs, tt.want, result.Findings)
 			}
 		}
 	}
