@@ -138,7 +138,7 @@ func (d Drill) Run(ctx context.Context) Outcome {
 	r.out.EndAt = r.elapsed()
 	r.out.Interrupted = ctx.Err() != nil
 	stopObserving()
-	r.measure()
+	r.observation.Measure(&r.out, r.Limits)
 	r.out.Result = overallResult(r.out)
 	return r.out
 }

@@ -47,7 +47,7 @@ func (r *run) awaitFailover(undoCtx context.Context) {
 		if r.isVIPRestored() {
 			break
 		}
-		if owner := r.latestOwner(); owner != noted {
+		if owner := r.observation.latestOwner(); owner != noted {
 			noted = owner
 			_ = r.record(KindMoved, fmt.Sprintf("%s acquired %s", owner, r.World.VIP))
 		}
@@ -85,7 +85,7 @@ func (r *run) recordReachability() {
 		return
 	}
 	where := ""
-	if owner := r.latestOwner(); owner != "" {
+	if owner := r.observation.latestOwner(); owner != "" {
 		where = " on " + owner
 	}
 	_ = r.record(KindBack, fmt.Sprintf("%s is up%s", r.World.VIP, where))
@@ -128,23 +128,6 @@ func (r *run) isAPIServerReady() bool {
 }
 
 // recentSamples returns the VIP samples that are recent enough to determine whether the VIP is stable.
-func (r *run) recentSamples() []outage.Sample { return r.vipProber.Samples(r.recentWindowStart()) }
-
-func (r *run) recentWindowStart() time.Duration {
-	return r.elapsed() - r.Settle - 3*(r.Timeout+r.Interval)
-}
-
-// compactSamples drops redundant samples to limit memory use while a slow node boots. All samples of the
-// failover itself are retained.
-func (r *run) compactSamples() {
-	moved := Moved(r.eventsSinceFault())
-	for _, p := range r.observation.Probers {
-		cfg := proberConfig(p.Name, p.Node, r.target.Name, r.outageConfig())
-		cfg.Moved = moved
-		if moved > 0 && p.Node == "" { // Thin retains all samples up to cfg.Fault, so this also retains the failover
-			cfg.Fault = latestFailoverOutageStart(cfg)
-		}
-		allCompleted := r.elapsed() - cfg.Timeout - cfg.Interval
-		p.Thin(min(r.recentWindowStart(), allCompleted), cfg)
-	}
+func (r *run) recentSamples() []outage.Sample {
+	return r.vipProber.Samples(r.elapsed() - r.recentPeriod())
 }

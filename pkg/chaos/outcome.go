@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -108,35 +107,6 @@ func vipProbes(probes []Probe) (tcp, readyz Probe) {
 		readyz = probes[1]
 	}
 	return tcp, readyz
-}
-
-// measure waits for the probes in flight, evaluates the samples, and stores the results in the outcome.
-func (r *run) measure() {
-	if r.observation.Wait == nil {
-		return
-	}
-	r.observation.Wait()
-	for _, p := range r.observation.Probers {
-		r.out.Probes = append(r.out.Probes, Probe{Name: p.Name, Target: p.Target, Node: p.Node, Samples: p.Samples(0)})
-	}
-	if r.out.FaultAt == 0 {
-		return
-	}
-	seen := r.eventsSinceFault()
-	cfg := r.outageConfig()
-	cfg.Moved = Moved(seen)
-	Measure(r.out.Probes, r.out.Target, cfg)
-	r.out.NewOwner = cmp.Or(r.out.NewOwner, r.latestOwner())
-	r.out.Moments, r.out.Unwatched = r.buildTimeline(seen, cfg), r.observation.Unwatched()
-	r.out.IdleWatch = measureWatchStall(r.out, r.observation.Moments())
-}
-
-func (r *run) eventsSinceFault() []Moment {
-	return slices.DeleteFunc(r.observation.Moments(), func(m Moment) bool { return m.At < r.out.FaultAt })
-}
-
-func (r *run) outageConfig() outage.Config {
-	return outage.Config{Fault: r.out.FaultAt, Settle: r.Settle, Interval: r.Interval, Timeout: r.Timeout}
 }
 
 // Names of the probers that run less often than Limits.Interval. See Pace.

@@ -54,7 +54,7 @@ func (r *run) recoverAndVerify(undoCtx context.Context) {
 				_ = r.record(KindWaiting, progress)
 			}
 		}
-		r.compactSamples()
+		r.observation.Compact(r.out, r.Limits, r.elapsed())
 		r.pause(recoveryCtx, recoveryPollInterval)
 	}
 	why := fmt.Errorf("the cluster did not recover within %s", text.ExactDuration(r.Recovery))

@@ -38,9 +38,9 @@ const (
 
 // latestOwner returns the node that most recently acquired the VIP and has not released it, or "" if there is no
 // such node. Talos never moves the VIP back automatically.
-func (r *run) latestOwner() string {
+func (o Observation) latestOwner() string {
 	var owners []string
-	for _, m := range r.observation.Moments() {
+	for _, m := range o.Moments() {
 		if m.What == AddressAdded || m.What == AddressGone {
 			owners = slices.DeleteFunc(owners, func(n string) bool { return n == m.Node })
 		}
@@ -69,21 +69,21 @@ func firstEventTime(moments []Moment, what, node string) time.Duration {
 
 // buildTimeline adds the events derived from the probes and the outcome to list, and sorts the result by
 // time.
-func (r *run) buildTimeline(list []Moment, cfg outage.Config) []Moment {
+func (o Outcome) buildTimeline(list []Moment, cfg outage.Config) []Moment {
 	add := func(what, node string, at time.Duration, seen bool) {
 		if seen {
 			list = append(list, Moment{what, node, at})
 		}
 	}
-	add(FaultAccepted, "", r.out.AckAt, r.out.AckAt > 0)
-	add(ClusterWhole, "", r.out.EndAt, r.out.Phase == Recovered)
-	tcp, readyz := vipProbes(r.out.Probes)
+	add(FaultAccepted, "", o.AckAt, o.AckAt > 0)
+	add(ClusterWhole, "", o.EndAt, o.Phase == Recovered)
+	tcp, readyz := vipProbes(o.Probes)
 	handshake := measureFailover(handshakeSamples(readyz.Samples), cfg)
 	add(TCPConnects, "", tcp.Outage.End, tcp.State == outage.Closed)
 	add(TLSAnswers, "", handshake.Outage.End, handshake.State == outage.Closed)
 	add(ReadyzGood, "", readyz.Outage.End, readyz.State == outage.Closed)
-	for _, p := range r.out.Probes {
-		if p.Node == r.target.Name {
+	for _, p := range o.Probes {
+		if p.Node == o.Target {
 			add(TargetAnswers, p.Node, p.Outage.End, p.Outage.Lost > 0 && !p.Outage.Open) // a single successful probe suffices, because the drill may end right after it
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -102,12 +101,12 @@ func TestTimelineRecordsTargetReachable(t *testing.T) {
 		samples = append(samples, outage.Sample{Sent: at, Done: at, Result: result})
 	}
 	for count, want := range map[int]time.Duration{70: 69 * time.Second, 69: 0} {
-		r := &run{target: cluster.Node{Name: "cp-1"}, out: Outcome{FaultAt: 10 * time.Second}}
-		cfg := outage.Config{Fault: r.out.FaultAt, Settle: 15 * time.Second, Interval: time.Second, Timeout: time.Second}
-		r.out.Probes = []Probe{{Name: "tcp"}, {Name: HTTPS}, {Name: "tcp cp-1", Node: "cp-1", Samples: samples[:count]}}
-		Measure(r.out.Probes, "cp-1", cfg)
+		out := Outcome{Target: "cp-1", FaultAt: 10 * time.Second}
+		cfg := outage.Config{Fault: out.FaultAt, Settle: 15 * time.Second, Interval: time.Second, Timeout: time.Second}
+		out.Probes = []Probe{{Name: "tcp"}, {Name: HTTPS}, {Name: "tcp cp-1", Node: "cp-1", Samples: samples[:count]}}
+		Measure(out.Probes, "cp-1", cfg)
 		var got time.Duration
-		for _, m := range r.buildTimeline(nil, cfg) {
+		for _, m := range out.buildTimeline(nil, cfg) {
 			if m.What == TargetAnswers {
 				got = m.At
 			}
@@ -132,7 +131,7 @@ func TestNewOwner(t *testing.T) {
 		{[]Moment{added("cp-2"), released("cp-2")}, ""},
 	} {
 		r := run{observation: Observation{Moments: func() []Moment { return tt.moments }}}
-		if got := r.latestOwner(); got != tt.want {
+		if got := r.observation.latestOwner(); got != tt.want {
 			t.Errorf("after %v, latestOwner = %q; want %q", tt.moments, got, tt.want)
 		}
 	}

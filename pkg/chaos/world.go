@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -61,35 +60,4 @@ func (s State) Leads() vip.Leadership {
 	default:
 		return vip.OwnerFollows
 	}
-}
-
-// Observation provides the results of the probes and watches that run during a drill.
-type Observation struct {
-	// Probers probe the VIP and, for comparison, each node. The first prober measures the downtime with new
-	// TCP connections to the VIP. The second checks the readiness of the kube-apiserver behind the VIP. A
-	// prober named "tcp ADDRESS" probes another VIP.
-	Probers []Prober
-	// Moments returns the events observed by watches, such as nodes acquiring and releasing the VIP, in
-	// chronological order.
-	Moments func() []Moment
-	// Unwatched maps the name of each event that could not be observed to the reason. It may be called after
-	// Wait has returned.
-	Unwatched func() map[string]string
-	// RefreshWatch makes the connection of the idle watch receive data, which restarts its HTTP/2 ping timer.
-	// The drill calls RefreshWatch just before the fault, to measure the longest stall instead of one that
-	// depends on Limits.Baseline. It may be nil.
-	RefreshWatch func(context.Context)
-	// Wait blocks until the context is done and all probes in flight have completed.
-	Wait func()
-}
-
-// Prober probes one address at regular intervals.
-type Prober struct {
-	Name   string
-	Target string // address and port
-	Node   string // the node whose address is probed, or "" for the VIP
-	// Samples returns the completed samples that were sent at or after since, sorted by Sent.
-	Samples func(since time.Duration) []outage.Sample
-	// Thin drops the samples sent before until that do not affect the result of outage.Measure.
-	Thin func(until time.Duration, cfg outage.Config)
 }
