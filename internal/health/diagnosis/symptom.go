@@ -71,6 +71,8 @@ type Symptom struct {
 	Affected []string
 	// BlockedNodes are the nodes on which the symptom blocks actions. They are initially its own nodes.
 	BlockedNodes []string
+	// Obstacle is set if the symptom blocks actions only until that other symptom is fixed.
+	Obstacle *Symptom
 	// VIP is invalid unless the symptom concerns exactly one VIP.
 	VIP netip.Addr
 	// Error is the failing component's own error.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules/vips"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -45,6 +46,9 @@ func (p *Policy) describeCaveats(n *cluster.Node, action Action, isLast bool) (n
 	unreachable := p.nodes.NamesMatching(analysis.IsUnreachable)
 	if len(unreachable) > 0 && !action.Leaves && isLast {
 		notes = "; " + text.List(unreachable) + text.SingularOrPlural(unreachable, " is", " are") + " unreachable, so no other node can be taken down"
+	}
+	if endpoint := vips.ResolvedClusterEndpoint(p.diagnosis); p.nodes.ClientEndpoints.SoleNodeWithAddress(endpoint.Addresses) == n.Name {
+		notes += "; clients of the cluster endpoint " + endpoint.Name + " lose the Kubernetes API while " + n.Name + " is down"
 	}
 	if action.Name == Reset.Name && analysis.IsEtcdStopped(n) {
 		notes += "; etcd is not running on " + n.Name + ", so talosctl reset requires --graceful=false"

@@ -1,6 +1,7 @@
 package safety
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -23,7 +24,7 @@ func (p *Policy) checkSymptoms(action Action, node string, ofEtcd []Blocker) (cu
 			ID:      symptomBlockerID(symptom, action, node),
 			Reason:  symptom.BlockReasonText(),
 			Certain: slices.Contains(symptom.Blocks, action.Name) && !mayBeDown,
-		}.causedBy(symptom.Nodes...)
+		}.causedBy(cmp.Or(symptom.Obstacle, symptom).Nodes...)
 		if b.ID == BlockerReturn { // the same symptom on other nodes does not keep this node from starting
 			b = b.causedBy(node)
 		}

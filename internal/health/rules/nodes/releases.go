@@ -104,7 +104,7 @@ func checkVersions(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	if len(versions) < 2 || d.Nodes.Count(func(n *cluster.Node) bool { return n.Stage.Value.Stage == stageUpgrading }) > 0 {
 		return
 	}
-	obstacle := findUpgradeObstacle(found)
+	obstacle := findUpgradeObstacle(d, found)
 	mixed := found.Add(&mixedVersions).With("versions", strings.Join(versions, "; "))
 	if obstacle != nil {
 		deferUpgrade(d, mixed, obstacle)
@@ -134,7 +134,7 @@ func checkReleaseBugs(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			found.Add(&ipv6MoveUnannounced).On(v.Addr)
 		}
 	}
-	obstacle := findUpgradeObstacle(found)
+	obstacle := findUpgradeObstacle(d, found)
 	hasFailure := slices.ContainsFunc(found.Symptoms, func(s *diagnosis.Symptom) bool { return s.Severity == diagnosis.Fail && s.Breaks != 0 })
 	for _, n := range d.Nodes.Each() {
 		bugs, fixedIn, killsAPIServer := analysis.KnownReleaseBugs(n)
@@ -154,10 +154,17 @@ func checkReleaseBugs(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
-// findUpgradeObstacle returns the first symptom that must be fixed before the healthy nodes are upgraded, or nil.
-func findUpgradeObstacle(found *diagnosis.Report) *diagnosis.Symptom {
+// findUpgradeObstacle returns the first symptom that must be fixed before the healthy nodes are upgraded, or nil. On an
+// upgraded node, any broken component counts, because the upgrade could break that component on every node.
+func findUpgradeObstacle(d *diagnosis.Diagnosis, found *diagnosis.Report) *diagnosis.Symptom {
+	isUpgraded := func(n *cluster.Node) bool {
+		return d.Nodes.Count(func(other *cluster.Node) bool { return analysis.RunsNewerTalos(n, other) }) > 0
+	}
 	return analysis.FindFirst(found.Symptoms, func(s *diagnosis.Symptom) bool {
-		const essential = (diagnosis.AllOfNode | diagnosis.AllOfCluster) &^ (diagnosis.Readiness | diagnosis.Candidacy)
+		essential := diagnosis.AllOfNode | diagnosis.AllOfCluster
+		if !slices.ContainsFunc(d.Nodes.FilterByNames(s.Nodes), isUpgraded) {
+			essential &^= diagnosis.Readiness | diagnosis.Candidacy
+		}
 		isOutage := s.Severity == diagnosis.Fail && s.Breaks&essential != 0
 		return isOutage || s.Is(&generatedHostname)
 	})
@@ -169,5 +176,6 @@ func deferUpgrade(d *diagnosis.Diagnosis, s, obstacle *diagnosis.Symptom) {
 	s.With("obstacle", obstacle.SummaryText())
 	s.Blocks, s.BlockReason = diagnosis.OnlyUpgrade, "upgrades must wait until all nodes are healthy: {obstacle}"
 	s.BlockedNodes = d.Nodes.NamesMatching(func(n *cluster.Node) bool { return !slices.Contains(obstacle.Nodes, n.Name) })
+	s.Obstacle = obstacle
 	s.Fix = []string{"Do not upgrade a healthy node until all nodes are healthy."}
 }

@@ -92,7 +92,7 @@ func requireEndpointAddress(d *diagnosis.Diagnosis) diagnosis.Outcome {
 
 // checkClusterEndpoint checks the endpoint that kubelets and worker nodes use.
 func checkClusterEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	endpoint := resolvedClusterEndpoint(d)
+	endpoint := ResolvedClusterEndpoint(d)
 	if !checkClientPath(d, found, endpoint, pointEndpointAtVIP) && bypassesVIPs(d, endpoint) && len(endpoint.Addresses) > 0 {
 		node := d.Nodes.ClientEndpoints.SoleNodeWithAddress(endpoint.Addresses)
 		s := found.Add(&bypassesVIP).With("client", "the cluster endpoint").With("target", cmp.Or(node, "another host")).With("endpoint", endpoint.Name)
@@ -114,7 +114,7 @@ func checkKubeconfigServer(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	if d.Snapshot.Kubeconfig == nil || d.Snapshot.Forwarded {
 		return
 	}
-	server, endpoint := *d.Snapshot.Kubeconfig, resolvedClusterEndpoint(d)
+	server, endpoint := *d.Snapshot.Kubeconfig, ResolvedClusterEndpoint(d)
 	if slices.ContainsFunc(server.Addresses, netip.Addr.IsLoopback) { // a loopback address indicates a tunnel
 		return
 	}
@@ -144,9 +144,9 @@ func checkKubeconfigServer(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
-// resolvedClusterEndpoint returns the cluster endpoint with the addresses that it resolves to on this
+// ResolvedClusterEndpoint returns the cluster endpoint with the addresses that it resolves to on this
 // machine. It has no addresses if they are unknown.
-func resolvedClusterEndpoint(d *diagnosis.Diagnosis) cluster.Endpoint {
+func ResolvedClusterEndpoint(d *diagnosis.Diagnosis) cluster.Endpoint {
 	name := d.Nodes.ClientEndpoints.ClusterEndpoint()
 	for _, resolved := range []*cluster.Endpoint{d.Snapshot.ClusterEndpoint, d.Snapshot.Kubeconfig} {
 		if resolved != nil && resolved.Name == name {

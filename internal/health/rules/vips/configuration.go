@@ -176,7 +176,7 @@ func checkConfiguration(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 // checkMissingVIP reports a cluster without a VIP, unless something else makes its endpoint highly available.
 func checkMissingVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	hasLoadBalancer := d.Snapshot.EndpointServer.Known()
-	hasRoundRobinDNS := len(resolvedClusterEndpoint(d).Addresses) > 1
+	hasRoundRobinDNS := len(ResolvedClusterEndpoint(d).Addresses) > 1
 	if requireConfiguredVIPs(d).Status != diagnosis.Pass || hasLoadBalancer || hasRoundRobinDNS {
 		return
 	}
