@@ -1,5 +1,7 @@
 package cluster
 
+import "time"
+
 // Diagnostic is a problem that Talos itself has detected on a node.
 type Diagnostic struct {
 	// ID identifies the type of problem, such as address-overlap or kubelet-csr.
@@ -48,4 +50,13 @@ type DiskUsage struct {
 type Capacity struct {
 	Total     uint64 `json:"totalBytes"`
 	Available uint64 `json:"availableBytes"`
+}
+
+// StaticPod is a control plane pod, such as kube-scheduler.
+type StaticPod struct {
+	Name string `json:"name"`
+	// ChangedAt is when Talos last changed the pod's manifest, by the node's clock. It is zero for the first manifest.
+	ChangedAt time.Time `json:"changedAt,omitzero"`
+	// Status is zero if the kubelet does not report the pod.
+	Status APIServerPod `json:"status,omitzero"`
 }

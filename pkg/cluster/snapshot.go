@@ -287,6 +287,10 @@ type Node struct {
 	Volumes   Fact[[]Volume]  `json:"volumes,omitzero"`
 	DiskUsage Fact[DiskUsage] `json:"diskUsage,omitzero"`
 	Memory    Fact[Capacity]  `json:"memory,omitzero"`
+	// StaticPods lists the control plane pods for which Talos has a manifest.
+	StaticPods Fact[[]StaticPod] `json:"staticPods,omitzero"`
+	// Schematic is the Image Factory schematic ID of the running image, or "" if the image has none.
+	Schematic Fact[string] `json:"schematic,omitzero"`
 	// Neighbour is the entry for Addr in this machine's neighbor table. It provides the MAC address of a node
 	// that does not report its interfaces.
 	Neighbour Fact[Neighbour] `json:"neighbour"`

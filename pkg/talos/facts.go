@@ -512,21 +512,7 @@ func readLinks(ctx context.Context, c *connection) ([]cluster.Link, error) {
 	return links, err
 }
 
-// readAPIServerPod reads the status of the kube-apiserver pod, which the kubelet reports to Talos.
-func readAPIServerPod(ctx context.Context, c *connection) (cluster.APIServerPod, error) {
-	pods, err := listResources(k8s.NamespaceName, k8s.StaticPodStatusType, func(r *k8s.StaticPodStatus) *k8s.StaticPodStatus { return r })(ctx, c)
-	if err != nil {
-		return cluster.APIServerPod{}, err
-	}
-	for _, p := range pods {
-		if strings.HasPrefix(p.Metadata().ID(), "kube-system/kube-apiserver-") {
-			return convertPodStatus(p.TypedSpec().PodStatus), nil
-		}
-	}
-	return cluster.APIServerPod{}, newMissingError(cluster.Absent, "the kubelet reports no kube-apiserver pod")
-}
-
-// convertPodStatus converts the Kubernetes PodStatus of a kube-apiserver.
+// convertPodStatus converts the Kubernetes PodStatus of a control plane pod.
 func convertPodStatus(podStatus map[string]any) (pod cluster.APIServerPod) {
 	var status struct {
 		Phase             string

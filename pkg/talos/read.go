@@ -41,7 +41,7 @@ const (
 const Forecast Facts = -1
 
 // OwnerHistory selects the facts for reconstructing past VIP moves: Agents and the events in the etcd log, without
-// the diagnostics, volumes, disk usage and memory.
+// the diagnostics, volumes, disk usage, memory, static pods and schematic.
 const OwnerHistory Facts = 100
 
 // nodeHealth marks the queries that are part of Everything, but not of OwnerHistory.
@@ -208,6 +208,8 @@ var queries = append([]query{
 	factQuery(nodeHealth, Complete, func(n *cluster.Node) *cluster.Fact[[]cluster.Volume] { return &n.Volumes }, readVolumes),
 	factQuery(nodeHealth, Complete, func(n *cluster.Node) *cluster.Fact[cluster.DiskUsage] { return &n.DiskUsage }, readDiskUsage),
 	factQuery(nodeHealth, Described, func(n *cluster.Node) *cluster.Fact[cluster.Capacity] { return &n.Memory }, readMemory),
+	factQuery(nodeHealth, Described, func(n *cluster.Node) *cluster.Fact[[]cluster.StaticPod] { return &n.StaticPods }, readStaticPods),
+	factQuery(nodeHealth, Described, func(n *cluster.Node) *cluster.Fact[string] { return &n.Schematic }, readSchematic),
 	agentQuery(),
 	etcdLogQuery(),
 }, digestQueries...)

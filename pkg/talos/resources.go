@@ -1,6 +1,7 @@
 package talos
 
 import (
+	"cmp"
 	"context"
 	"path"
 
@@ -83,4 +84,15 @@ func readMemory(ctx context.Context, c *connection) (cluster.Capacity, error) {
 		return cluster.Capacity{}, errEmpty
 	}
 	return cluster.Capacity{Total: info.GetMemtotal() << 10, Available: info.GetMemavailable() << 10}, nil
+}
+
+// readSchematic reads the schematic ID, which Image Factory records as the version of an extension.
+func readSchematic(ctx context.Context, c *connection) (string, error) {
+	ids, err := listResources(runtime.NamespaceName, runtime.ExtensionStatusType, func(r *runtime.ExtensionStatus) string {
+		if extension := r.TypedSpec().Metadata; extension.Name == "schematic" {
+			return extension.Version
+		}
+		return ""
+	})(ctx, c)
+	return cmp.Or(ids...), err
 }

@@ -11,6 +11,7 @@ import (
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -155,6 +156,31 @@ func TestHungMountsCallIsRarelyRepeated(t *testing.T) {
 		time.Sleep(time.Hour)
 		if got := readNode(t, newTestClient(t, w, "10.5.0.2"), Direct(cp1), Everything).DiskUsage; !got.Known() {
 			t.Errorf("disk usage after recovery = %+v; want it known", got)
+		}
+	})
+}
+
+func TestReadStaticPodsAndSchematic(t *testing.T) {
+	runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
+		extension := func(id, name, version string) *runtime.ExtensionStatus {
+			r := runtime.NewExtensionStatus(runtime.NamespaceName, id)
+			r.TypedSpec().Metadata.Name, r.TypedSpec().Metadata.Version = name, version
+			return r
+		}
+		scheduler, userPod := k8s.NewStaticPod(k8s.NamespaceName, k8s.SchedulerID), k8s.NewStaticPod(k8s.NamespaceName, "kube-system-haproxy")
+		node := w.StartNode("cp-1", "10.5.0.2")
+		node.PutResources(scheduler, userPod, extension("0", "iscsi-tools", "v0.2.0"), extension("1", "schematic", "3765"))
+		if err := node.State.Update(t.Context(), scheduler); err != nil {
+			t.Fatal(err)
+		}
+
+		got := readNode(t, newTestClient(t, w, "10.5.0.2"), Direct(cp1), Everything)
+		if got.Schematic != cluster.Got("3765") {
+			t.Errorf("schematic = %+v; want 3765", got.Schematic)
+		}
+		pods := got.StaticPods.Value
+		if len(pods) != 1 || pods[0].ChangedAt.IsZero() || pods[0].Status.Ready {
+			t.Errorf("static pods = %+v; want only a changed kube-scheduler without a status", got.StaticPods)
 		}
 	})
 }

@@ -1,0 +1,58 @@
+package talos
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+var (
+	listPodManifests = listResources(k8s.NamespaceName, k8s.StaticPodType, (*k8s.StaticPod).Metadata)
+	listPodStatuses  = listResources(k8s.NamespaceName, k8s.StaticPodStatusType, func(r *k8s.StaticPodStatus) *k8s.StaticPodStatus { return r })
+)
+
+// readAPIServerPod reads the status of the kube-apiserver pod, which the kubelet reports to Talos.
+func readAPIServerPod(ctx context.Context, c *connection) (cluster.APIServerPod, error) {
+	statuses, err := listPodStatuses(ctx, c)
+	status, isReported := findPodStatus(statuses, k8s.APIServerID)
+	if err == nil && !isReported {
+		err = newMissingError(cluster.Absent, "the kubelet reports no kube-apiserver pod")
+	}
+	return status, err
+}
+
+// readStaticPods reads when the manifest of each control plane pod changed, and the status of the pod.
+func readStaticPods(ctx context.Context, c *connection) ([]cluster.StaticPod, error) {
+	manifests, err := listPodManifests(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	statuses, err := listPodStatuses(ctx, c)
+	pods := []cluster.StaticPod{}
+	for _, manifest := range manifests {
+		pod := cluster.StaticPod{Name: manifest.ID()}
+		if !slices.Contains([]string{k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID}, pod.Name) {
+			continue
+		}
+		// Talos recreates an identical manifest after etcd was unhealthy, and the kubelet may keep the running pod.
+		if manifest.Version().Value() > 1 {
+			pod.ChangedAt = manifest.Updated()
+		}
+		pod.Status, _ = findPodStatus(statuses, pod.Name)
+		pods = append(pods, pod)
+	}
+	return pods, err
+}
+
+func findPodStatus(statuses []*k8s.StaticPodStatus, name string) (status cluster.APIServerPod, isReported bool) {
+	for _, s := range statuses {
+		if strings.HasPrefix(s.Metadata().ID(), "kube-system/"+name+"-") {
+			return convertPodStatus(s.TypedSpec().PodStatus), true
+		}
+	}
+	return cluster.APIServerPod{}, false
+}
