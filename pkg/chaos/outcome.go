@@ -55,6 +55,12 @@ type Outcome struct {
 	Unwatched map[string]string
 }
 
+// SetInitialState sets the fields that describe the cluster before the fault.
+func (o *Outcome) SetInitialState(before State) {
+	o.Owner, o.OwnerLeads, o.Leader = before.Owner, before.Leads(), before.Leader
+	o.KubePrism = kubePrismStatus(before.Snapshot)
+}
+
 // AgentMove describes a fast failover, as logged by the vipctl agent that performed it.
 type AgentMove struct {
 	Node   string        // the node on which the agent runs
@@ -294,7 +300,7 @@ func (o Outcome) vipMeasurement() (m outage.Measurement, ok bool) {
 func (o Outcome) Length() Length {
 	m, measured := o.vipMeasurement()
 	switch {
-	case !measured || o.AckAt == 0:
+	case !measured || o.AckAt == 0 || o.Predicted == (vip.Prediction{}):
 		return ""
 	case m.Outage.Upper < o.Predicted.Lower:
 		return Shorter

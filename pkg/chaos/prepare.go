@@ -46,8 +46,8 @@ func (r *run) checkTarget() error {
 	if r.Confirmed != "" && target.Name != r.Confirmed {
 		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s after the drill was confirmed", r.Confirmed, target.Name), Remedy: "run the command again"}
 	}
-	r.target, r.out.Target, r.out.Owner, r.out.OwnerLeads = target, target.Name, r.before.Owner, r.before.Leads()
-	r.out.Leader, r.out.KubePrism = r.before.Leader, kubePrismStatus(r.before.Snapshot)
+	r.target, r.out.Target = target, target.Name
+	r.out.SetInitialState(r.before)
 	r.out.Predicted = Predict(r.Drill, r.before)
 	return r.World.Guard(r.before, target.Name)
 }

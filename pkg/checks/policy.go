@@ -14,7 +14,8 @@ const (
 	// Drill is a measured action of failover-test. It also requires a healthy cluster, and ignores recent failures of
 	// other nodes, because consecutive drills cause such failures.
 	Drill = safety.Drill
-	// Roll is like Drill, but can override BlockerQuorum in a cluster that is too small to tolerate a failure.
+	// Roll is a step of vipctl roll. It has the blockers of Manual, and also requires that the other nodes are healthy. It
+	// can override BlockerQuorum in a cluster that is too small to tolerate a failure.
 	Roll = safety.Roll
 )
 

@@ -31,6 +31,7 @@ type Config struct {
 	// used.
 	Server string
 
+	context      string // the name of the context
 	certificates []tls.Certificate
 	roots        *x509.CertPool // nil if the context has no CA
 	full         *rest.Config   // nil if no kubeconfig is used
@@ -79,6 +80,7 @@ func Load(flag string) (*Config, error) {
 	if err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
+	cfg.context = merged.CurrentContext
 	return cfg, nil
 }
 

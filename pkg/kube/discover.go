@@ -1,7 +1,13 @@
 package kube
 
 import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"maps"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,14 +47,14 @@ func LoadDefault() *Config {
 		if err != nil || !candidate.isAdoptable() {
 			continue
 		}
-		candidate.isDiscovered = true
+		candidate.context, candidate.isDiscovered = name, true
 		if candidate.usesToken() {
 			withToken = append(withToken, candidate)
 		} else {
 			withCertificate = append(withCertificate, candidate)
 		}
 	}
-	return &Config{candidates: append(withCertificate, withToken...)}
+	return &Config{context: file.CurrentContext, candidates: append(withCertificate, withToken...)}
 }
 
 // isAdoptable reports whether a context has a CA, and credentials that work without a plugin.
@@ -60,4 +66,30 @@ func (c *Config) isAdoptable() bool {
 		return time.Now().Before(c.certificates[0].Leaf.NotAfter)
 	}
 	return c.full.BearerToken != ""
+}
+
+// Context returns the kubeconfig path and the name of the context in use. If the client has adopted no context of the
+// default kubeconfig, Context returns the current context of that file, or "" if the client cannot verify that context.
+// isForeign is true if the CA of the context did not sign the kube-apiserver certificates of the nodes.
+func (c *Client) Context(ctx context.Context, nodes []netip.Addr) (path, name string, isForeign bool) {
+	cfg := c.config()
+	if i := slices.IndexFunc(cfg.candidates, func(candidate *Config) bool { return candidate.context == cfg.context }); i >= 0 {
+		cfg = cfg.candidates[i]
+	}
+	if cfg.full == nil {
+		return "", "", false
+	}
+	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: c.timeout}, Config: &tls.Config{
+		InsecureSkipVerify: true, //nolint:gosec // verifyServer checks the certificate
+		VerifyConnection:   cfg.verifyServer,
+	}}
+	for _, node := range nodes {
+		conn, err := dialer.DialContext(ctx, "tcp", c.At(node).String())
+		if err == nil {
+			_ = conn.Close()
+			return cfg.Path, cfg.context, false
+		}
+		isForeign = isForeign || errors.As(err, &x509.UnknownAuthorityError{})
+	}
+	return cfg.Path, cfg.context, isForeign
 }

@@ -247,3 +247,33 @@ func TestDefaultKubeconfig(t *testing.T) {
 		})
 	}
 }
+
+func TestContext(t *testing.T) {
+	ourCA, theirCA := issue(t, nil, x509.Certificate{}), issue(t, nil, x509.Certificate{})
+	apiServer := issue(t, ourCA, x509.Certificate{DNSNames: []string{serviceName}})
+	user := clientcmdapi.AuthInfo{Token: "token"}
+	ours, theirs := testContext{ca: ourCA, user: user}, testContext{ca: theirCA, user: user}
+	for name, tt := range map[string]struct {
+		contexts    map[string]testContext
+		isSpecified bool
+		wantName    string
+		wantForeign bool
+	}{
+		"adopted":                  {contexts: map[string]testContext{"current": theirs, "ours": ours}, wantName: "ours"},
+		"only another cluster":     {contexts: map[string]testContext{"current": theirs}, wantName: "current", wantForeign: true},
+		"no CA":                    {contexts: map[string]testContext{"current": {user: user}}},
+		"specified":                {contexts: map[string]testContext{"current": ours}, isSpecified: true, wantName: "current"},
+		"specified, other cluster": {contexts: map[string]testContext{"current": theirs}, isSpecified: true, wantName: "current", wantForeign: true},
+	} {
+		path := writeDefaultKubeconfig(t, tt.contexts)
+		cfg := LoadDefault()
+		if tt.isSpecified {
+			cfg, _ = Load(path)
+		}
+		c, _ := probeNode(t, cfg, apiServer, cluster.Node{Reachable: cluster.Got(true)})
+		_, got, isForeign := c.Context(t.Context(), []netip.Addr{netip.MustParseAddr("127.0.0.1")})
+		if got != tt.wantName || isForeign != tt.wantForeign {
+			t.Errorf("%s: Context = %q, %t; want %q, %t", name, got, isForeign, tt.wantName, tt.wantForeign)
+		}
+	}
+}

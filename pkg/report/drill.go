@@ -151,11 +151,13 @@ type Drill struct {
 	// Doubt explains why an inconclusive drill could not measure the downtime. It is omitted otherwise.
 	Doubt string `json:"doubt,omitempty"`
 	Hint  string `json:"hint,omitempty"`
+	// Caveats state what a roll did not verify or repair, and its side effects on the node.
+	Caveats []string `json:"caveats,omitempty"`
 	// FaultAt is the instant just before the request that injected the fault was sent. It is null if no fault
 	// was injected.
 	FaultAt *Instant `json:"faultAt" jsonschema:"nullable"`
 	// Outage is the outage of new TCP connections during which the VIP moved, or else the first outage after
-	// the fault. It is null if no fault was injected.
+	// the fault. It is null if no fault was injected, or if a roll found the VIP unreachable beforehand.
 	Outage *Outage `json:"outage" jsonschema:"nullable"`
 	// IdleWatch is the stall of a watch on an otherwise idle connection. It is omitted if no fault was injected, and
 	// in reports of releases that did not measure it. The probe named "reused" measures a busy connection.

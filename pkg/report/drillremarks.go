@@ -12,15 +12,16 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// maxClosingLines is the number of lines below the table of a drill or roll, except with -o wide.
+// maxClosingLines is the number of lines below the table of a drill or roll, except with -o wide. Caveats do not count.
 const maxClosingLines = 3
 
 // closingLines returns the lines below the result table. The last line points to the full report, unless failures
 // need all the lines.
 func (r *DrillReport) closingLines() []string {
 	lines := slices.Concat(r.remarks(Drill.actionLines), r.errorLines(), r.remarks(Drill.otherFailureLines))
+	caveats := r.remarks(func(d Drill) []string { return d.Caveats })
 	if resume := r.resumeLine(); resume != "" {
-		lines = append(lines[:min(len(lines), maxClosingLines-1)], resume)
+		return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, []string{resume})
 	}
 	if len(lines) >= maxClosingLines {
 		return lines[:maxClosingLines]
@@ -30,7 +31,7 @@ func (r *DrillReport) closingLines() []string {
 		return lines[:min(len(lines), maxClosingLines)]
 	}
 	fullReport := "Full report: vipctl runs show " + text.ShellQuote(r.RunID) + " -o html > report.html"
-	return append(lines[:min(len(lines), maxClosingLines-1)], fullReport)
+	return slices.Concat(caveats, lines[:min(len(lines), maxClosingLines-1)], []string{fullReport})
 }
 
 // wideClosingLines returns all remarks and statistics.
@@ -135,7 +136,7 @@ func (d Drill) hintLines() []string {
 
 // notes returns everything to report about a drill except its failures.
 func (d Drill) notes() []string {
-	lines := slices.Concat(d.hintLines(), d.explanationLines(), d.additionalOutageLines())
+	lines := slices.Concat(d.hintLines(), d.Caveats, d.explanationLines(), d.additionalOutageLines())
 	if d.MovedByAgent != nil && d.Cause != "" {
 		lines = text.AppendUnique(lines, d.Cause)
 	}

@@ -114,3 +114,20 @@ func TestRollDryRun(t *testing.T) {
 		t.Errorf("a dry run of a roll prints %q; want one line with the order", got)
 	}
 }
+
+func TestRollShowsCaveatsInEveryFormat(t *testing.T) {
+	for _, left := range [][]string{{"cp-3"}, {}} {
+		r := sampleRoll()
+		r.Roll.Left = left
+		r.Drills[0].Caveats = []string{"Image not verified"}
+		r.Drills[0].Outage, r.Drills[0].Probes[0].Outage = nil, nil
+		for _, format := range []string{Table, Wide, Markdown, JUnit, HTML, JSON} {
+			if out := render(t, Style{}, format, r); !strings.Contains(out, "Image not verified") {
+				t.Errorf("-o %s lacks the caveat:\n%s", format, out)
+			}
+		}
+		if out := render(t, Style{}, Table, r); !strings.Contains(out, "not measured") {
+			t.Errorf("want a downtime that is not measured:\n%s", out)
+		}
+	}
+}

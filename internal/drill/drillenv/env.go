@@ -20,10 +20,11 @@ import (
 // Options are shared by every command that disrupts nodes.
 type Options struct {
 	chaos.Limits
-	DryRun bool
-	Yes    bool
-	Accept []string // IDs of the blockers to override
-	IsRoll bool
+	DryRun   bool
+	Yes      bool
+	Accept   []string // IDs of the blockers to override
+	IsRoll   bool     // a roll covers all VIPs, and can start while they are down
+	Continue bool     // the roll resumes an earlier run
 	// LeaseDuration is how long the command can still take a node down after its process has died. Other hosts must
 	// wait that long for the Kubernetes Lease.
 	LeaseDuration time.Duration
@@ -35,8 +36,7 @@ type Env struct {
 	Options
 
 	VIP netip.Addr
-	// OtherVIPs are the cluster's remaining VIPs, which a roll also measures. Each must have an owner before and after
-	// a node is disrupted.
+	// OtherVIPs are the cluster's remaining VIPs, which a roll also measures.
 	OtherVIPs []netip.Addr
 	Clock     probe.Clock
 	// Overrides limits Accept to the blockers that the user has seen. CheckDrills sets it.
@@ -82,7 +82,8 @@ func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
 	return nil
 }
 
-func (e *Env) allVIPs() []netip.Addr { return append([]netip.Addr{e.VIP}, e.OtherVIPs...) }
+// AllVIPs returns VIP and OtherVIPs.
+func (e *Env) AllVIPs() []netip.Addr { return append([]netip.Addr{e.VIP}, e.OtherVIPs...) }
 
 // LockCluster acquires the cluster lock, or in a dry run only checks that it is available. leaseFailure is the reason
 // why runs on other hosts are not excluded, or "".

@@ -23,11 +23,7 @@ func ErrorForBlockers(blockers []checks.Blocker) error {
 
 // policyRequest returns the safety policy request for a drill on the target.
 func (e *Env) policyRequest(target, owner string) checks.Request {
-	procedure := checks.Drill
-	if e.IsRoll {
-		procedure = checks.Roll
-	}
-	return checks.Request{Action: checks.Reboot, Procedure: procedure, Node: target, VIPs: e.allVIPs(), Owner: owner}
+	return checks.Request{Action: checks.Reboot, Procedure: checks.Drill, Node: target, VIPs: e.AllVIPs(), Owner: owner}
 }
 
 // InitialState queries the cluster at the start of a run. If the VIP has no owner, and the drill therefore no target, the refusal
@@ -47,19 +43,23 @@ func (e *Env) InitialState(ctx context.Context) (chaos.State, error) {
 
 // checkTarget refuses if the target has a blocker that the overrides do not cover.
 func (e *Env) checkTarget(now chaos.State, target string) error {
-	if err := e.checkTargetInNodesFlag(now, target); err != nil {
+	if err := e.CheckTargetInNodesFlag(now, target); err != nil {
 		return err
 	}
 	return ErrorForBlockers(e.Overrides.Scope.Remaining(e.blockersOf(now, target), e.Accept))
 }
 
-// blockersOf returns the blockers of all targets. A blocker that applies to only some of the targets names them.
 func (e *Env) blockersOf(now chaos.State, targets ...string) []checks.Blocker {
 	assessment := checks.Assess(now.Snapshot)
+	return MergeBlockers(targets, func(target string) []checks.Blocker { return assessment.Blockers(e.policyRequest(target, now.Owner)) })
+}
+
+// MergeBlockers returns the blockers of all targets. A blocker that applies to only some of the targets names them.
+func MergeBlockers(targets []string, blockersOf func(target string) []checks.Blocker) []checks.Blocker {
 	var blockers []checks.Blocker
 	affected := map[checks.Blocker][]string{}
 	for _, target := range targets {
-		for _, b := range assessment.Blockers(e.policyRequest(target, now.Owner)) {
+		for _, b := range blockersOf(target) {
 			isSame := func(other checks.Blocker) bool {
 				return other.ID == b.ID && other.Reason == b.Reason && checks.Scope{}.With(other).Covers(b)
 			}
@@ -78,8 +78,8 @@ func (e *Env) blockersOf(now chaos.State, targets ...string) []checks.Blocker {
 	return blockers
 }
 
-// checkTargetInNodesFlag refuses a target that --nodes omits.
-func (e *Env) checkTargetInNodesFlag(now chaos.State, target string) error {
+// CheckTargetInNodesFlag refuses a target that --nodes omits.
+func (e *Env) CheckTargetInNodesFlag(now chaos.State, target string) error {
 	n := now.Snapshot.Node(target)
 	if n == nil || len(e.namedNodes) == 0 {
 		return nil
@@ -93,13 +93,16 @@ func (e *Env) checkTargetInNodesFlag(now chaos.State, target string) error {
 // CheckDrills runs the preflight checks of all drills before the plan is shown, and opens the power controllers that the
 // drills need. It returns the overridden blockers. From then on, --accept covers only those blockers.
 func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.Drill) ([]checks.Blocker, error) {
+	if err := e.CheckRole(drills); err != nil {
+		return nil, err
+	}
 	var targets, possibleTargets, needPower []string
 	for i, d := range drills {
 		target, err := chaos.SelectTarget(d, now)
 		if err != nil {
 			return nil, usererr.Refusef("%w", err)
 		}
-		if err := e.checkTargetInNodesFlag(now, target.Name); err != nil {
+		if err := e.CheckTargetInNodesFlag(now, target.Name); err != nil {
 			return nil, err
 		}
 		targets = text.AppendUnique(targets, target.Name)
@@ -114,13 +117,10 @@ func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.D
 			}
 		}
 	}
-	possible := e.blockersOf(now, possibleTargets...)
-	e.Overrides.Bind(possible, e.Accept)
+	accepted := e.Overrides.Bind(e.blockersOf(now, possibleTargets...), e.Accept)
 	if remaining := e.Overrides.Scope.Remaining(e.blockersOf(now, targets...), e.Accept); len(remaining) > 0 {
 		return nil, ErrorForBlockers(remaining)
 	}
-	accepted, _ := checks.Override(possible, e.Accept)
-	accepted = slices.DeleteFunc(accepted, func(b checks.Blocker) bool { return !e.Overrides.Scope.Covers(b) })
 	for _, name := range needPower {
 		if _, err := e.openPowerController(ctx, *now.Snapshot.Node(name)); err != nil {
 			return nil, err

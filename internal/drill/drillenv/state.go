@@ -14,8 +14,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// collectState queries the cluster. It returns an error unless exactly one node owns the VIP.
-func (e *Env) collectState(ctx context.Context) (chaos.State, error) {
+// CollectState queries the cluster. It returns an error if two nodes own the VIP, or if a drill finds no owner.
+func (e *Env) CollectState(ctx context.Context) (chaos.State, error) {
 	now, err := e.CollectAndConfirm(ctx)
 	if err != nil {
 		return chaos.State{}, err
@@ -23,18 +23,18 @@ func (e *Env) collectState(ctx context.Context) (chaos.State, error) {
 	return e.stateFromAssessment(now)
 }
 
-// stateFromAssessment is like collectState, but uses an existing assessment.
+// stateFromAssessment is like CollectState, but uses an existing assessment.
 func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
 	v, err := FindVIP(now, e.VIP)
 	if err != nil {
 		return chaos.State{}, err
 	}
-	switch v.Verdict {
-	case vip.Owned:
-		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(e.VIP)}, nil
-	case vip.SplitBrain:
+	switch {
+	case v.Verdict == vip.SplitBrain:
 		err := fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)
 		return chaos.State{}, usererr.WithCommandHint(err, "for details, run", "vipctl owner")
+	case v.Verdict == vip.Owned || e.IsRoll:
+		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(e.VIP)}, nil
 	default:
 		return chaos.State{}, usererr.WithCommandHint(usererr.Refusef("%s: %s", e.VIP, v.Reason), "for details, run", "vipctl owner")
 	}
@@ -52,16 +52,14 @@ func FindVIP(now *checks.Assessment, addr netip.Addr) (checks.VIP, error) {
 
 // CheckRecovered queries the cluster, and returns an error that describes what has not yet recovered from the fault.
 func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target string, rebooted bool) (chaos.State, error) {
-	now, err := e.collectState(ctx)
+	now, err := e.CollectState(ctx)
 	if err != nil {
 		return now, err
 	}
 	assessment := checks.Assess(now.Snapshot)
-	for _, addr := range e.allVIPs() {
-		aim := checks.DrillTarget{VIP: addr, Target: target, Accept: e.Accept, MayChangeMembers: e.MayChangeMembers}
-		if err := assessment.Recovered(cmp.Or(before.Snapshot, now.Snapshot), aim, rebooted); err != nil {
-			return now, withStage(err, assessment, before.Snapshot, target, rebooted)
-		}
+	aim := checks.DrillTarget{VIP: e.VIP, Target: target, Accept: e.Accept, MayChangeMembers: e.MayChangeMembers}
+	if err := assessment.Recovered(cmp.Or(before.Snapshot, now.Snapshot), aim, rebooted); err != nil {
+		return now, withStage(err, assessment, before.Snapshot, target, rebooted)
 	}
 	return now, nil
 }

@@ -36,7 +36,7 @@ func (e *Env) World(r Recorder) chaos.World {
 		MoveLeader: e.moveLeader,
 		Power:      e.openPowerController,
 		Look: func(ctx context.Context) (chaos.State, error) {
-			now, err := e.collectState(ctx)
+			now, err := e.CollectState(ctx)
 			return now, cmp.Or(e.Lock.Renew(ctx), err) // a lost lock takes precedence: another drill may have caused err
 		},
 		Talos: func(n cluster.Node) chaos.TalosAPI { return talosNode{api: e.Talos.Node(n)} },

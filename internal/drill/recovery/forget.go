@@ -46,6 +46,24 @@ func DismissUnfinishedRun(logf Logf, run *runs.Run) error {
 	message := fmt.Sprintf("Dismissed run %s from %s. The run's last action was to %s. The node may still be down.",
 		run.ID, run.Began().Local().Format("2006-01-02 15:04"), action)
 	logf("%s", message)
+	return dismiss(run, fault, message)
+}
+
+// MarkContinued stops the warnings about a roll that another run has taken over. The caller holds the cluster lock.
+func MarkContinued(run *runs.Run, successorID string) error {
+	if !run.Unfinished() {
+		return nil
+	}
+	run, err := runs.Open(run.Path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = run.Close() }()
+	fault, _ := run.OpenFault()
+	return dismiss(run, fault, "Continued by run "+successorID)
+}
+
+func dismiss(run *runs.Run, fault runs.Fault, message string) error {
 	event := chaos.Event{
 		RunSeconds: time.Since(run.Began()).Seconds(), Mode: fault.Mode, Target: fault.Target,
 		Phase: chaos.NotRecovered, Kind: chaos.KindForgotten, Detail: message,

@@ -1,38 +1,57 @@
 package roll
 
 import (
+	"cmp"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 var (
-	// upgradeImagePattern captures the image of "talosctl upgrade", also if that is one command of a shell script.
+	// upgradePattern matches "talosctl upgrade", also if that is one command of a shell script.
+	upgradePattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\supgrade([\s;&|]|$)`)
+	// schematicPattern matches the ID of an Image Factory schematic.
+	schematicPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	// upgradeImagePattern captures the image of "talosctl upgrade".
 	upgradeImagePattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\supgrade\s(?:[^;&|\n]*\s)?(?:--image[=\s]|-i=?)\s*["']?([^\s"';&|)]+)`)
 	// releasePattern captures the Talos release at the start of a version or image tag. A custom image can add a suffix.
 	releasePattern = regexp.MustCompile(`^v?(1\.\d+\.\d+(?:-(?:alpha|beta|rc)\.\d+)?)`)
 )
 
-// requestedVersion returns the Talos version that a roll's command installs. It returns "" unless the command is a
-// talosctl upgrade to an image whose tag is a Talos version. A script with several such versions is ambiguous.
-func requestedVersion(command []string) string {
-	script := strings.ReplaceAll(strings.Join(command, " "), "\\\n", " ")
-	var versions []string
-	for _, found := range upgradeImagePattern.FindAllStringSubmatch(script, -1) {
-		image, _, _ := strings.Cut(found[1], "@") // remove the digest
-		_, tag, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
-		versions = append(versions, talosRelease(tag))
+// image identifies the Talos image that a command installs. A field is "" if the command does not show the value.
+type image struct{ version, schematic string }
+
+// requestedImage returns the image that a command passes to talosctl upgrade. A script with several images is ambiguous.
+func requestedImage(command []string) image {
+	var versions, schematics []string
+	for _, found := range upgradeImagePattern.FindAllStringSubmatch(scriptOf(command), -1) {
+		reference, _, _ := strings.Cut(found[1], "@") // remove the digest
+		name, tag, _ := strings.Cut(path.Base(reference), ":")
+		versions, schematics = append(versions, talosRelease(tag)), append(schematics, schematicPattern.FindString(name))
 	}
-	if versions = slices.Compact(versions); len(versions) != 1 {
-		return ""
+	return image{version: onlyValue(versions), schematic: onlyValue(schematics)}
+}
+
+func scriptOf(command []string) string {
+	return strings.ReplaceAll(strings.Join(command, " "), "\\\n", " ")
+}
+
+// onlyValue returns the value that all elements have, or "".
+func onlyValue(values []string) string {
+	if values = slices.Compact(values); len(values) == 1 {
+		return values[0]
 	}
-	return versions[0]
+	return ""
 }
 
 // talosRelease returns the release in a version or image tag, such as v1.14.1, or "" if there is none.
@@ -44,17 +63,61 @@ func talosRelease(version string) string {
 	return "v" + found[1]
 }
 
-// checkVersion returns an error unless a node that has rebooted runs the Talos version that the command installs.
-func (r *Roll) checkVersion(n *cluster.Node) error {
-	want := requestedVersion(r.Command)
-	if want == "" || r.NoReboot || talosRelease(n.Version.Value.Tag) == want {
+// verify returns an error if a node runs another image.
+func (want image) verify(n *cluster.Node) error {
+	var err error
+	switch {
+	case want.version != "" && talosRelease(n.Version.Value.Tag) != want.version:
+		err = fmt.Errorf("%s runs Talos %s instead of %s", n.Name, n.Version.Value.Tag, want.version)
+	case want.schematic != "" && n.Schematic.Known() && n.Schematic.Value != want.schematic:
+		err = fmt.Errorf("%s runs the schematic %.12s instead of %.12s", n.Name, cmp.Or(n.Schematic.Value, "(none)"), want.schematic)
+	default:
 		return nil
 	}
-	if !n.Version.Known() {
-		return fmt.Errorf("cannot read the Talos version of %s: %s", n.Name, n.Version.Why())
+	return usererr.WithCommandHint(err, "Talos may have rolled back the upgrade. To read the boot log, run", text.ShellJoin([]string{"talosctl", "-n", n.At(), "dmesg"}))
+}
+
+func (r *Roll) isUpgrade() bool { return upgradePattern.MatchString(scriptOf(r.Command)) }
+
+// action returns what the roll does to a node, which may be nil. A downgrade counts as a reboot, because the policy would
+// mistake each downgraded node for a failed upgrade.
+func (r *Roll) action(n *cluster.Node) checks.Action {
+	if r.NoReboot {
+		return safety.Reconfigure
 	}
-	return usererr.WithCommandHint(fmt.Errorf("%s runs Talos %s instead of %s", n.Name, n.Version.Value.Tag, want),
-		"Talos may have rolled back the upgrade. To read the boot log, run", text.ShellJoin([]string{"talosctl", "-n", n.At(), "dmesg"}))
+	requested := &cluster.Node{Version: cluster.Got(cluster.Version{Tag: requestedImage(r.Command).version})}
+	if n != nil && r.isUpgrade() && !analysis.RunsNewerTalos(n, requested) {
+		return safety.Upgrade
+	}
+	return safety.Reboot
+}
+
+// ReinstallWarning applies if MayReinstall is true. Since Talos 1.13, talosctl installs the image before it drains the node.
+const ReinstallWarning = "The new image may already be installed. Installing it again before a reboot can overwrite the image for a rollback."
+
+// MayReinstall reports whether an upgrade ended before its node rebooted.
+func (r *Roll) MayReinstall() bool {
+	if r.Attempt == nil || !r.isUpgrade() {
+		return false
+	}
+	n := r.latest.find(r.Attempt.Node)
+	return n != nil && !n.BootedSince(r.Attempt.Node)
+}
+
+// describeUnverifiedImage reports a command that may be an upgrade, if nothing proves that the upgrade took effect.
+func (r *Roll) describeUnverifiedImage(before, after *cluster.Node) []string {
+	want := requestedImage(r.Command)
+	isOpaque := !strings.Contains(scriptOf(r.Command), "talosctl")
+	isUnchanged := before.Version == after.Version && before.Schematic == after.Schematic
+	switch {
+	case want.schematic != "" && !after.Schematic.Known():
+		return []string{"Image not verified: the node does not report its schematic."}
+	case isUnchanged && (r.isUpgrade() || isOpaque):
+		return []string{"The Talos image did not change: the version and schematic are the same."}
+	case !isUnchanged && want.version == "":
+		return []string{"Image not verified: the command does not name a Talos version."}
+	}
+	return nil
 }
 
 // recordVersions records the Talos version of a node before and after the roll, replacing the record of an earlier attempt.

@@ -1,13 +1,8 @@
 package roll
 
 import (
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 func TestRequestedVersion(t *testing.T) {
@@ -31,36 +26,8 @@ func TestRequestedVersion(t *testing.T) {
 		{name: "image of another command", command: shell("talosctl -n {} upgrade && ./notify --image example.org/i:v1.0.0")},
 		{name: "another program", command: strings.Fields("./firmware upgrade --image example.org/bios:v2.0.0")},
 	} {
-		if got := requestedVersion(tt.command); got != tt.want {
+		if got := requestedImage(tt.command).version; got != tt.want {
 			t.Errorf("%s: requestedVersion = %q; want %q", tt.name, got, tt.want)
-		}
-	}
-}
-
-// A node that rebooted while vipctl was not running is done only if it runs the requested version.
-func TestContinuedRollRepeatsRolledBackNode(t *testing.T) {
-	for _, tt := range []struct {
-		running  string
-		wantDone bool
-	}{
-		{running: "v1.14.1", wantDone: true},
-		{running: "v1.13.9"},
-	} {
-		now := healthyCluster(t)
-		node := &now.Snapshot.Nodes[0]
-		before := *node
-		before.BootID, node.BootID = cluster.Got("first"), cluster.Got("second")
-		node.Version.Value.Tag = tt.running
-		o := Roll{Progress: runstate.Progress{
-			Left:    []string{node.Name},
-			Current: &before,
-			Command: strings.Fields("talosctl -n {} upgrade --image example.org/installer:v1.14.1"),
-		}}
-		if err := o.OrderNodes(checks.Assess(now.Snapshot)); err != nil {
-			t.Fatal(err)
-		}
-		if isDone := slices.Contains(o.Done, node.Name); isDone != tt.wantDone {
-			t.Errorf("node runs %s: done = %v, left = %v; want done: %t", tt.running, o.Done, o.Left, tt.wantDone)
 		}
 	}
 }

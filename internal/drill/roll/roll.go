@@ -1,111 +1,112 @@
-// Package roll reboots control plane nodes, or runs a command for each, one at a time and with the VIP owner last.
+// Package roll reboots control plane nodes, or runs a command for each, one at a time. Each node passes through four steps:
+//
+//	check     the safety policy allows the reboot, upgrade or reconfiguration
+//	act       the command has exited, and no other node has failed in the meantime
+//	converge  the node runs what was requested: a new boot, the image, and pods from the current manifests
+//	verify    the node serves, the cluster has no new failure, and the node would survive its next boot
+//
+// Each step waits for observed state. The probes of a drill run alongside, but never affect the result.
 package roll
 
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
-	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/runs"
 )
 
 // Roll holds the settings and the progress of a roll.
 type Roll struct {
 	drillenv.Options
 	runstate.Progress
+	Env         Env
 	All         bool // process every node instead of the nodes in Left
-	Continue    bool // Progress comes from an earlier run
 	NodeTimeout time.Duration
 	WindowEnd   time.Time // the end of the change window; zero for no limit
+
+	latest *state // the most recent state of the cluster
 }
 
-// Hooks connect a roll to its caller.
-type Hooks struct {
-	// Prepare sets the World of a drill just before the drill runs.
-	Prepare func(context.Context, *chaos.Drill) error
-	// OnOutcome receives the outcome of each drill after Progress was updated.
-	OnOutcome func(chaos.Outcome)
+// Env connects a roll to the cluster and to its caller.
+type Env struct {
+	// World provides what a roll shares with a drill: Start, Talos, StandBy, Observe and Journal.
+	chaos.World
+	VIPs []netip.Addr
+	// Collect queries the cluster. The VIP need not have an owner.
+	Collect func(context.Context) (chaos.State, error)
+	// StartCommand starts the command for a node, and terminates the command when ctx is done.
+	StartCommand func(ctx context.Context, node cluster.Node) (exited <-chan error, err error)
+	// Save stores the progress for --continue.
+	Save func(runstate.Progress) error
+	// OnOutcome receives the outcome for each node after Progress was updated. caveats state what a pass does not cover.
+	OnOutcome func(out chaos.Outcome, caveats []string)
+	// Abandon, when closed, terminates the command and ends the roll without waiting for the node.
+	Abandon <-chan struct{}
 }
 
-// Run runs the drills until all nodes are done or one fails. It returns an error if the roll stops between two nodes.
-func (r *Roll) Run(ctx context.Context, env *drillenv.Env, run *runs.Run, drills []chaos.Drill, hooks Hooks) error {
-	r.Overrides = env.Overrides
-	r.saveProgress(run)
-	for _, drill := range drills {
-		if err := cmp.Or(ctx.Err(), r.checkChangeWindow(drill.Target, time.Now()), hooks.Prepare(ctx, &drill)); err != nil {
+const (
+	pollInterval = time.Second
+	// stablePeriod is how long a node must meet every condition. It covers a service that Talos has yet to restart.
+	stablePeriod = 5 * time.Second
+	// statusDelay is how long the status of a service or pod can lag behind. Talos checks etcd every 20s.
+	statusDelay = 30 * time.Second
+	// kubeletDelay is how long the kubelet takes to stop a changed static pod. It polls the manifests every 20s.
+	kubeletDelay = 22 * time.Second
+	// restartLimit is how long a component may take to restart. A kube-apiserver is ready up to 65s after a change.
+	restartLimit = 90 * time.Second
+)
+
+// Run processes the nodes that Plan selected, until all are done or one fails. It returns an error if the roll stops
+// between two nodes. Canceling ctx stops the roll after the current node.
+func (r *Roll) Run(ctx context.Context) error {
+	if err := r.save(); err != nil {
+		return err
+	}
+	for i, name := range slices.Clone(r.Left) {
+		begun := time.Now()
+		if err := cmp.Or(ctx.Err(), r.checkChangeWindow(name, begun)); err != nil {
 			return err
 		}
-		begun := time.Now()
-		out := r.rollNode(ctx, env, run, drill)
-		if isBetween := out.Result == chaos.ResultInterrupted && out.FaultAt == 0; isBetween {
+		s := r.newStep(name, i+1)
+		s.run(ctx)
+		if s.out.Result == chaos.ResultInterrupted {
 			return ctx.Err()
 		}
-		hooks.OnOutcome(out)
-		if out.Result != chaos.ResultPass {
-			return nil
+		if s.out.Result == chaos.ResultPass && !r.DryRun {
+			r.Done, r.Left = append(r.Done, name), r.Left[1:]
+			r.Attempt, r.Current = nil, nil
+			r.LongestTurn = max(r.LongestTurn, time.Since(begun).Seconds())
 		}
-		r.LongestTurn = max(r.LongestTurn, time.Since(begun).Seconds())
-		r.saveProgress(run)
+		err := r.save()
+		r.Env.OnOutcome(s.out, s.caveats)
+		if err != nil || s.out.Result != chaos.ResultPass {
+			return err
+		}
 	}
 	return nil
 }
 
-// saveProgress saves the progress for --continue. If saving fails, the next step fails too, before it disrupts its node.
-func (r *Roll) saveProgress(run *runs.Run) {
-	if !r.DryRun {
-		_ = run.KeepRoll(r.Progress)
+func (r *Roll) save() error {
+	if r.DryRun {
+		return nil
 	}
+	if err := r.Env.Save(r.Progress); err != nil {
+		return runstate.WrapSaveError(err)
+	}
+	return nil
 }
 
-// OrderNodes determines the remaining nodes and sorts them so that the VIP owner is last. The node that was
-// in progress counts as done if it has since rebooted into the requested version.
-func (r *Roll) OrderNodes(assessment *checks.Assessment) error {
-	var requested []string
-	for _, name := range r.Left {
-		switch p, err := assessment.CanI(checks.Reboot, name); {
-		case err == nil:
-			requested = append(requested, p.Node)
-		case !r.Continue: // with --continue, an unknown node was removed after the roll began
-			return &usererr.UsageError{Err: err}
-		}
-	}
-	all, err := assessment.InOrder(checks.Reboot)
-	r.Cluster, r.Done, r.Left = runstate.ClusterID(assessment.Snapshot), append([]string{}, r.Done...), []string{}
-	for _, p := range all {
-		switch n := assessment.Snapshot.Node(p.Node); {
-		case r.hasFinishedSinceInterrupt(n):
-			r.recordVersions(r.Current, n)
-			r.Done, r.Current = append(r.Done, p.Node), nil
-		case r.All || slices.Contains(requested, p.Node):
-			r.Left = append(r.Left, p.Node)
-		}
+// refresh queries the cluster, and updates r.latest unless the query fails.
+func (r *Roll) refresh(ctx context.Context) error {
+	now, err := r.Env.Collect(ctx)
+	if err == nil {
+		r.latest = newState(now)
 	}
 	return err
-}
-
-// hasFinishedSinceInterrupt reports whether n was in progress when the roll stopped, and needs no further attempt.
-func (r *Roll) hasFinishedSinceInterrupt(n *cluster.Node) bool {
-	if r.Current == nil || r.Current.Name != n.Name || r.NoReboot {
-		return false
-	}
-	return n.BootedSince(r.Current) && r.checkVersion(n) == nil
-}
-
-// Drills returns one drill for each remaining node.
-func (r *Roll) Drills() (drills []chaos.Drill) {
-	mode, _ := chaos.ModeNamed("graceful")
-	if len(r.Command) > 0 {
-		mode.Name, mode.Does, mode.Doing = "command", "run the command for the VIP owner", "Running the command for the VIP owner"
-	}
-	for i, node := range r.Left {
-		drills = append(drills, chaos.Drill{Mode: mode, Round: i + 1, Limits: r.Limits, Target: node, DryRun: r.DryRun})
-	}
-	return drills
 }

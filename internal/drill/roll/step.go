@@ -1,128 +1,247 @@
 package roll
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// step holds the state of a roll while it processes one node.
+// step is the state of a roll while it processes one node.
 type step struct {
 	*Roll
-	env         *drillenv.Env
-	dir         string     // the run directory
-	commandDone chan error // receives the command's exit error; nil unless the command is running
-	commandErr  error      // the error to report if the command failed
-	incomplete  error      // why the node is not done although the cluster has recovered
-	waitStart   time.Time  // when the wait for recovery began
+	out     chaos.Outcome
+	caveats []string
+
+	before *state        // the cluster just before the action
+	node   *cluster.Node // the target in before
+	known  checks.Scope  // the problems in before
+
+	probes      chaos.Observation
+	exited      <-chan error // receives the command's result; nil unless the command is running
+	exitedAt    time.Time
+	terminate   func()
+	hadHazard   bool                 // the previous query showed a failure of another node
+	failure     error                // why the node cannot pass, even if the cluster recovers
+	stageStarts map[string]time.Time // when each progress message was first shown
 }
 
-// rollNode reboots one node, or runs the command for it, and waits for recovery. The node is done if the
-// result is a pass.
-func (r *Roll) rollNode(ctx context.Context, w *drillenv.Env, run *runs.Run, d chaos.Drill) (out chaos.Outcome) {
-	t := &step{Roll: r, env: w, dir: run.Path}
-	running, end := context.WithCancel(context.WithoutCancel(ctx)) // Ctrl-C does not terminate the command
+var errAbandoned = errors.New("vipctl exited before the cluster recovered")
+
+func (r *Roll) newStep(node string, round int) *step {
+	mode := chaos.Mode{Name: "graceful", Reboots: !r.NoReboot}
 	if len(r.Command) > 0 {
-		d.Mode.New = func(target chaos.Target) (chaos.Fault, error) {
-			return chaos.Fault{Inject: func(context.Context) error { return t.startCommand(running, target.Node) }}, nil
-		}
+		mode.Name = "command"
 	}
-	standBy := d.World.StandBy
-	d.World.StandBy = func(ctx context.Context, d chaos.Drill, before chaos.State, target cluster.Node) (func(), error) {
-		r.Current = before.Snapshot.Node(target.Name)
-		if len(r.Command) > 0 { // a reboot proves nothing until the command has succeeded
-			r.Current = nil
-		}
-		if err := run.KeepRoll(r.Progress); err != nil {
-			return nil, runstate.WrapSaveError(err)
-		}
-		return standBy(ctx, d, before, target)
-	}
-	d.World.Whole = t.checkRecovered
-	for range 5 { // retry the baseline, because one lost probe must not end a roll
-		out = d.Run(ctx)
-		if refused, ok := errors.AsType[*chaos.RefusedError](out.Err); !ok || refused.Guard != chaos.GuardBaseline {
-			break
-		}
-	}
-	end()
-	if t.commandDone != nil {
-		<-t.commandDone //nolint:errcheck // the command's log has the details
-	}
-	out = t.finish(d, out)
-	r.saveProgress(run)
-	return out
+	out := chaos.Outcome{Mode: mode, Round: round, Target: node, Phase: chaos.Planned, Resolution: r.Interval + r.Timeout}
+	return &step{Roll: r, out: out, stageStarts: map[string]time.Time{}}
 }
 
-// checkRecovered queries the cluster and returns an error that explains why the roll cannot proceed to the
-// next node yet. If further waiting cannot help, it returns nil and stores the reason in t.incomplete.
-func (t *step) checkRecovered(ctx context.Context, before chaos.State, target string, _ bool) (now chaos.State, err error) {
-	if t.waitStart.IsZero() {
-		t.waitStart = time.Now()
+// run processes the node, and stores the result in s.out.
+func (s *step) run(ctx context.Context) {
+	if s.DryRun { // Plan has checked the nodes
+		s.describeCluster()
+		s.end(chaos.Aborted, chaos.ResultPass, nil)
+		return
 	}
-	select {
-	case err := <-t.commandDone:
-		if t.commandDone = nil; err == nil {
-			t.Current = before.Snapshot.Node(target)
-		} else {
-			t.commandErr = usererr.WithHint(fmt.Errorf("the command failed: %w", err), "the command's output is in %s", runstate.CommandLogPath(t.dir, target))
+	detached, cancel := context.WithCancel(context.WithoutCancel(ctx)) // Ctrl-C does not affect a node in progress
+	s.probes = s.Env.Observe(detached, s.latest.State, s.out.Target)
+	defer s.measure()
+	defer cancel()
+	go func() {
+		select {
+		case <-s.Env.Abandon:
+			cancel()
+		case <-detached.Done():
 		}
-	default:
+	}()
+
+	if err := s.check(ctx); err != nil {
+		s.refuse(err)
+		return
 	}
-	if now, err = t.env.CheckRecovered(ctx, before, target, false); err != nil {
-		return now, err
+	release, err := s.Env.StandBy(detached, chaos.Drill{Mode: s.out.Mode}, s.before.State, *s.node)
+	if err = cmp.Or(ctx.Err(), err); err == nil {
+		err = s.act(detached)
 	}
-	node := now.Snapshot.Node(target)
-	if node == nil {
-		return now, errors.New(target + " is no longer in the node list")
+	if err != nil {
+		s.refuse(err)
+	} else {
+		s.finish(s.await(detached, ctx.Done()))
 	}
-	t.recordVersions(before.Snapshot.Node(target), node)
-	mustStop := t.commandErr != nil || time.Since(t.waitStart) > t.NodeTimeout
-	switch {
-	case t.commandDone != nil:
-		t.incomplete = errors.New("the command is still running")
-	case t.commandErr != nil:
-		t.incomplete = t.commandErr
-	case !t.NoReboot && !chaos.HasBooted(before.Snapshot, now.Snapshot, target):
-		t.incomplete = errors.New(target + " has not rebooted (add --no-reboot if the command is not meant to reboot the node)")
-	default:
-		t.incomplete = t.checkVersion(node)
-		mustStop = mustStop || node.Version.Known()
+	if release != nil && s.out.Phase != chaos.NotRecovered {
+		release()
 	}
-	if t.incomplete == nil || !mustStop {
-		return now, t.incomplete
-	}
-	if name := before.Snapshot.Node(target).InKubernetes(); t.env.Kube.Cordoned(ctx, runstate.NodeAddresses(now.Snapshot), name) {
-		t.incomplete = fmt.Errorf("%w. %s is still cordoned, possibly because draining the node timed out. To uncordon the node, run: kubectl uncordon %s", t.incomplete, target, text.ShellQuote(name))
-	}
-	return now, nil
 }
 
-// finish adjusts the drill's outcome so that the result is a pass if the node is done, and updates the
-// progress of the roll.
-func (t *step) finish(d chaos.Drill, out chaos.Outcome) chaos.Outcome {
-	hasRecovered := out.Phase == chaos.Recovered && !out.SplitBrain
-	switch {
-	case hasRecovered && t.incomplete == nil:
-		out.Result, out.Err = chaos.ResultPass, nil
-		t.Done, t.Left, t.Current = append(t.Done, d.Target), t.Left[1:], nil
-	case hasRecovered:
-		out.Result, out.Err = chaos.ResultStopped, t.incomplete
-	case out.Result == chaos.ResultRefused && d.Round > 1:
-		out.Result = chaos.ResultStopped
+// check waits until the safety policy allows the action. A blocker that persists for statusDelay stops the roll.
+func (s *step) check(ctx context.Context) error {
+	if err := s.record(chaos.KindPhase, ""); err != nil {
+		return err
 	}
-	if !hasRecovered {
-		out.Err = errors.Join(out.Err, t.commandErr)
+	for deadline := time.Now().Add(min(s.NodeTimeout, statusDelay)); ; {
+		_ = pause.For(ctx, pollInterval) // the first pause gives the probes a sample before the action
+		if err := s.awaitRestarts(ctx); err != nil || ctx.Err() != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+		s.describeCluster()
+		remaining := s.Overrides.Scope.Remaining(s.blockers(s.out.Target), s.Accept)
+		if len(remaining) == 0 {
+			s.before, s.node = s.latest, s.latest.Snapshot.Node(s.out.Target)
+			s.known = s.knownProblems(s.node)
+			return nil
+		}
+		if time.Now().After(deadline) {
+			return s.latest.explain(remaining[0])
+		}
+		s.showStage(awaitingChecks)
 	}
-	out.Target = d.Target // even if the drill ended before selecting a target
-	return out
 }
+
+// act requests the reboot or starts the command. If it returns an error, the node was not disrupted.
+func (s *step) act(ctx context.Context) (err error) {
+	s.Attempt, s.Current = &runstate.Attempt{Node: s.node, Problems: s.known}, s.node
+	message := "Rebooting " + s.node.Name
+	if len(s.Command) > 0 {
+		s.Current = nil // a reboot proves nothing until the command has succeeded
+		message = "Running the command for " + s.node.Name
+	}
+	if err := s.save(); err != nil {
+		return err
+	}
+	if s.probes.RefreshWatch != nil {
+		s.probes.RefreshWatch(ctx)
+	}
+	if err := s.record(chaos.KindInjecting, message); err != nil {
+		return err
+	}
+
+	ctx, s.terminate = context.WithCancel(ctx)
+	s.out.FaultAt = s.elapsed()
+	if len(s.Command) > 0 {
+		s.exited, err = s.Env.StartCommand(ctx, *s.node)
+	} else {
+		err = s.Env.Talos(*s.node).Reboot(ctx, "default")
+	}
+	if _, isRejected := errors.AsType[*chaos.RejectedError](err); isRejected {
+		return err
+	}
+	s.failure = err // the node may reboot anyway
+	s.out.Phase, s.out.AckAt = chaos.Verifying, s.elapsed()
+	_ = s.record(chaos.KindAccepted, "")
+	return nil
+}
+
+// await queries the cluster until every condition has held for stablePeriod, and then returns nil. Otherwise it returns the
+// condition that was not met in time.
+func (s *step) await(ctx context.Context, interrupt <-chan struct{}) *condition {
+	deadline := time.Now().Add(s.NodeTimeout)
+	var stableSince time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return &condition{err: errAbandoned, isOutage: true}
+		case <-interrupt:
+			interrupt = nil
+			_ = s.record(chaos.KindInterrupted, "Interrupted. Stopping after this node (press Ctrl-C again to exit now)")
+		case err := <-s.exited:
+			s.recordExit(err)
+		case <-time.After(pollInterval):
+		}
+		unmet := s.poll(ctx)
+		switch {
+		case ctx.Err() != nil:
+		case unmet == nil && stableSince.IsZero():
+			stableSince = time.Now()
+		case unmet == nil:
+			if time.Since(stableSince) >= stablePeriod {
+				return nil
+			}
+		case s.hasExpired(unmet) || time.Now().After(deadline):
+			return unmet
+		default:
+			stableSince = time.Time{}
+		}
+	}
+}
+
+func (s *step) recordExit(err error) {
+	s.exited, s.exitedAt = nil, time.Now()
+	s.failure = cmp.Or(s.failure, err)
+	if err == nil {
+		s.Current = s.node
+		_ = s.save() // Run saves again, and reports the error
+	}
+}
+
+// poll queries the cluster, and returns the first condition that is not met.
+func (s *step) poll(ctx context.Context) *condition {
+	s.probes.Compact(s.out, s.Limits, s.elapsed())
+	if err := s.refresh(ctx); err != nil {
+		s.out.SplitBrain = s.out.SplitBrain || errors.Is(err, chaos.ErrSplitBrain)
+		return &condition{stage: "Waiting for the cluster to recover", err: err, isOutage: true}
+	}
+	s.watchOtherNodes()
+	unmet := s.evaluate()
+	if unmet != nil && s.failure != nil && s.isUndisrupted(s.latest.find(s.node)) {
+		unmet.limit = restartLimit // the roll has failed, and no reboot is in progress
+	}
+	return unmet
+}
+
+// watchOtherNodes fails the step if another node fails, and terminates the command before it can take the target down too.
+// Talos completes an installation whose client has disconnected (internal/app/lifecycle/container.go). Once the target is
+// going down, the command keeps running, because it may have to uncordon the node.
+func (s *step) watchOtherNodes() {
+	if s.failure != nil {
+		return
+	}
+	hazard := s.findHazard()
+	isConfirmed := hazard != nil && s.hadHazard // one failed query is no reason to abort an upgrade
+	s.hadHazard = hazard != nil
+	if !isConfirmed {
+		return
+	}
+	s.failure = hazard
+	if s.exited != nil && s.isUndisrupted(s.latest.find(s.node)) {
+		s.terminate()
+		_ = s.record(chaos.KindFailed, "Terminated the command, because another node has failed")
+	}
+}
+
+// hasExpired shows the stage of a condition, and reports whether the condition has exceeded its limit.
+func (s *step) hasExpired(unmet *condition) bool {
+	if unmet.stage == "" {
+		return true
+	}
+	waited := s.showStage(unmet.stage)
+	if unmet.limit == 0 && unmet.isOutage && waited > chaos.RebootLimit {
+		s.showStage(`This takes longer than usual. Run "vipctl doctor" to find out why`)
+	}
+	return unmet.limit > 0 && waited >= unmet.limit
+}
+
+// showStage shows a progress message once, and returns the time since then.
+func (s *step) showStage(stage string) time.Duration {
+	if _, wasShown := s.stageStarts[stage]; !wasShown {
+		s.stageStarts[stage] = time.Now()
+		_ = s.record(chaos.KindWaiting, stage)
+	}
+	return time.Since(s.stageStarts[stage])
+}
+
+// record writes an event to the journal. Once the node is disrupted, callers ignore the error and keep watching the node.
+func (s *step) record(kind chaos.Kind, detail string) error {
+	return s.Env.Journal(chaos.Event{
+		RunSeconds: s.elapsed().Seconds(), Mode: s.out.Mode.Name, Round: s.out.Round, Target: s.out.Target,
+		Phase: s.out.Phase, Kind: kind, Detail: detail,
+	})
+}
+
+func (s *step) elapsed() time.Duration { return time.Since(s.Env.Start) }

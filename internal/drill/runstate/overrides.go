@@ -13,10 +13,13 @@ type Overrides struct {
 	Scope checks.Scope `json:"scope,omitempty"`
 }
 
-// Bind extends the scope by the blockers that the IDs in accept override, except for the IDs that are already bound.
-func (o *Overrides) Bind(blockers []checks.Blocker, accept []string) {
+// Bind extends the scope by the blockers that the IDs in accept override, except for the IDs that are already bound. It
+// returns the blockers that are overridden from now on.
+func (o *Overrides) Bind(blockers []checks.Blocker, accept []string) []checks.Blocker {
 	unbound := slices.DeleteFunc(slices.Clone(accept), func(id string) bool { return slices.Contains(o.IDs, id) })
-	accepted, _ := checks.Override(blockers, unbound)
-	o.Scope = o.Scope.With(accepted...)
-	o.IDs = append(o.IDs, unbound...)
+	added, _ := checks.Override(blockers, unbound)
+	o.Scope = o.Scope.With(added...)
+	o.IDs = slices.Concat(o.IDs, unbound)
+	accepted, _ := checks.Override(blockers, accept)
+	return slices.DeleteFunc(accepted, func(b checks.Blocker) bool { return !o.Scope.Covers(b) })
 }

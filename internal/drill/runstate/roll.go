@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
@@ -17,13 +18,24 @@ type Progress struct {
 	Cluster  string         `json:"cluster"`           // the cluster ID
 	Command  []string       `json:"command,omitempty"` // the command that runs for each node instead of a reboot
 	NoReboot bool           `json:"noReboot,omitempty"`
+	// Directory is the working directory of Command. It is "" if an earlier release saved the roll.
+	Directory string `json:"directory,omitempty"`
 	// Overrides is empty if the roll has no --accept flag, or an earlier release saved it.
 	Overrides Overrides `json:"overrides,omitzero"`
-	// Current is the state of the node in progress, recorded before the fault. The node counts as done if it
+	// Attempt is nil between nodes, and if an earlier release saved the roll.
+	Attempt *Attempt `json:"attempt,omitempty"`
+	// Current is the state of the node in progress, recorded before the action. The action is complete if the node
 	// has booted since then. Current is nil between nodes, and until Command has succeeded.
 	Current *cluster.Node `json:"current,omitempty"`
 	// LongestTurn is the number of seconds that the slowest node took, or 0 until the first node has finished.
 	LongestTurn float64 `json:"longestTurnSeconds,omitempty"`
+}
+
+// Attempt describes the node in progress before the roll first acted on it.
+type Attempt struct {
+	Node *cluster.Node `json:"node"`
+	// Problems are those that the cluster already had. A repeated attempt must not tolerate what the first attempt broke.
+	Problems checks.Scope `json:"problems,omitempty"`
 }
 
 // NodeVersions are the Talos versions of a node before and after a roll.

@@ -2,7 +2,6 @@ package analysis
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 
@@ -52,7 +51,7 @@ func StoppingSince(n *cluster.Node) (since time.Time, stuckService string) {
 
 // IsInTransition reports whether a node has just booted, is waiting for time sync or the network, or is going down.
 func (b *Boots) IsInTransition(n *cluster.Node) bool {
-	return StartupCondition(n) != "" || slices.Contains(shutdownStages, n.Stage.Value.Stage) || b.IsStarting(n)
+	return StartupCondition(n) != "" || IsShuttingDown(n) || b.IsStarting(n)
 }
 
 // StartupCondition returns the unmet condition that keeps Talos from starting services, such as "time: waiting for time

@@ -7,14 +7,15 @@ import (
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-func rollBlockers(a *checks.Assessment, node string) []checks.Blocker {
-	request := checks.Request{Action: checks.Reboot, Procedure: checks.Roll, Node: node}
+func rollBlockers(a *checks.Assessment, action checks.Action, node string) []checks.Blocker {
+	request := checks.Request{Action: action, Procedure: checks.Roll, Node: node}
 	for _, v := range a.VIPs {
 		request.VIPs = append(request.VIPs, v.Addr)
 	}
@@ -44,10 +45,10 @@ func checkOverrides(t *testing.T, name string, s *cluster.Snapshot) outcome {
 		result.owners = append(result.owners, v.Owners...)
 	}
 	for _, n := range s.Nodes {
-		blockers := rollBlockers(a, n.Name)
+		blockers := rollBlockers(a, checks.Reboot, n.Name)
 		result.blockers[n.Name] = blockers
 		for _, b := range a.Blockers(checks.Request{Action: checks.Reboot, Node: n.Name}) {
-			if b.ID != checks.BlockerStability && !slices.Contains(idsOf(blockers), b.ID) {
+			if !slices.Contains(idsOf(blockers), b.ID) {
 				t.Errorf("%s: can-i reboot %s reports %+v, but a roll has only %v", name, n.Name, b, idsOf(blockers))
 			}
 		}
@@ -94,6 +95,17 @@ func TestOverridesOnSavedSnapshots(t *testing.T) {
 					t.Errorf("%s: an accepted alarm removes the blocker %s of %s; %v remain", file, id, node, idsOf(remaining))
 				}
 			}
+		}
+	}
+}
+
+func TestRollHasTheBlockersOfCanIUpgrade(t *testing.T) {
+	for _, name := range []string{"etcd-flag-removed-in-next-release", "hostname-changed-by-upgrade"} {
+		a := checks.Assess(snap.Load(t, sharedTestdata+"reported/"+name+".json"))
+		permissions, _ := a.InOrder(safety.Upgrade)
+		last := permissions[len(permissions)-1]
+		if got, want := idsOf(rollBlockers(a, safety.Upgrade, last.Node)), idsOf(last.Blockers); len(want) == 0 || !slices.Equal(got, want) {
+			t.Errorf("%s: a roll has the blockers %v, and can-i %v; want the same refusal", name, got, want)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (b Blocker) IsPermanent() bool { return b.isPermanent }
 //	upgrade, reset, remove        checkSymptoms, checkRemoval
 const (
 	// BlockerQuorum means that etcd could lose quorum.
-	// Rules: checkEtcd, checkQuorum, onlyVoterBlockers, checkEnoughVotersForDrill, checkFailoverQuorum, checkSymptoms.
+	// Rules: checkEtcd, checkQuorum, onlyVoterBlockers, checkEnoughVotersForDrill, checkFailoverQuorum, checkSymptoms, checkReconfiguration.
 	BlockerQuorum = "quorum"
 
 	// BlockerOwner means that the VIP has no undisputed owner, or that the owner cannot release the VIP.
@@ -61,14 +61,14 @@ const (
 	BlockerOwner = "owner"
 
 	// BlockerSuccessor means that no other node would acquire the VIP and serve the Kubernetes API.
-	// Rules: checkMove, checkMoveFromOwner, checkLastAPIServer, checkFailoverSuccessor.
+	// Rules: checkMove, checkMoveFromOwner, checkLastAPIServer, checkFailoverSuccessor, checkReconfiguration.
 	BlockerSuccessor = "successor"
 
 	// BlockerReturn means that etcd or kube-apiserver would not start again after a boot.
 	// Rules: checkServicesStartAfterBoot, checkSymptoms.
 	BlockerReturn = "return"
 
-	// BlockerStability means that other nodes failed recently. It applies to can-i only, not to drills.
+	// BlockerStability means that other nodes failed recently. It does not apply to drills.
 	// Rules: checkCrashLoops, checkSymptoms.
 	BlockerStability = "stability"
 

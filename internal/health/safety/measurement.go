@@ -53,8 +53,8 @@ func (p *Policy) checkVIPsRespond(addrs []netip.Addr) []Blocker {
 			continue
 		}
 		at := p.diagnosis.APIServerAddress(addr)
-		b := certainBlocker(vips.ResponseID, "cannot measure downtime because %s is unreachable from this machine: %s", at, v.APIServer.Value.Error)
-		blockers = append(blockers, b.WithFix("run the command from a machine that can reach "+at))
+		b := certainBlocker(vips.ResponseID, "%s is unreachable from this machine: %s", at, v.APIServer.Value.Error)
+		blockers = append(blockers, b.WithFix("to measure the downtime, run the command from a machine that can reach "+at))
 	}
 	return blockers
 }

@@ -7,10 +7,14 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 )
 
-// OverridableBlockerIDs returns the IDs of the blockers that a drill can override. A roll of one or two control plane nodes can
-// also override BlockerQuorum.
+// OverridableBlockerIDs returns the IDs of the blockers that a drill can override.
 func OverridableBlockerIDs() []string {
 	return slices.Concat(requiredChecks, []string{nodes.EndpointsID, BlockerSuccessor, BlockerReturn, BlockerElection, BlockerReachable})
+}
+
+// RollOverridableBlockerIDs returns the IDs of the blockers that a roll can override. isOverridable restricts BlockerQuorum.
+func RollOverridableBlockerIDs() []string {
+	return append(OverridableBlockerIDs(), BlockerQuorum, BlockerStability, Upgrade.Name)
 }
 
 // isOverridable reports whether --accept can override a blocker. For a manual action, the result is that of a roll.
@@ -18,8 +22,11 @@ func (p *Policy) isOverridable(r Request, id string) bool {
 	if r.Action == Failover || r.Action.Leaves {
 		return false
 	}
-	if id == BlockerQuorum {
-		return r.Procedure != Drill && len(p.snapshot.Nodes) < quorum.MinVoters
+	if r.Procedure == Drill {
+		return slices.Contains(OverridableBlockerIDs(), id)
 	}
-	return slices.Contains(OverridableBlockerIDs(), id)
+	if id == BlockerQuorum {
+		return r.Action == Reconfigure || len(p.snapshot.Nodes) < quorum.MinVoters
+	}
+	return slices.Contains(RollOverridableBlockerIDs(), id)
 }

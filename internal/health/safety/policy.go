@@ -37,6 +37,8 @@ func (p *Policy) Blockers(r Request) []Blocker {
 		found = p.checkFailover(r)
 	case r.Procedure == Manual:
 		found = p.checkDisruption(r)
+	case r.Procedure == Roll:
+		found = p.checkRoll(r)
 	default:
 		found = p.checkDrill(r)
 	}
@@ -58,17 +60,22 @@ func (p *Policy) Blockers(r Request) []Blocker {
 	return blockers
 }
 
-// checkDrill returns the blockers of a drill or roll: those of the disruption itself, and the reasons why the
+// checkDrill returns the blockers of a drill: those of the disruption itself, and the reasons why the
 // disruption could not be measured or its recovery could not be verified.
 func (p *Policy) checkDrill(r Request) []Blocker {
 	blockers := slices.Concat(p.checkInvariants(r.VIPs, r.Owner), checkEnoughVotersForDrill(p.etcd))
-	// checkInvariants already reports every etcd alarm, so the target's alarm blockers would be duplicates.
+	return append(p.addTargetBlockers(blockers, r), p.checkVIPsRespond(r.VIPs)...)
+}
+
+// addTargetBlockers adds the blockers that drills and rolls share to those of the required checks.
+func (p *Policy) addTargetBlockers(blockers []Blocker, r Request) []Blocker {
+	// The required checks already report every etcd alarm, so the target's alarm blockers would be duplicates.
 	isAlarm := func(b Blocker) bool { return b.ID == etcd.AlarmsID && b.Certain }
 	target := p.checkTarget(r)
 	if slices.ContainsFunc(blockers, isAlarm) {
 		target = slices.DeleteFunc(target, isAlarm)
 	}
-	return slices.Concat(blockers, p.checkDirectPaths(), p.checkElections(r.VIPs), target, p.checkVIPsRespond(r.VIPs))
+	return slices.Concat(blockers, p.checkDirectPaths(), p.checkElections(r.VIPs), target)
 }
 
 // checkInvariants returns the violations of the conditions that must hold before and after a drill. If owner is set,
@@ -82,7 +89,7 @@ func (p *Policy) checkInvariants(vips []netip.Addr, owner string) []Blocker {
 	return blockers
 }
 
-// checkTarget returns the blockers that depend on the drill's target.
+// checkTarget returns the blockers that depend on the target of a drill or roll.
 func (p *Policy) checkTarget(r Request) []Blocker {
 	if r.Node == "" {
 		return nil
@@ -95,8 +102,11 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 	if !n.BootTime.Known() {
 		blockers = append(blockers, uncertainBlocker(BlockerUptime, "cannot read the boot time of %s: %s", n.Name, n.BootTime.Why()))
 	}
+	if r.Action == Reconfigure {
+		return append(blockers, p.checkReconfiguration(r)...)
+	}
 	for _, b := range p.checkDisruption(r) {
-		blockers = append(blockers, b.WithFix("vipctl can-i reboot "+text.ShellQuote(r.Node)))
+		blockers = append(blockers, b.WithFix("vipctl can-i "+r.Action.Name+" "+text.ShellQuote(r.Node)))
 	}
 	return blockers
 }
@@ -124,7 +134,7 @@ func (p *Policy) checkDisruption(r Request) []Blocker {
 	} else {
 		blockers = slices.Concat(blockers, moves, lastServer)
 	}
-	if r.Procedure != Manual {
+	if r.Procedure == Drill {
 		return blockers
 	}
 	return slices.Concat(blockers, recent, checkCrashLoops(servers))

@@ -77,7 +77,7 @@ func onlyVoterBlockers(action Action, node string, nodes int) []Blocker {
 	return []Blocker{b}
 }
 
-// checkEnoughVotersForDrill blocks a drill or roll if etcd has too few voting members to tolerate a failure.
+// checkEnoughVotersForDrill blocks a drill if etcd has too few voting members to tolerate a failure.
 func checkEnoughVotersForDrill(etcd *analysis.Etcd) []Blocker {
 	voters := len(etcd.Quorum.Voters.Votes)
 	if voters == 0 || voters >= quorum.MinVoters {

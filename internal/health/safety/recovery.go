@@ -22,11 +22,12 @@ func (p *Policy) CheckHealth(addr netip.Addr) []Blocker {
 	return unmet
 }
 
-// CheckSameMembers requires that etcd has the same members as before. No override applies, because the user cannot
-// have seen the change beforehand.
-func (p *Policy) CheckSameMembers(before *Policy) []Blocker {
+// CheckSameMembers requires that etcd has the same members as before, except on the given nodes. No override applies,
+// because the user cannot have seen the change beforehand.
+func (p *Policy) CheckSameMembers(before *Policy, except ...string) []Blocker {
 	was, is := before.etcd, p.etcd
-	if len(is.Members) == 0 || hasSameMembers(was, is) { // CheckHealth reports an unknown member list
+	isUnknown := len(was.Members) == 0 || len(is.Members) == 0 // the required checks report an unknown member list
+	if isUnknown || (hasMembersOf(is, was, except) && hasMembersOf(was, is, except)) {
 		return nil
 	}
 	return []Blocker{certainBlocker(etcd.MemberListsID, "etcd membership changed from %s to %s", describeMembers(was), describeMembers(is))}
@@ -41,10 +42,10 @@ func (p *Policy) CheckRebooted(before *Policy, target string) []Blocker {
 	return []Blocker{certainBlocker(BlockerUptime, "%s", why)}
 }
 
-// hasSameMembers reports whether two member lists have the same IDs, regardless of the members' health.
-func hasSameMembers(a, b *analysis.Etcd) bool {
-	isMissing := func(m *analysis.Member) bool { return b.Member(m.ID) == nil }
-	return len(a.Members) == len(b.Members) && !slices.ContainsFunc(a.Members, isMissing)
+// hasMembersOf reports whether a has all members of b, except those on the given nodes.
+func hasMembersOf(a, b *analysis.Etcd, except []string) bool {
+	isMissing := func(m *analysis.Member) bool { return a.Member(m.ID) == nil && !slices.Contains(except, m.Name()) }
+	return !slices.ContainsFunc(b.Members, isMissing)
 }
 
 func describeMembers(s *analysis.Etcd) string {

@@ -11,14 +11,15 @@ type Action struct {
 	Leaves bool
 }
 
-// The actions that the policy evaluates. All but Failover stop the node's etcd member.
+// The actions that the policy evaluates. All but Failover and Reconfigure stop the node's etcd member.
 var (
-	Reboot   = Action{Name: "reboot", Does: "talosctl reboot"}
-	Shutdown = Action{Name: "shutdown", Does: "talosctl shutdown"}
-	Upgrade  = Action{Name: "upgrade", Does: "talosctl upgrade, which reboots the node"}
-	Reset    = Action{Name: "reset", Does: "talosctl reset, which removes the node from etcd and wipes it", Leaves: true}
-	Remove   = Action{Name: "remove", Does: "talosctl etcd remove-member, for a permanently lost node", Leaves: true}
-	Failover = Action{Name: "failover", Does: "vipctl failover"}
+	Reboot      = Action{Name: "reboot", Does: "talosctl reboot"}
+	Shutdown    = Action{Name: "shutdown", Does: "talosctl shutdown"}
+	Upgrade     = Action{Name: "upgrade", Does: "talosctl upgrade, which reboots the node"}
+	Reset       = Action{Name: "reset", Does: "talosctl reset, which removes the node from etcd and wipes it", Leaves: true}
+	Remove      = Action{Name: "remove", Does: "talosctl etcd remove-member, for a permanently lost node", Leaves: true}
+	Failover    = Action{Name: "failover", Does: "vipctl failover"}
+	Reconfigure = Action{Name: "reconfigure", Does: "vipctl roll --no-reboot, which can restart the kubelet and the static pods"}
 )
 
 // Procedure is the way in which an action is carried out.
@@ -31,7 +32,8 @@ const (
 	// Drill is a measured action of failover-test. It also requires a healthy cluster, and ignores recent failures of
 	// other nodes, because consecutive drills cause such failures.
 	Drill
-	// Roll is like Drill, but can override BlockerQuorum in a cluster that is too small to tolerate a failure.
+	// Roll is a step of vipctl roll. It has the blockers of Manual, and also requires that the other nodes are healthy. It
+	// can override BlockerQuorum in a cluster that is too small to tolerate a failure.
 	Roll
 )
 
@@ -43,7 +45,7 @@ type Request struct {
 	Node string
 	// VIPs are the addresses that a drill or roll measures, or that a failover moves.
 	VIPs []netip.Addr
-	// Owner, if set, is the node that must own the first of VIPs during a drill or roll.
+	// Owner, if set, is the node that must own the first of VIPs during a drill.
 	Owner string
 	// ByLease is true if a failover revokes the owner's lease, which requires reading the election.
 	ByLease bool

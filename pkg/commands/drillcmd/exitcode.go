@@ -61,6 +61,8 @@ func statusForError(err error) exitStatus {
 		return statusForResult(chaos.ResultInterrupted)
 	case errors.Is(err, chaos.ErrSplitBrain):
 		return statusForResult(chaos.ResultSplitBrain)
+	case errors.Is(err, roll.ErrNotRecovered):
+		return statusForResult(chaos.ResultNotRecovered)
 	case isRefused:
 		return statusForResult(chaos.ResultRefused)
 	}
@@ -111,7 +113,8 @@ func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, er
 	isOneScreen := forPeople && f.Streams.Width() != 0 // stdout and stderr share a terminal, which already shows the errors
 	if !isOneScreen {
 		for _, d := range doc.Drills {
-			if d.Error != "" && (!forPeople || d.Result == chaos.ResultNotRecovered) { // text output already includes the other errors
+			mayBeOff := d.Result == chaos.ResultNotRecovered && doc.Roll == nil
+			if d.Error != "" && (!forPeople || mayBeOff) { // text output already includes the other errors
 				f.Streams.Report(usererr.WithHint(errors.New(d.Error), "%s", d.Hint))
 			}
 		}

@@ -190,9 +190,9 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 	if slices.ContainsFunc(opts.Modes, func(m chaos.Mode) bool { return m.CutsPower }) {
 		opts.LeaseDuration = chaos.CutLimit
 	}
-	return runSession(ctx, f, opts.Options, false, func(ctx context.Context, d *session) error {
+	return runSession(ctx, f, opts.Options, func(ctx context.Context, d *session) error {
 		drills := opts.buildDrills(d.Settings)
-		if err := d.confirmPlan(ctx, drills, report.Plan(d.doc.VIP, d.initial, drills)); err != nil {
+		if err := d.confirmDrills(ctx, drills); err != nil {
 			return err
 		}
 		cooldown := cmp.Or(opts.Cooldown, d.initial.Timing.Lease, vip.DefaultLease)
@@ -201,9 +201,10 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 				d.streams.Errorf("")
 				d.streams.Errorf("Drill %d of %d: %s", i+1, len(drills), drill.Mode.Name)
 			}
-			if err := d.prepareDrill(ctx, &drill); err != nil {
+			if err := d.prepare(ctx); err != nil {
 				return err
 			}
+			drill.World, drill.Abandon = d.newWorld(), d.abandon
 			out := drill.Run(ctx)
 			out.Agent = d.FindAgentMove(ctx, d.initial.Snapshot, out)
 			d.recordOutcome(out)
@@ -219,6 +220,21 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 		}
 		return nil
 	})
+}
+
+// confirmDrills runs the preflight checks, and has the user confirm the plan.
+func (d *session) confirmDrills(ctx context.Context, drills []chaos.Drill) error {
+	stop := d.streams.Waiting("Running preflight checks")
+	accepted, err := d.CheckDrills(ctx, d.initial, drills)
+	stop()
+	if err != nil {
+		return err
+	}
+	target, _ := chaos.SelectTarget(drills[0], d.initial) // CheckDrills has found the target
+	if !d.Yes && !d.DryRun {
+		drills[0].Confirmed = target.Name
+	}
+	return d.confirmPlan(ctx, target.Name, report.Plan(d.doc.VIP, d.initial, drills), accepted)
 }
 
 // coolDown prints the remaining cooldown and waits until the next drill may start.

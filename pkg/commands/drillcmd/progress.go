@@ -1,7 +1,6 @@
 package drillcmd
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -20,7 +19,6 @@ const clockIndent = "          "
 type progressPrinter struct {
 	streams *cli.Streams
 	start   time.Time // the start of the run
-	isRoll  bool
 
 	mu     sync.Mutex // guards the fields below
 	stop   func()     // stops the timer
@@ -34,36 +32,22 @@ func (s *progressPrinter) print(at time.Time, message string) {
 	s.streams.WriteLines(lines)
 }
 
-// isTransient reports whether an event is shown only next to the live timer. On a terminal, a roll keeps only
-// the actions and failures of each node. In a pipe there is no timer, so every event is printed.
-func (s *progressPrinter) isTransient(kind chaos.Kind) bool {
-	permanent := []chaos.Kind{chaos.KindInjecting, chaos.KindFailed, chaos.KindInterrupted}
-	return s.isRoll && s.streams.Interactive && !slices.Contains(permanent, kind)
-}
-
 func (s *progressPrinter) printEvent(e chaos.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.isRoll && e.Kind == chaos.KindInterrupted {
-		e.Detail = "Interrupted. Stopping after this node (press Ctrl-C again to exit now)"
+	if e.Detail == "" {
+		return
 	}
 	at := s.start.Add(time.Duration(e.RunSeconds * float64(time.Second)))
 	label, expected := "", ""
 	if e.Kind == chaos.KindDown {
 		label, expected = e.Detail+" ", " (expected "+report.Span(e.Predicted)+")"
 	}
-	switch {
-	case e.Detail == "":
+	s.print(at, e.Detail+expected)
+	if s.isDown && e.Kind == chaos.KindMoved { // the timer keeps measuring the downtime
 		return
-	case s.isTransient(e.Kind):
-		label = e.Detail + " "
-	default:
-		s.print(at, e.Detail+expected)
-		if s.isDown && e.Kind == chaos.KindMoved { // the timer keeps measuring the downtime
-			return
-		}
-		s.isDown = e.Kind == chaos.KindDown
 	}
+	s.isDown = e.Kind == chaos.KindDown
 	s.stop()
 	s.stop = s.streams.Clock(at, clockIndent+label, expected)
 }

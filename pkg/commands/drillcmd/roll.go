@@ -2,6 +2,7 @@ package drillcmd
 
 import (
 	"cmp"
+	"os"
 	"os/exec"
 	"strings"
 	"time"
@@ -11,9 +12,10 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/roll"
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
-	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -26,22 +28,20 @@ type rollOptions struct {
 
 func newRollCommand(f *factory.Factory) *cobra.Command {
 	opts := &rollOptions{}
-	opts.Limits = chaos.Limits{
-		Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond, Baseline: 5 * time.Second, Settle: 15 * time.Second, Outage: 150 * time.Second,
-	}
+	opts.Limits = chaos.Limits{Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond, Settle: outage.Apart}
 	cmd := &cobra.Command{
 		Use:        "roll NODE...|--all|--continue [-- COMMAND...]",
 		Short:      "Reboot, upgrade or reconfigure control plane nodes one at a time",
 		SuggestFor: []string{"upgrade"},
-		Long: `roll reboots control plane nodes one at a time, ending with the VIP owner.
-After each node, roll waits for the node to boot and the cluster to recover. If
-either fails, roll stops and lists the remaining nodes. Resume with --continue.
+		Long: `roll reboots control plane nodes one at a time: broken nodes first, and the VIP
+owner last. A node is done when it has booted, runs its current static pods,
+serves, and has no new problem. Otherwise, roll stops. Resume with --continue.
 
 A COMMAND after -- replaces the reboot, for example to upgrade Talos. COMMAND
 runs once per node, with {} replaced by the node's address and with a
 talosconfig that targets only that node. Add --no-reboot if COMMAND does not
 reboot the node. If COMMAND is "talosctl upgrade --image IMAGE:VERSION", each
-node must come back with that version.
+node must come back with that version and schematic.
 
 Ctrl-C stops after the current node. A second Ctrl-C exits immediately.
 See docs/roll.md for more examples.`,
@@ -72,14 +72,10 @@ See docs/roll.md for more examples.`,
 	fs.StringVar(&opts.Until, "until", "", "stop before any node that would finish after this time, given as HH:MM or an RFC 3339 timestamp. Resume with --continue")
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks and show the order without disrupting any node")
 	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
-	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal (quorum requires fewer than three control plane nodes)")
-	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return rollOverridableBlockers() }))
+	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal (quorum requires --no-reboot, or fewer than three control plane nodes)")
+	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return safety.RollOverridableBlockerIDs() }))
 	return cmd
 }
-
-// rollOverridableBlockers returns the blocker IDs that --accept takes. Quorum is overridable only with one or
-// two control plane nodes.
-func rollOverridableBlockers() []string { return append(checks.Acceptable(), checks.BlockerQuorum) }
 
 // validateAndDerive validates the flags and arguments. args[dash:] is the command, and dash is -1 if there is no
 // command.
@@ -113,10 +109,12 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 		if _, err := exec.LookPath(o.Command[0]); err != nil {
 			return usererr.WithHint(usererr.Usagef("cannot run the command: %v", err), "to use shell syntax, write: -- sh -c '...'")
 		}
+		if o.Directory, err = os.Getwd(); err != nil {
+			return err
+		}
 	}
 	if o.Continue {
 		o.runIDs, o.Left = o.Left, nil
 	}
-	o.Recovery = o.NodeTimeout + 10*time.Second // if the cluster has recovered, the roll's own check must time out first
-	return validateAcceptFlag(o.Accept, rollOverridableBlockers())
+	return validateAcceptFlag(o.Accept, safety.RollOverridableBlockerIDs())
 }

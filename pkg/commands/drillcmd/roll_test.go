@@ -1,6 +1,7 @@
 package drillcmd
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -80,15 +81,7 @@ func TestRollOfTwoVIPs(t *testing.T) {
 
 // TestAcceptedBlockers overrides a different blocker for each of two nodes in a roll.
 func TestAcceptedBlockers(t *testing.T) {
-	h := newHarness(t)
-	h.F.Flags.Timeout = 5 * time.Second
-	h.SetUpCluster()
-	w, err := connectEnv(t.Context(), h.F, true)
-	if err != nil {
-		t.Fatal(err)
-	}
 	now := healthyCluster(t)
-	w.VIP, w.Accept = now.Snapshot.VIPs[0].Addr, checks.Acceptable()
 	var names []string
 	for i, quota := range []string{"4Gi", "8Gi"} { // values that would prevent etcd from restarting
 		n := &now.Snapshot.Nodes[i]
@@ -96,7 +89,9 @@ func TestAcceptedBlockers(t *testing.T) {
 		names = append(names, n.Name)
 	}
 	o := rollOptions{Roll: roll.Roll{Progress: runstate.Progress{Left: names}}}
-	accepted, err := w.CheckDrills(t.Context(), now, o.Drills())
+	o.Accept = checks.Acceptable()
+	o.Env.Collect = func(context.Context) (chaos.State, error) { return now, nil }
+	_, accepted, err := o.Plan(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,10 +116,10 @@ func TestReleasedRoll(t *testing.T) {
 			n.PutResources(clusterInfo)
 		}
 		h.F.Flags.Timeout = time.Second
-		o := &rollOptions{Roll: roll.Roll{Continue: true, Options: drillenv.Options{DryRun: true}}}
-		err := o.resume(t.Context(), h.F)
+		o := &rollOptions{Roll: roll.Roll{Options: drillenv.Options{Continue: true, DryRun: true}}}
+		_, err := o.loadProgress(t.Context(), h.F)
 		if err != nil {
-			t.Errorf("%s: resume() = %v", release, err)
+			t.Errorf("%s: loadProgress() = %v", release, err)
 		}
 		if !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(o.Left, []string{"cp-2", "cp-3"}) {
 			t.Errorf("%s: done %v, left %v; want cp-1 done, and cp-2 and cp-3 left", release, o.Done, o.Left)

@@ -1,18 +1,22 @@
 package drillcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/recovery"
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/health/quorum"
-	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -23,12 +27,13 @@ import (
 )
 
 // run confirms the plan, runs the roll and prints its progress.
-func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
+func (o *rollOptions) run(ctx context.Context, f *factory.Factory) (err error) {
 	if err := requireTerminalOrYesFlag(o.Options, f.Streams); err != nil {
 		return err
 	}
+	var earlier *runs.Run
 	if o.Continue {
-		if err := o.resume(ctx, f); err != nil {
+		if earlier, err = o.loadProgress(ctx, f); err != nil {
 			return err
 		}
 	}
@@ -36,74 +41,120 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) error {
 		o.LeaseDuration = o.NodeTimeout
 	}
 	o.IsRoll = true
-	return runSession(ctx, f, o.Options, true, func(ctx context.Context, d *session) error {
-		if err := o.OrderNodes(checks.Assess(d.initial.Snapshot)); err != nil {
+	return runSession(ctx, f, o.Options, func(ctx context.Context, d *session) error {
+		defer d.progress.stopTimer()
+		warnings := o.connect(ctx, d)
+		if err := o.confirm(ctx, d, warnings); err != nil {
 			return err
 		}
-		d.doc.Roll, d.progress.isRoll = rollReport(o.Progress), true
-		drills := o.Drills()
-		if len(drills) == 0 {
-			return nil
+		if earlier != nil && !o.DryRun {
+			if err := recovery.MarkContinued(earlier, d.run.ID); err != nil {
+				return runstate.WrapSaveError(err)
+			}
 		}
-		d.Overrides = o.Overrides
-		if err := d.confirmPlan(ctx, drills, o.describePlan(d.initial)); err != nil {
-			return withQuorumHint(err)
+		if err := d.prepare(ctx); err != nil {
+			return err
 		}
-		defer d.progress.stopTimer()
-		return o.Run(ctx, d.Env, d.run, drills, roll.Hooks{
-			Prepare: d.prepareDrill,
-			OnOutcome: func(out chaos.Outcome) {
-				d.doc.Roll = rollReport(o.Progress)
-				d.recordOutcome(out)
-				if out.Result == chaos.ResultPass && !o.DryRun {
-					d.progress.print(time.Now(), d.doc.Back())
-				}
-			},
-		})
+		return o.Run(ctx)
 	})
+}
+
+// noKubeContext makes kubectl fail instead of changing another cluster. kubectl's error quotes the name.
+const noKubeContext = "vipctl-found-no-context-for-this-cluster"
+
+// connect sets the environment of the roll. It returns a warning if the command's kubectl has no context for this cluster.
+func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []string) {
+	command := &roll.Command{Args: o.Command, Directory: o.Directory, RunDirectory: d.run.Path, Talosconfig: d.Talosconfig}
+	if !o.DryRun {
+		command.Lock = d.Lock.Host
+	}
+	o.Env = roll.Env{
+		World:        d.newWorld(),
+		VIPs:         d.AllVIPs(),
+		Collect:      d.CollectState,
+		StartCommand: command.Start,
+		Save:         func(p runstate.Progress) error { return d.run.KeepRoll(p) },
+		OnOutcome:    func(out chaos.Outcome, caveats []string) { o.recordNode(d, out, caveats) },
+		Abandon:      d.abandon,
+	}
+	if len(o.Command) == 0 || filepath.Base(o.Command[0]) == "talosctl" {
+		return nil
+	}
+	var isForeign bool
+	command.Kubeconfig, command.KubeContext, isForeign = d.Kube.Context(ctx, observer.ReachableAPIServers(d.initial.Snapshot))
+	if isForeign {
+		command.KubeContext = noKubeContext
+		return []string{"warning: the current kubeconfig context is not for this cluster. kubectl in the command requires --context."}
+	}
+	if command.Kubeconfig == "" {
+		return []string{"warning: cannot verify that kubectl in the command would use this cluster."}
+	}
+	return nil
+}
+
+// confirm plans the roll, and has the user confirm the plan.
+func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string) error {
+	if err := d.CheckRole(nil); err != nil {
+		return err
+	}
+	now, accepted, err := o.Plan(ctx)
+	d.progress.stopTimer()
+	d.doc.Roll = rollReport(o.Progress)
+	if err != nil || len(o.Left) == 0 {
+		return o.withQuorumHint(err)
+	}
+	for _, node := range o.Left {
+		if err := d.CheckTargetInNodesFlag(now, node); err != nil {
+			return err
+		}
+	}
+	return d.confirmPlan(ctx, o.Left[0], append(o.describePlan(now), warnings...), accepted)
+}
+
+// recordNode adds the outcome for a node to the report.
+func (o *rollOptions) recordNode(d *session, out chaos.Outcome, caveats []string) {
+	d.doc.Roll = rollReport(o.Progress)
+	d.recordOutcome(out)
+	last := &d.doc.Drills[len(d.doc.Drills)-1]
+	last.Caveats, last.Hint = caveats, cmp.Or(usererr.HintOf(out.Err), last.Hint)
+	if out.Result == chaos.ResultPass && !o.DryRun {
+		d.progress.print(time.Now(), d.doc.Back())
+	}
 }
 
 // rollReport returns the part of a roll's progress that the report contains.
 func rollReport(p runstate.Progress) *report.Roll {
-	r := &report.Roll{Done: p.Done, Left: p.Left}
+	r := &report.Roll{Done: append([]string{}, p.Done...), Left: append([]string{}, p.Left...)}
 	for _, v := range p.Versions {
 		r.Versions = append(r.Versions, report.NodeVersions(v))
 	}
 	return r
 }
 
-// resume loads the progress of the specified roll, or of the most recent roll on this cluster. If that roll
-// left a fault in effect, resume first waits for the cluster to recover.
-func (o *rollOptions) resume(ctx context.Context, f *factory.Factory) error {
+// loadProgress loads the progress of the specified roll, or of the most recent roll on this cluster, and returns its run.
+func (o *rollOptions) loadProgress(ctx context.Context, f *factory.Factory) (*runs.Run, error) {
 	snapshot, err := collectNodeSnapshot(ctx, f)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ids := runs.All()
 	if len(o.runIDs) > 0 {
 		ids = o.runIDs
 	}
 	if err := checkLatestRollReadable(ids, runstate.ClusterID(snapshot)); err != nil {
-		return err
+		return nil, err
 	}
 	for run, r := range runstate.RollsOfCluster(ids, runstate.ClusterID(snapshot)) {
+		if len(r.Left) == 0 {
+			return nil, usererr.WithCommandHint(usererr.Usagef("roll %s has no remaining nodes", run.ID), "to resume an earlier roll, specify its ID from", "vipctl runs list")
+		}
+		if _, err := os.Stat(r.Directory); r.Directory != "" && err != nil {
+			return nil, usererr.WithHint(usererr.Refusef("cannot use the working directory of roll %s: %w", run.ID, err), "restore the directory, or start a new roll of %s", text.List(r.Left))
+		}
 		o.Progress = r
-		switch {
-		case len(r.Left) == 0:
-			return usererr.WithCommandHint(usererr.Usagef("roll %s has no remaining nodes", run.ID), "to resume an earlier roll, specify its ID from", "vipctl runs list")
-		case o.DryRun || !run.Unfinished():
-			return nil
-		}
-		if run, err = runs.Open(run.Path); err != nil {
-			return err
-		}
-		defer func() { _ = run.Close() }()
-		if err := recoverOpenRun(ctx, f, run, o.NodeTimeout); err != nil {
-			return err
-		}
-		return pause.For(ctx, o.Settle) // as between two nodes, etcd members may still be reconnecting
+		return run, nil
 	}
-	return usererr.WithHint(usererr.Usagef("no matching roll to continue on this cluster"), "list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
+	return nil, usererr.WithHint(usererr.Usagef("no matching roll to continue on this cluster"), "list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
 }
 
 // describePlan returns the lines that describe the roll before it starts.
@@ -120,9 +171,11 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	if ownsVIP && !several && !o.NoReboot && len(now.Snapshot.Nodes) > 1 {
 		lines = append(lines, now.Owner+" owns the VIP and goes last, so the VIP moves only once.")
 	}
-	isFirst := len(o.Done) == 0 && !o.NoReboot // later in a roll, the previous node has always just booted
-	if may, err := checks.Assess(now.Snapshot).CanI(checks.Reboot, o.Left[0]); isFirst && err == nil && may.Answer == checks.CannotSay {
-		lines = append(lines, fmt.Sprintf("warning: cannot verify that %s is safe to reboot: %s", o.Left[0], may.Reason))
+	if o.Continue && len(o.Command) > 0 {
+		lines = append(lines, "The command runs in "+cmp.Or(o.Directory, "the current directory")+".")
+	}
+	if o.MayReinstall() {
+		lines = append(lines, "warning: "+o.Attempt.Node.Name+": "+roll.ReinstallWarning)
 	}
 	if !o.WindowEnd.IsZero() {
 		lines = append(lines, "The roll stops before any node that would not be back by "+o.WindowEnd.Local().Format("15:04 on Monday")+".")
@@ -152,11 +205,13 @@ func describeLastBoot(snapshot *cluster.Snapshot) string {
 	return ""
 }
 
-// withQuorumHint explains the cost of overriding the quorum blocker in a cluster that cannot tolerate a
-// failure.
-func withQuorumHint(err error) error {
-	isSmallCluster := func(b checks.Blocker) bool { return b.ID == checks.BlockerQuorum && b.Overridable }
-	if blocked, ok := errors.AsType[*checks.BlockedError](err); ok && slices.ContainsFunc(blocked.Blockers, isSmallCluster) {
+// withQuorumHint explains the cost of overriding the quorum blocker.
+func (o *rollOptions) withQuorumHint(err error) error {
+	isOverridable := func(b checks.Blocker) bool { return b.ID == checks.BlockerQuorum && b.Overridable }
+	if blocked, ok := errors.AsType[*checks.BlockedError](err); ok && slices.ContainsFunc(blocked.Blockers, isOverridable) {
+		if o.NoReboot {
+			return usererr.WithHint(err, "accept quorum only if the command neither reboots a node nor stops etcd")
+		}
 		return usererr.WithHint(err, "with --accept quorum, the Kubernetes API is down while each node reboots")
 	}
 	return err

@@ -49,16 +49,17 @@ func requireTerminalOrYesFlag(o drillenv.Options, streams *cli.Streams) error {
 }
 
 // runSession locks the cluster, calls do to disrupt the nodes, and writes the report, even if do fails.
-// Unless allVIPs is true, the cluster must have a single VIP, or --vip must select one.
-func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, allVIPs bool, do func(context.Context, *session) error) error {
+func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, do func(context.Context, *session) error) error {
 	flush := sync.OnceFunc(f.Streams.Detach()) // a closed output pipe must not stop a drill
 	defer flush()
 	if err := cmp.Or(runs.Unreadable(), checkUnfinishedRunsReadable()); err != nil { // an earlier drill might still cut a node's power
 		return &usererr.RefusedError{Err: err}
 	}
-	WarnOfUnfinished(f.Streams, "")
+	if !opts.Continue {
+		WarnOfUnfinished(f.Streams, "")
+	}
 	stop := f.Streams.Waiting("Checking the cluster")
-	env, err := connectEnv(ctx, f, allVIPs)
+	env, err := connectEnv(ctx, f, opts.IsRoll)
 	stop()
 	if err != nil {
 		return err
@@ -109,17 +110,8 @@ func (d *session) withClusterLock(ctx context.Context, do func(context.Context, 
 	return err
 }
 
-// confirmPlan runs the preflight checks, prints the plan, and prompts for confirmation.
-func (d *session) confirmPlan(ctx context.Context, drills []chaos.Drill, plan []string) error {
-	if err := d.CheckRole(drills); err != nil {
-		return err
-	}
-	stop := d.streams.Waiting("Running preflight checks")
-	accepted, err := d.CheckDrills(ctx, d.initial, drills)
-	stop()
-	if err != nil {
-		return err
-	}
+// confirmPlan prints the plan and the overridden blockers, and prompts for the name of the first target.
+func (d *session) confirmPlan(ctx context.Context, target string, plan []string, accepted []checks.Blocker) error {
 	d.doc.Accepted = checks.Objections(accepted)
 	for _, line := range plan {
 		if strings.HasPrefix(line, "$ ") {
@@ -145,23 +137,28 @@ func (d *session) confirmPlan(ctx context.Context, drills []chaos.Drill, plan []
 	if d.Yes || d.DryRun {
 		return nil
 	}
-	target, err := chaos.SelectTarget(drills[0], d.initial)
-	if err != nil {
-		return err
-	}
-	for _, node := range text.AppendUnique([]string{target.Name}, d.UnverifiedNodes...) {
+	for _, node := range text.AppendUnique([]string{target}, d.UnverifiedNodes...) {
 		if err := confirmNode(ctx, d.streams, node); err != nil {
 			return err
 		}
 	}
-	drills[0].Confirmed = target.Name
 	return nil
 }
 
-// prepareDrill connects a drill to the cluster, the run directory and the progress output. It first waits for
-// any pending power cuts of earlier drills.
-func (d *session) prepareDrill(ctx context.Context, drill *chaos.Drill) (err error) {
-	if !drill.DryRun {
+// newWorld connects drills and rolls to the cluster, the run directory and the progress output.
+func (d *session) newWorld() chaos.World {
+	return d.World(drillenv.Recorder{
+		Run:       d.run,
+		ClusterID: runstate.ClusterID(d.initial.Snapshot),
+		// The probes of a drill end before its outcome is added to the report.
+		OnSample: func(probe string, s outage.Sample) { d.samples.Add(len(d.doc.Drills)+1, probe, s) },
+		OnEvent:  d.progress.printEvent,
+	})
+}
+
+// prepare waits for any pending power cuts of earlier drills, and opens the file for the probe samples.
+func (d *session) prepare(ctx context.Context) (err error) {
+	if !d.DryRun {
 		if err := recovery.AwaitPendingCuts(ctx, d.streams.Errorf, d.initial.Snapshot); err != nil {
 			return err
 		}
@@ -171,14 +168,6 @@ func (d *session) prepareDrill(ctx context.Context, drill *chaos.Drill) (err err
 			return runstate.WrapSaveError(err)
 		}
 	}
-	number := len(d.doc.Drills) + 1
-	drill.Abandon = d.abandon
-	drill.World = d.World(drillenv.Recorder{
-		Run:       d.run,
-		ClusterID: runstate.ClusterID(d.initial.Snapshot),
-		OnSample:  func(probe string, s outage.Sample) { d.samples.Add(number, probe, s) },
-		OnEvent:   d.progress.printEvent,
-	})
 	return nil
 }
 

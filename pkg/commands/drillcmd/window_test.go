@@ -39,21 +39,6 @@ func TestClosedWindow(t *testing.T) {
 	}
 }
 
-// doctor advises keeping the other nodes up for a while after a node has crashed twice. The plan of a roll
-// must include that warning.
-func TestPlanAfterACrash(t *testing.T) {
-	o := rollOptions{Roll: roll.Roll{Progress: runstate.Progress{Left: []string{"cp-2", "cp-3"}}}}
-	plan := func(changes ...snap.Change) string {
-		return strings.Join(o.describePlan(chaos.State{Snapshot: snap.Healthy(3, changes...), Owner: "cp-1"}), "\n")
-	}
-	if text := plan(snap.BootedAfterCrash(3, 4, time.Minute)); !strings.Contains(text, "warning: ") || !strings.Contains(text, "cp-3 crashed") {
-		t.Errorf("after crashes the plan is\n%s\nwant a warning about the crashes", text)
-	}
-	if text := plan(); strings.Contains(text, "warning: ") {
-		t.Errorf("the plan for a healthy cluster is\n%s\nwant no warning", text)
-	}
-}
-
 func TestPlanQuotesTheCommand(t *testing.T) {
 	o := rollOptions{Roll: roll.Roll{Progress: runstate.Progress{Left: []string{"cp-2"}, Command: []string{"sh", "-c", "echo {}; true"}}}}
 	lines := o.describePlan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"})

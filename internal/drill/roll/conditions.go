@@ -1,0 +1,203 @@
+package roll
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules/etcd"
+	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
+	"github.com/vipctl/vipctl/internal/health/rules/nodes"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// condition is a reason why a node is not done.
+type condition struct {
+	stage    string          // the progress message, or "" if waiting cannot help
+	limit    time.Duration   // how long to wait, or 0 for the node timeout
+	err      error           // the result if the condition is not met in time
+	problem  *checks.Blocker // if set, its root cause is the result instead of err
+	isOutage bool            // something that worked before the action is down
+}
+
+// cause returns the error to report for a condition that the given state does not meet.
+func (c *condition) cause(now *state) error {
+	if c.problem != nil {
+		return now.explain(*c.problem)
+	}
+	return c.err
+}
+
+const awaitingChecks = "Waiting for the health checks to pass"
+
+// evaluate returns the first condition that the latest state does not meet, or nil.
+func (s *step) evaluate() *condition {
+	n := s.latest.find(s.node)
+	if n == nil {
+		return &condition{stage: s.node.Name + " is rebooting", err: errors.New(s.node.Name + " is no longer in the node list"), isOutage: true}
+	}
+	if s.failure != nil { // only wait for the cluster to settle
+		return cmp.Or(s.requireNoNewFailure(n), s.requireExit(), s.requireCurrentPods(n))
+	}
+	return cmp.Or(
+		s.requireNoNewFailure(n),
+		s.requireExit(),
+		s.requireNewBoot(n),
+		s.requireServing(n),
+		s.requireCurrentPods(n),
+		s.requireNoNewRisk(n),
+	)
+}
+
+// requireNoNewFailure requires that everything works that worked before the action.
+func (s *step) requireNoNewFailure(n *cluster.Node) *condition {
+	failures := s.withoutKnown(n, s.latest.policy.Failures(s.Env.VIPs))
+	failures = append(failures, s.latest.policy.CheckSameMembers(s.before.policy, s.node.Name, n.Name)...)
+	if len(failures) == 0 {
+		return nil
+	}
+	unmet := &condition{stage: awaitingChecks, problem: &failures[0], isOutage: true}
+	crashing, down := s.latest.nodes.CrashLoopingComponent(n), s.latest.downComponent(n)
+	switch {
+	case !analysis.TalosAPIResponds(n) && s.NoReboot:
+		unmet.stage = s.node.Name + " is unreachable"
+	case !analysis.TalosAPIResponds(n):
+		unmet.stage = s.node.Name + " is rebooting"
+	case analysis.IsShuttingDown(n):
+		unmet.stage = n.Name + " is shutting down"
+	case crashing != "" && s.exited == nil:
+		unmet.stage, unmet.limit = crashing+" is crash-looping on "+n.Name, s.startLimit(n)
+	case down != "" && (s.NoReboot || n.BootedSince(s.node)):
+		unmet.stage = down + " is starting on " + n.Name
+	}
+	return unmet
+}
+
+func (s *step) requireExit() *condition {
+	if s.exited == nil {
+		return nil
+	}
+	err := fmt.Errorf("the command did not exit within %s, and was terminated", text.ExactDuration(s.NodeTimeout))
+	return &condition{stage: "Waiting for the command to exit", err: usererr.WithHint(err, "increase --node-timeout")}
+}
+
+// requireNewBoot requires that the node has rebooted into the requested image.
+func (s *step) requireNewBoot(n *cluster.Node) *condition {
+	if s.NoReboot {
+		return nil
+	}
+	if !n.BootedSince(s.node) {
+		err := usererr.WithHint(errors.New(n.Name+" has not rebooted"), "if the command is not meant to reboot the node, start a new roll with --no-reboot")
+		return &condition{stage: "Waiting for " + n.Name + " to reboot", err: err}
+	}
+	if !n.Version.Known() || analysis.IsRequestFailure(n.Schematic) {
+		return &condition{stage: awaitingChecks, err: fmt.Errorf("cannot read the image of %s: %s", n.Name, cmp.Or(n.Version.Why(), n.Schematic.Why()))}
+	}
+	if err := requestedImage(s.Command).verify(n); err != nil {
+		return &condition{err: err}
+	}
+	return nil
+}
+
+// requireServing requires that the node's core components work, even if they did not work before the action. The roll
+// tolerates a kube-apiserver that only this machine cannot reach.
+func (s *step) requireServing(n *cluster.Node) *condition {
+	down := s.latest.downComponent(n)
+	isHidden := analysis.IsPortBlocked(n.APIServer, true) && n.StaticPod.Value.Ready
+	if down == "" || (down == "kube-apiserver" && isHidden) {
+		return nil
+	}
+	err := withDoctorHint(fmt.Errorf("%s is still down on %s", down, n.Name))
+	return &condition{stage: "Waiting for " + down + " on " + n.Name, limit: s.startLimit(n), err: err}
+}
+
+// requireCurrentPods requires that the static pods run from their current manifests.
+func (s *step) requireCurrentPods(n *cluster.Node) *condition {
+	isObservable := s.arePodsObservable(n)
+	isOutdated := isObservable && slices.ContainsFunc(n.StaticPods.Value, analysis.IsPodOutdated)
+	// If the command changed a manifest twice, a new container can still be from the first change.
+	mayBeOutdated := (!isObservable || s.hasManifestChanged(n)) && !n.BootedSince(s.node)
+	hasKubeletPolled := time.Since(s.exitedAt) >= kubeletDelay
+	if !isOutdated && (!mayBeOutdated || hasKubeletPolled) {
+		return nil
+	}
+	return &condition{
+		stage: "Waiting for the kubelet on " + n.Name + " to update the static pods",
+		err:   withDoctorHint(errors.New("the kubelet on " + n.Name + " has not updated the static pods")),
+	}
+}
+
+// requireNoNewRisk keeps a mistake that takes effect only at the next boot or failover from spreading to the other nodes.
+func (s *step) requireNoNewRisk(n *cluster.Node) *condition {
+	risks := s.withoutKnown(n, s.latest.policy.Risks(n.Name, s.Env.VIPs))
+	if len(risks) == 0 {
+		return nil
+	}
+	return &condition{stage: "Waiting for the check " + risks[0].ID + " to pass", limit: statusDelay, problem: &risks[0]}
+}
+
+// findHazard returns a new failure of another node, or nil.
+func (s *step) findHazard() error {
+	for _, other := range s.before.Snapshot.Each() {
+		if now := s.latest.find(other); other != s.node && now != nil && now.BootedSince(other) {
+			return withDoctorHint(fmt.Errorf("%s rebooted while %s was in progress", other.Name, s.node.Name))
+		}
+	}
+	n := s.latest.find(s.node)
+	if !s.isUndisrupted(n) || (s.exited == nil && s.NoReboot) {
+		return nil // the other nodes may only be electing a new etcd leader, and requireNoNewFailure waits for them
+	}
+	vital := []string{nodes.ReachableID, nodes.UpID, etcd.VotersID, etcd.PeersID, kubernetes.APIServerID}
+	for _, b := range s.withoutKnown(n, s.latest.policy.Failures(s.Env.VIPs)) {
+		isNewOnOtherNode := func(name string) bool {
+			return name != n.Name && !slices.Contains(s.known, checks.ScopeEntry{ID: b.ID, Node: name, Certain: true})
+		}
+		if b.Certain && slices.Contains(vital, b.ID) && slices.ContainsFunc(b.Nodes(), isNewOnOtherNode) {
+			return s.latest.explain(b)
+		}
+	}
+	return nil
+}
+
+// withoutKnown removes the problems that existed before the action, and their consequences. n is the target.
+func (s *step) withoutKnown(n *cluster.Node, problems []checks.Blocker) []checks.Blocker {
+	known := slices.Clone(s.known)
+	for i := range known {
+		if known[i].Node == s.node.Name {
+			known[i].Node = n.Name // the node may have been renamed
+		}
+	}
+	return slices.DeleteFunc(problems, func(b checks.Blocker) bool {
+		cause := b
+		cause.ID = b.Restates()
+		return known.Covers(b) || known.Covers(cause)
+	})
+}
+
+// isUndisrupted reports whether the target is running, and has neither rebooted nor begun to. n may be nil.
+func (s *step) isUndisrupted(n *cluster.Node) bool {
+	return n != nil && n.BootTime.Known() && !n.BootedSince(s.node) && !analysis.IsShuttingDown(n)
+}
+
+// startLimit returns how long a component of the target may take to start.
+func (s *step) startLimit(n *cluster.Node) time.Duration {
+	if n.BootedSince(s.node) {
+		return chaos.RebootLimit
+	}
+	return restartLimit
+}
+
+func (s *step) arePodsObservable(n *cluster.Node) bool {
+	return n.StaticPods.Known() && !s.latest.nodes.APIServers.AreAllPodsUnreported()
+}
+
+func (s *step) hasManifestChanged(n *cluster.Node) bool {
+	return !slices.EqualFunc(n.StaticPods.Value, s.node.StaticPods.Value, func(a, b cluster.StaticPod) bool { return a.ChangedAt.Equal(b.ChangedAt) })
+}

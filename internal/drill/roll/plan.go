@@ -1,0 +1,137 @@
+package roll
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// planAttempts is how many queries in a row must find a blocker for a refusal, because one lost packet can cause a blocker.
+const planAttempts = 3
+
+// Plan selects the remaining nodes, orders them, and refuses the roll if it is unsafe. It returns the cluster state and the
+// overridden blockers. From then on, --accept covers only those blockers.
+func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blocker, err error) {
+	if err := r.resume(ctx); err != nil {
+		return now, nil, err
+	}
+	for attempt := 1; ; attempt++ {
+		if err := r.awaitRestarts(ctx); err != nil {
+			return now, nil, err
+		}
+		broken := r.brokenNodes()
+		if err := r.orderNodes(broken); err != nil {
+			return now, nil, err
+		}
+		overrides := r.Overrides
+		accepted = overrides.Bind(drillenv.MergeBlockers(r.Left, r.blockers), r.Accept)
+		expected := drillenv.MergeBlockers(r.Left, func(node string) []checks.Blocker { return r.expectedBlockers(node, broken) })
+		remaining := overrides.Scope.Remaining(expected, r.Accept)
+		if len(remaining) == 0 || attempt == planAttempts {
+			r.Overrides = overrides
+			return r.latest.State, accepted, drillenv.ErrorForBlockers(remaining)
+		}
+	}
+}
+
+// awaitRestarts queries the cluster until no node is in a normal restart, which is no reason for a refusal or an override.
+func (r *Roll) awaitRestarts(ctx context.Context) error {
+	deadline := time.Now().Add(min(r.NodeTimeout, restartLimit))
+	for isFirst := true; ; isFirst = false {
+		if err := r.refresh(ctx); err != nil {
+			return err
+		}
+		restarting := r.latest.nodes.NamesMatching(r.latest.nodes.IsRestarting)
+		if len(restarting) == 0 || time.Now().After(deadline) {
+			return nil
+		}
+		if isFirst {
+			_ = r.newStep("", 0).record(chaos.KindWaiting, "Waiting for a restart on "+text.List(restarting)+" to finish")
+		}
+		if err := pause.For(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// blockers returns the reasons why the roll cannot act on a node now.
+func (r *Roll) blockers(node string) []checks.Blocker {
+	action := r.action(r.latest.Snapshot.Node(node))
+	blockers := r.latest.policy.Blockers(checks.Request{Action: action, Procedure: checks.Roll, Node: node, VIPs: r.Env.VIPs})
+	hasBegun := r.Continue || len(r.Done) > 0 // the roll's own restarts are no sign of instability
+	return slices.DeleteFunc(blockers, func(b checks.Blocker) bool { return hasBegun && b.ID == checks.BlockerStability })
+}
+
+// expectedBlockers returns the blockers of a node, except those that may be resolved before the roll reaches the node.
+func (r *Roll) expectedBlockers(node string, broken []string) []checks.Blocker {
+	earlier := r.Left[:slices.Index(r.Left, node)]
+	if len(earlier) > 0 && analysis.IsUnreachable(r.latest.Snapshot.Node(node)) {
+		return nil
+	}
+	isRepaired := func(name string) bool { return slices.Contains(earlier, name) && slices.Contains(broken, name) }
+	if !slices.ContainsFunc(broken, isRepaired) {
+		return r.blockers(node)
+	}
+	return slices.DeleteFunc(r.blockers(node), func(b checks.Blocker) bool {
+		return b.ID != checks.BlockerStability && len(slices.DeleteFunc(b.Nodes(), isRepaired)) == 0
+	})
+}
+
+// brokenNodes returns the nodes that have a failed component, or whose state blocks the action on another node.
+func (r *Roll) brokenNodes() []string {
+	broken := r.latest.nodes.NamesMatching(func(n *cluster.Node) bool { return r.latest.downComponent(n) != "" })
+	for _, n := range r.latest.Snapshot.Each() {
+		for _, b := range r.blockers(n.Name) {
+			if b.Certain && b.ID != checks.BlockerSuccessor && !slices.Contains(b.Nodes(), n.Name) {
+				broken = append(broken, b.Nodes()...)
+			}
+		}
+	}
+	return broken
+}
+
+// orderNodes sets Left to the requested nodes. The interrupted node and the broken nodes come first, and the VIP owners
+// after the other nodes. An unreachable node comes last, because the roll must stop there.
+func (r *Roll) orderNodes(broken []string) error {
+	assessment := checks.Assess(r.latest.Snapshot)
+	var requested []string
+	for _, name := range r.Left {
+		switch p, err := assessment.CanI(checks.Reboot, name); {
+		case err == nil:
+			requested = append(requested, p.Node)
+		case !r.Continue: // with --continue, an unknown node was removed after the roll began
+			return &usererr.UsageError{Err: err}
+		}
+	}
+	all, err := assessment.InOrder(checks.Reboot)
+	var first, healthy, unreachable []string
+	for _, p := range all {
+		n := r.latest.Snapshot.Node(p.Node)
+		isRequested := r.All || slices.Contains(requested, n.Name) || r.isInterrupted(n)
+		switch {
+		case !isRequested:
+		case analysis.IsUnreachable(n):
+			unreachable = append(unreachable, n.Name)
+		case r.isInterrupted(n):
+			first = slices.Insert(first, 0, n.Name)
+		case slices.Contains(broken, n.Name):
+			first = append(first, n.Name)
+		default:
+			healthy = append(healthy, n.Name)
+		}
+	}
+	r.Cluster = runstate.ClusterID(r.latest.Snapshot)
+	r.Done = append([]string{}, r.Done...) // never null in JSON
+	r.Left = append([]string{}, slices.Concat(first, healthy, unreachable)...)
+	return err
+}

@@ -1,0 +1,431 @@
+package roll
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+var (
+	oldSchematic = strings.Repeat("a", 64)
+	newSchematic = strings.Repeat("b", 64)
+)
+
+const (
+	patch    = "talosctl -n {} patch machineconfig"
+	reboot   = "talosctl -n {} reboot"
+	upgrade  = "talosctl -n {} upgrade --image factory.talos.dev/installer"
+	allNodes = "cp-2 cp-3 cp-1"
+)
+
+// causes returns a command whose effect on its node is immediate and permanent.
+func causes(change func(i int) snap.Change) func(*simulation, int) error {
+	return func(c *simulation, i int) error {
+		c.during(0, forever, change(i))
+		return nil
+	}
+}
+
+// rebootsInto returns a command that reboots its node. The change applies from the new boot.
+func rebootsInto(change func(i int) snap.Change) func(*simulation, int) error {
+	return func(c *simulation, i int) error {
+		c.reboot(i, change(i))
+		return nil
+	}
+}
+
+func noChange(int) snap.Change { return func(*cluster.Snapshot) {} }
+
+func release(tag string) func(int) snap.Change {
+	return func(i int) snap.Change { return snap.SetTalosReleaseOnMetal(i, tag) }
+}
+
+func misspelledEtcdFlag(i int) snap.Change { return snap.SetEtcdArgument(i, "electoin-timeout") }
+
+func newMemberID(i int) snap.Change {
+	return func(s *cluster.Snapshot) {
+		s.Nodes[i-1].Etcd.Value.MemberID = "b" + snap.MemberID(i)
+		for _, n := range s.Each() {
+			if n.Members.Known() {
+				n.Members.Value[i-1].ID = "b" + snap.MemberID(i)
+			}
+		}
+	}
+}
+
+// from returns a set-up that applies a change after a delay.
+func from(delay time.Duration, change snap.Change) func(*simulation) {
+	return func(c *simulation) { c.during(delay, forever, change) }
+}
+
+type rollCase struct {
+	setUp   func(*simulation)
+	command string
+	effect  func(*simulation, int) error
+	accept  []string
+
+	want        chaos.Result
+	wantActed   string
+	wantErr     string
+	wantCaveat  string // "" for no caveats
+	wantTimeout bool   // the roll waits for the whole node timeout
+}
+
+func runCases(t *testing.T, cases map[string]rollCase) {
+	for name, tt := range cases {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.command = tt.effect
+			if tt.setUp != nil {
+				tt.setUp(c)
+			}
+			result, err := c.run(t.Context(), c.newRoll(tt.command, tt.accept...))
+			if result != tt.want || !strings.Contains(fmt.Sprint(err), cmp.Or(tt.wantErr, "<nil>")) {
+				t.Errorf("result = %s, %v; want %s, %q", result, err, tt.want, tt.wantErr)
+			}
+			if acted := strings.Join(c.acted, " "); acted != tt.wantActed {
+				t.Errorf("acted on %q; want %q", acted, tt.wantActed)
+			}
+			if caveats := strings.Join(c.caveats, " "); !strings.Contains(caveats, tt.wantCaveat) || (tt.wantCaveat == "") != (caveats == "") {
+				t.Errorf("caveats = %q; want %q", caveats, tt.wantCaveat)
+			}
+			if took := time.Since(snap.TestTime); (took > nodeTimeout) != tt.wantTimeout {
+				t.Errorf("the roll took %s; want a timeout: %t", took, tt.wantTimeout)
+			}
+		})
+	}
+}
+
+func TestRollVerifiesTheImage(t *testing.T) {
+	const pass, stopped = chaos.ResultPass, chaos.ResultStopped
+	installSchematic := func(i int) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) { n.Schematic = cluster.Got(newSchematic) })
+	}
+	unreadableSchematic := func(reason cluster.Reason) func(int) snap.Change {
+		return func(i int) snap.Change {
+			return snap.EditNode(i, func(n *cluster.Node) { n.Schematic = snap.Missing[string](reason) })
+		}
+	}
+	toNewSchematic := upgrade + "/" + newSchematic + ":v1.13.9"
+	removedFlag := from(0, snap.SetEtcdArgumentOnAll("experimental-memory-mlock", "true"))
+	runCases(t, map[string]rollCase{
+		"reboot":         {want: pass, wantActed: allNodes},
+		"reboot command": {command: reboot, effect: rebootsInto(noChange), want: pass, wantActed: allNodes},
+		"upgrade":        {command: upgrade + ":v1.14.1", effect: rebootsInto(release("v1.14.1")), want: pass, wantActed: allNodes},
+		"new schematic":  {command: toNewSchematic, effect: rebootsInto(installSchematic), want: pass, wantActed: allNodes},
+		"downgrade": {
+			setUp:   removedFlag,
+			command: upgrade + ":v1.13.8", effect: rebootsInto(release("v1.13.8")),
+			want: pass, wantActed: allNodes,
+		},
+		"version rolled back": {
+			command: upgrade + ":v1.14.1", effect: rebootsInto(noChange),
+			want: stopped, wantActed: "cp-2", wantErr: "instead of v1.14.1",
+		},
+		"schematic rolled back": {
+			command: toNewSchematic, effect: rebootsInto(noChange),
+			want: stopped, wantActed: "cp-2", wantErr: "instead of bbbb",
+		},
+		"schematic unsupported": {
+			command: toNewSchematic, effect: rebootsInto(unreadableSchematic(cluster.Unsupported)),
+			want: pass, wantActed: allNodes, wantCaveat: "Image not verified",
+		},
+		"schematic query fails": {
+			command: toNewSchematic, effect: rebootsInto(unreadableSchematic(cluster.Silent)),
+			want: stopped, wantActed: "cp-2", wantErr: "cannot read the image", wantTimeout: true,
+		},
+		"default image rolled back": {
+			command: "talosctl -n {} upgrade", effect: rebootsInto(noChange),
+			want: pass, wantActed: allNodes, wantCaveat: "image did not change",
+		},
+		"script rolled back": {
+			command: "./script {}", effect: rebootsInto(noChange),
+			want: pass, wantActed: allNodes, wantCaveat: "image did not change",
+		},
+		"script upgrades": {
+			command: "./script {}", effect: rebootsInto(release("v1.14.1")),
+			want: pass, wantActed: allNodes, wantCaveat: "Image not verified",
+		},
+		"etcd flag removed in the next release": {
+			setUp: removedFlag, command: upgrade + ":v1.14.1",
+			want: chaos.ResultRefused, wantErr: "etcd would not start on Talos 1.14",
+		},
+		"patch release with that flag accepted": {
+			setUp:   removedFlag,
+			command: upgrade + ":v1.13.10", effect: rebootsInto(release("v1.13.10")), accept: []string{"upgrade"},
+			want: pass, wantActed: allNodes,
+		},
+		"drain fails": {
+			command: upgrade + ":v1.14.1",
+			effect: func(c *simulation, i int) error {
+				c.during(0, forever, snap.EditNode(i, func(n *cluster.Node) { n.Cordoned = cluster.Got(true) }))
+				return errors.New("drain timed out")
+			},
+			want: stopped, wantActed: "cp-2", wantErr: "drain timed out", wantCaveat: "kubectl uncordon cp-2 " + ReinstallWarning,
+		},
+		"no reboot": {
+			command: reboot, effect: causes(noChange),
+			want: stopped, wantActed: "cp-2", wantErr: "has not rebooted", wantTimeout: true,
+		},
+		"command hangs": {
+			setUp: func(c *simulation) { c.commandTime = forever }, command: reboot,
+			want: stopped, wantErr: "did not exit", wantTimeout: true,
+		},
+	})
+}
+
+func TestRollStopsAtTheFirstBrokenNode(t *testing.T) {
+	const down, stopped = chaos.ResultNotRecovered, chaos.ResultStopped
+	stuckExtension := from(0, snap.ForEachNode(func(i int) snap.Change {
+		return snap.SetStage(i, cluster.Stage{Stage: "running", Unmet: []string{"services: ext-nut not running"}})
+	}))
+	runCases(t, map[string]rollCase{
+		"no time server": {
+			command: patch, effect: causes(snap.NoTimeServer("ntp.example")),
+			want: stopped, wantActed: "cp-2", wantErr: "time server",
+		},
+		"misspelled etcd flag": {
+			command: patch, effect: causes(misspelledEtcdFlag),
+			want: stopped, wantActed: "cp-2", wantErr: "electoin-timeout",
+		},
+		"node leaves the election": {
+			command: reboot, effect: rebootsInto(func(i int) snap.Change { return snap.SetCampaigningLinks(i) }),
+			want: stopped, wantActed: "cp-2", wantErr: "election",
+		},
+		"bad kube-apiserver flag": {
+			command: patch,
+			effect: func(c *simulation, i int) error {
+				c.patchAPIServer(i, 20*time.Second)
+				c.during(50*time.Second, forever, podCrashLooping(i, apiServerPod))
+				return nil
+			},
+			want: down, wantActed: "cp-2", wantErr: "kube-apiserver",
+		},
+		"bad kubelet flag": {
+			command: patch,
+			effect: func(c *simulation, i int) error {
+				c.during(3*time.Second, forever, kubeletCrashLooping(i))
+				return nil
+			},
+			want: down, wantActed: "cp-2", wantErr: "kubelet",
+		},
+		"kubelet killed on an accepted node": {
+			setUp: stuckExtension, accept: []string{"nodes-ready"},
+			command: patch, effect: causes(func(i int) snap.Change { return snap.SetKubeletState(i, "Finished") }),
+			want: down, wantActed: "cp-2", wantErr: "kubelet", wantTimeout: true,
+		},
+		"bad kube-scheduler flag on an accepted node": {
+			setUp: stuckExtension, accept: []string{"nodes-ready"},
+			command: patch, effect: causes(func(i int) snap.Change { return podCrashLooping(i, schedulerPod) }),
+			want: down, wantActed: "cp-2", wantErr: "kube-scheduler",
+		},
+		"accepted node is unchanged": {
+			setUp: stuckExtension, accept: []string{"nodes-ready"},
+			want: chaos.ResultPass, wantActed: allNodes, wantCaveat: "ext-nut",
+		},
+		"node stays off": {
+			command: reboot, effect: causes(snap.PoweredOff),
+			want: down, wantActed: "cp-2", wantErr: "cp-2", wantTimeout: true,
+		},
+		"another node gets a new etcd member": {
+			command: reboot, effect: rebootsInto(func(int) snap.Change { return newMemberID(3) }),
+			want: down, wantActed: "cp-2", wantErr: "membership changed", wantTimeout: true,
+		},
+	})
+}
+
+func TestRollWatchesTheOtherNodes(t *testing.T) {
+	whileCommandRuns := func(duration time.Duration, change snap.Change) func(*simulation) {
+		return func(c *simulation) {
+			c.commandTime = 30 * time.Second
+			c.during(4*time.Second, 4*time.Second+duration, change)
+		}
+	}
+	secondOwner := snap.AddAddress(3, "192.0.2.50/32", "eth0")
+	runCases(t, map[string]rollCase{
+		"power loss": {
+			setUp: whileCommandRuns(forever, snap.PoweredOff(3)), command: reboot, effect: rebootsInto(noChange),
+			want: chaos.ResultNotRecovered, wantErr: "cp-3",
+		},
+		"etcd restarts": {
+			setUp: whileCommandRuns(10*time.Second, snap.EtcdStopped(3)), command: reboot, effect: rebootsInto(noChange),
+			want: chaos.ResultStopped, wantErr: "cp-3",
+		},
+		"one failed query": {
+			setUp: whileCommandRuns(time.Second, snap.PoweredOff(3)), command: reboot, effect: rebootsInto(noChange),
+			want: chaos.ResultPass, wantActed: allNodes,
+		},
+		"reboot while the target is down": {
+			setUp: from(20*time.Second, snap.EditNode(3, func(n *cluster.Node) { n.BootID = cluster.Got("second") })),
+			want:  chaos.ResultStopped, wantActed: "cp-2", wantErr: "cp-3 rebooted",
+		},
+		"failure after the plan": {
+			setUp: from(time.Second, snap.EtcdStopped(3)),
+			want:  chaos.ResultRefused, wantErr: "cp-3",
+		},
+		"two owners after the plan": {
+			setUp: from(time.Second, secondOwner),
+			want:  chaos.ResultSplitBrain, wantErr: "two nodes",
+		},
+		"two owners during the reboot": {
+			setUp: whileCommandRuns(10*time.Second, secondOwner),
+			want:  chaos.ResultSplitBrain, wantActed: "cp-2",
+		},
+		"restart before the roll": {
+			setUp: func(c *simulation) { c.patchAPIServer(3, 0) },
+			want:  chaos.ResultPass, wantActed: allNodes,
+		},
+		"unstable node": {
+			setUp: from(0, snap.EtcdExits(3, 2*time.Minute, time.Minute)),
+			want:  chaos.ResultRefused, wantErr: "--accept stability",
+		},
+	})
+}
+
+func TestRollRepairsACluster(t *testing.T) {
+	const pass = chaos.ResultPass
+	broken := func(change func(int) snap.Change, nodes ...int) func(*simulation) {
+		return func(c *simulation) {
+			for _, i := range nodes {
+				c.failUntilRepaired(i, change(i))
+			}
+		}
+	}
+	serverDown := func(i int) snap.Change { return podCrashLooping(i, apiServerPod) }
+	patchServer := func(c *simulation, i int) error {
+		c.patchAPIServer(i, 5*time.Second)
+		return nil
+	}
+	runCases(t, map[string]rollCase{
+		"etcd is down": {setUp: broken(snap.EtcdStopped, 3), want: pass, wantActed: "cp-3 cp-2 cp-1"},
+		"etcd stays down": {
+			setUp: from(0, snap.EtcdStopped(3)), accept: []string{"etcd-voters-healthy"}, command: patch, effect: causes(noChange),
+			want: chaos.ResultStopped, wantActed: "cp-3", wantErr: "etcd is still down on cp-3",
+		},
+		"kube-apiserver of the owner is down": {
+			setUp: broken(serverDown, 1), command: patch, effect: patchServer,
+			want: pass, wantActed: "cp-1 cp-2 cp-3",
+		},
+		"every kube-apiserver is down": {
+			setUp: broken(serverDown, 1, 2, 3), accept: []string{"apiserver-ready"}, command: patch, effect: patchServer,
+			want: pass, wantActed: allNodes,
+		},
+		"no time server": {
+			setUp: broken(snap.NoTimeServer("ntp.example"), 1, 2, 3), command: patch, effect: causes(noChange),
+			want: pass, wantActed: allNodes, wantCaveat: "Change not verified",
+		},
+		"VIP unreachable from this machine": {
+			setUp: from(0, snap.VIPUnreachable), command: patch, effect: causes(noChange),
+			want: pass, wantActed: allNodes, wantCaveat: "unreachable from this machine",
+		},
+		"one of five nodes is off": {
+			setUp: func(c *simulation) {
+				c.size = 5
+				c.during(0, forever, snap.PoweredOff(3))
+			},
+			accept: []string{"nodes-answer"},
+			want:   chaos.ResultStopped, wantActed: "cp-2 cp-4 cp-5 cp-1", wantErr: "cp-3",
+		},
+		"one of three nodes is off": {
+			setUp: from(0, snap.PoweredOff(3)), accept: []string{"nodes-answer", "quorum"},
+			want: chaos.ResultRefused, wantErr: "quorum",
+		},
+		"rename": {
+			command: reboot,
+			effect: rebootsInto(func(i int) snap.Change {
+				return snap.EditNode(i, func(n *cluster.Node) { n.Name, n.Hostname.Value = "new-"+n.Name, "new-"+n.Name })
+			}),
+			want: pass, wantActed: allNodes, wantCaveat: "renamed to new-cp-2",
+		},
+		"reset": {
+			command: "talosctl -n {} reset --reboot",
+			effect: rebootsInto(func(i int) snap.Change {
+				if i == 3 {
+					return newMemberID(i)
+				}
+				return noChange(i)
+			}),
+			want: pass, wantActed: allNodes, wantCaveat: "new member",
+		},
+	})
+}
+
+// No restart may be pending or in progress when the roll acts on the next node, or ends.
+func TestRollWaitsForTheKubelet(t *testing.T) {
+	for name, tt := range map[string]struct {
+		delay        time.Duration
+		isUnreadable bool
+	}{
+		"early poll":      {delay: 2 * time.Second},
+		"late poll":       {delay: 22 * time.Second},
+		"slow kubelet":    {delay: 3 * time.Minute},
+		"unreadable pods": {delay: 22 * time.Second, isUnreadable: true},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			if tt.isUnreadable {
+				c.during(0, forever, snap.ForEachNode(func(i int) snap.Change {
+					return snap.EditNode(i, func(n *cluster.Node) { n.StaticPods = snap.Missing[[]cluster.StaticPod](cluster.Unauthorized) })
+				}))
+			}
+			var readyAt time.Time
+			requireReady := func() {
+				if early := time.Until(readyAt); early > 0 {
+					t.Errorf("the roll proceeded %s before the kube-apiserver was ready", early)
+				}
+			}
+			c.command = func(c *simulation, i int) error {
+				requireReady()
+				c.patchAPIServer(i, tt.delay)
+				readyAt = time.Now().Add(tt.delay + 42*time.Second)
+				return nil
+			}
+			if result, err := c.run(t.Context(), c.newRoll(patch)); result != chaos.ResultPass || (len(c.caveats) > 0) != tt.isUnreadable {
+				t.Errorf("result = %s, %v, %q; want a pass, with caveats only for unreadable pods", result, err, c.caveats)
+			}
+			requireReady()
+		})
+	}
+}
+
+func TestRollProgress(t *testing.T) {
+	simulate(t, "reboot stages", func(t *testing.T, c *simulation) {
+		r := c.newRoll("")
+		r.All, r.Left = false, []string{"cp-3", "192.0.2.3"}
+		c.run(t.Context(), r)
+		want := []string{"Rebooting cp-3", "cp-3 is shutting down", "cp-3 is rebooting", "etcd is starting on cp-3", "kube-apiserver is starting on cp-3"}
+		if !slices.Equal(c.progress, want) || !slices.Equal(r.Done, []string{"cp-3"}) {
+			t.Errorf("progress = %q, done = %q; want %q", c.progress, r.Done, want)
+		}
+	})
+	simulate(t, "unknown node", func(t *testing.T, c *simulation) {
+		r := c.newRoll("")
+		r.All, r.Left = false, []string{"cp-9"}
+		if _, err := c.run(t.Context(), r); !errors.As(err, new(*checks.UnknownNameError)) {
+			t.Errorf("error = %v; want an UnknownNameError", err)
+		}
+	})
+	simulate(t, "dry run", func(t *testing.T, c *simulation) {
+		r := c.newRoll("")
+		r.DryRun = true
+		if result, _ := c.run(t.Context(), r); result != chaos.ResultPass || len(c.acted)+len(c.saved) > 0 || len(r.Left) != 3 {
+			t.Errorf("result = %s, acted on %q, saved %q; want a pass that changes nothing", result, c.acted, c.saved)
+		}
+	})
+	simulate(t, "Ctrl-C", func(t *testing.T, c *simulation) {
+		ctx, interrupt := context.WithCancel(t.Context())
+		time.AfterFunc(10*time.Second, interrupt)
+		r := c.newRoll("")
+		if _, err := c.run(ctx, r); !errors.Is(err, context.Canceled) || !slices.Equal(r.Done, []string{"cp-2"}) {
+			t.Errorf("error = %v, done = %q; want an interrupt after cp-2", err, r.Done)
+		}
+	})
+}

@@ -1,0 +1,74 @@
+package roll
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/health/safety"
+	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// state is the cluster at one point in time, with its analysis.
+type state struct {
+	chaos.State
+	nodes  *analysis.Nodes
+	etcd   *analysis.Etcd
+	policy *safety.Policy
+}
+
+func newState(now chaos.State) *state {
+	d := rules.Diagnose(now.Snapshot)
+	return &state{State: now, nodes: d.Nodes, etcd: d.Etcd, policy: safety.NewPolicy(d)}
+}
+
+// find returns the current state of a node, or nil. The hostname and the address can change, and an unreachable node may have no ID.
+func (s *state) find(was *cluster.Node) *cluster.Node {
+	return cmp.Or(
+		analysis.FindFirst(s.Snapshot.Each(), func(n *cluster.Node) bool { return was.ID != "" && n.ID == was.ID }),
+		analysis.FindFirst(s.Snapshot.Each(), func(n *cluster.Node) bool { return n.At() == was.At() }),
+		s.Snapshot.Node(was.Name),
+	)
+}
+
+// downComponent returns the first core component of a node that is not known to work, in the order of a boot. It returns ""
+// if all of them work.
+func (s *state) downComponent(n *cluster.Node) string {
+	switch {
+	case !s.etcd.HasHealthyMember(n):
+		return "etcd"
+	case !analysis.IsKubeletHealthy(n):
+		return "kubelet"
+	case !s.nodes.APIServers.IsServing(n):
+		return "kube-apiserver"
+	}
+	return ""
+}
+
+// explain returns the root cause of a problem, as doctor reports it.
+func (s *state) explain(b checks.Blocker) error {
+	cause := b.Reason
+	assessment := checks.Assess(s.Snapshot)
+	for _, p := range assessment.Problems(assessment.Run(checks.All())) {
+		isOnSameNode := slices.ContainsFunc(b.Nodes(), func(name string) bool { return slices.Contains(p.Nodes, name) })
+		isRelated := p.ID == b.ID || slices.Contains(p.Explains, b.ID)
+		if !isOnSameNode || !isRelated || p.Severity == string(checks.Note) {
+			continue
+		}
+		cause = p.What
+		if evidence := cmp.Or(p.Log, p.Evidence); evidence != "" {
+			cause += ": " + evidence
+		}
+		break
+	}
+	return withDoctorHint(errors.New(cause))
+}
+
+func withDoctorHint(err error) error {
+	return usererr.WithCommandHint(err, "to see how to fix the problem, run", "vipctl doctor")
+}

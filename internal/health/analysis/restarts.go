@@ -1,0 +1,70 @@
+package analysis
+
+import (
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// IsKubeletHealthy reports whether the kubelet is running and has passed its health check.
+func IsKubeletHealthy(n *cluster.Node) bool {
+	kubelet := Service(n, "kubelet")
+	return kubelet.State == "Running" && kubelet.Healthy
+}
+
+// IsShuttingDown reports whether Talos is rebooting, upgrading, resetting or shutting down the node.
+func IsShuttingDown(n *cluster.Node) bool {
+	return slices.Contains(shutdownStages, n.Stage.Value.Stage)
+}
+
+// IsPodOutdated reports whether the kubelet has started no container since the pod's manifest changed. The old
+// container stays ready until the kubelet next polls the manifests.
+func IsPodOutdated(pod cluster.StaticPod) bool {
+	changedAt := pod.ChangedAt.Truncate(time.Second) // the precision of a pod status
+	return pod.Status.StartedAt.Before(changedAt) && pod.Status.Ended.StartedAt.Before(changedAt)
+}
+
+// CrashLoopingComponent returns a core service or static pod that is down after exiting repeatedly, or "" if there is none.
+func (s *Nodes) CrashLoopingComponent(n *cluster.Node) string {
+	for _, id := range []string{"etcd", "kubelet"} {
+		service := Service(n, id)
+		exits := slices.DeleteFunc(service.EndedAt.List(), func(at time.Time) bool { return s.Clocks.Since(n, at) > time.Minute })
+		if len(exits) >= CrashLoopRestarts && (service.State != "Running" || !service.Healthy) {
+			return id
+		}
+	}
+	for _, pod := range n.StaticPods.Value {
+		// The restart count survives a reboot. The other pods exit whenever the kube-apiserver is down.
+		ended := pod.Status.Ended
+		hasCrashed := ended.ExitCode != 0 && ended.StartedAt.After(n.Kernel.Value.BootedAt) && pod.Status.Restarts > 1
+		isDown := !s.APIServers.IsServing(n)
+		if pod.Name != "kube-apiserver" {
+			isDown = s.APIServers.IsServing(n) && !pod.Status.Ready
+		}
+		if hasCrashed && isDown && !IsPodOutdated(pod) {
+			return pod.Name
+		}
+	}
+	return ""
+}
+
+// IsRestarting reports whether the node, its kubelet or a static pod is in what may be a normal restart.
+func (s *Nodes) IsRestarting(n *cluster.Node) bool {
+	if !TalosAPIResponds(n) || s.CrashLoopingComponent(n) != "" {
+		return false
+	}
+	isRecent := func(at time.Time) bool { return !at.IsZero() && s.Clocks.Since(n, at) < StartingLimit }
+	isServing := s.APIServers.IsServing(n)
+	for _, pod := range n.StaticPods.Value {
+		isReplaced := !IsPodOutdated(pod) && pod.Status.Ready && isServing
+		if isRecent(pod.ChangedAt) && !isReplaced {
+			return true
+		}
+	}
+	// A refused connection is newer than the pod status. The kubelet restarts a container that has just exited.
+	hasJustExited := n.StaticPod.Value.Ready && KubeAPILayerReached(n.APIServer) == HostReached
+	isServerStarting := !isServing && (hasJustExited || s.APIServers.mayBeStarting(n)) && !IsLocalEtcdFailing(n)
+	isKubeletStarting := s.IsKubeletRestarting(n) && !IsKubeletHealthy(n)
+	return isServerStarting || isKubeletStarting || IsShuttingDown(n) || s.Boots.IsStarting(n)
+}

@@ -1,0 +1,84 @@
+package safety
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules/etcd"
+	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
+	"github.com/vipctl/vipctl/internal/health/rules/nodes"
+	"github.com/vipctl/vipctl/internal/health/rules/vips"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// checkRoll returns the blockers of a roll. A roll can be a repair, so the target's own services and the VIPs may be down.
+func (p *Policy) checkRoll(r Request) []Blocker {
+	blockers := p.requiredCheckBlockers()
+	var repairable []string
+	for _, b := range blockers {
+		if b.Certain && slices.Contains([]string{nodes.ReadyID, etcd.VotersID, kubernetes.APIServerID}, b.ID) {
+			repairable = append(repairable, b.ID)
+		}
+	}
+	blockers = slices.DeleteFunc(blockers, func(b Blocker) bool {
+		return slices.Equal(b.Nodes(), []string{r.Node}) && slices.Contains(repairable, cmp.Or(b.Restates(), b.ID))
+	})
+	for _, addr := range r.VIPs {
+		if v := p.findVIP(addr); v == nil || v.Ownership == vip.SplitBrain {
+			blockers = append(blockers, p.checkOwner(addr, "")...)
+		}
+	}
+	return p.addTargetBlockers(blockers, r)
+}
+
+// checkReconfiguration returns the blockers of a change without a reboot. The change can restart the kube-apiserver, and a
+// kubelet restart moves the VIP. Quorum counts too, because only the user can rule out that the command stops etcd.
+func (p *Policy) checkReconfiguration(r Request) []Blocker {
+	return slices.DeleteFunc(p.checkDisruption(r), func(b Blocker) bool { return b.ID != BlockerSuccessor && b.ID != BlockerQuorum })
+}
+
+// Failures returns everything that is not known to work now, causes first. Each kubelet and static pod has its own entry,
+// so that a node that was already not ready cannot hide a new failure.
+func (p *Policy) Failures(addrs []netip.Addr) []Blocker {
+	failures := p.requiredCheckBlockers()
+	for _, n := range p.nodes.Each() {
+		if n.Services.Known() && !analysis.IsKubeletHealthy(n) {
+			failures = append(failures, certainBlocker(kubernetes.KubeletID, "the kubelet on %s is not healthy", n.Name).causedBy(n.Name))
+		}
+		for _, pod := range n.StaticPods.Value {
+			if !pod.Status.Ready && !p.nodes.APIServers.AreAllPodsUnreported() {
+				b := certainBlocker(pod.Name, "the %s pod on %s is not ready", pod.Name, n.Name).causedBy(n.Name)
+				if !p.nodes.APIServers.IsServing(n) {
+					b = b.Restating(kubernetes.APIServerID)
+				}
+				failures = append(failures, b)
+			}
+		}
+	}
+	for _, addr := range addrs {
+		if v := p.findVIP(addr); v == nil || v.Ownership != vip.Owned {
+			failures = append(failures, p.checkOwner(addr, "")...)
+		}
+	}
+	return append(failures, p.checkVIPsRespond(addrs)...)
+}
+
+// Risks returns the problems of a node that need not affect the cluster now: the node would not survive its next boot,
+// cannot acquire one of the VIPs, or fails a check that Failures omits.
+func (p *Policy) Risks(node string, addrs []netip.Addr) []Blocker {
+	var risks []Blocker
+	for _, s := range p.diagnosis.Symptoms() {
+		isInFailures := slices.Contains(requiredChecks, s.Check) || s.Check == vips.ResponseID
+		isOfOtherVIP := s.VIP.IsValid() && !slices.Contains(addrs, s.VIP)
+		if isInFailures || isOfOtherVIP || s.Severity == diagnosis.Note || !slices.Contains(s.Nodes, node) {
+			continue
+		}
+		if s.Severity == diagnosis.Fail || s.Prevents(Reboot.Name) || s.Breaks&diagnosis.Candidacy != 0 {
+			risks = append(risks, certainBlocker(s.Check, "%s", s.Describe()).causedBy(node))
+		}
+	}
+	return risks
+}
