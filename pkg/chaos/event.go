@@ -9,7 +9,7 @@ type Phase string
 const (
 	Planned    Phase = "planned"    // the preflight checks are running
 	Guarded    Phase = "guarded"    // the preflight checks have passed
-	Baseline   Phase = "baseline"   // the VIP is being probed, and every probe must succeed
+	Baseline   Phase = "baseline"   // the VIP is being probed, and must have no outage
 	Injected   Phase = "injected"   // the fault may be in effect; entered before Inject is called
 	Observing  Phase = "observing"  // waiting for the VIP to fail over
 	Recovering Phase = "recovering" // undoing the fault

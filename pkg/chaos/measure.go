@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -65,6 +66,7 @@ var Changes = []string{
 	"the downtime is inconclusive if the other nodes were also unreachable for most of the outage",
 	"a failed VIP probe is ignored only if all other nodes were also unreachable, and outages after the VIP is up on its new owner are reported separately",
 	"a request to the kube-apiserver fails only after 3s",
+	"a few probes that time out count as packet loss, and a failed request counts even if the other nodes refuse connections",
 }
 
 // Measure evaluates the samples of each probe for a fault on target, and stores the results in probes.
@@ -83,11 +85,22 @@ func Measure(probes []Probe, target string, cfg outage.Config) {
 		p := &probes[i]
 		cfg := proberConfig(p.Name, p.Node, target, cfg)
 		if p.Node != "" {
-			p.Measurement = outage.Measure(p.Samples, cfg)
+			samples, lost := excludePacketLoss(p.Samples, 0)
+			p.Measurement = outage.Measure(samples, cfg)
+			p.Suspect -= lost
 			continue
 		}
-		samples, excused := excludeSharedFailures(p.Samples, nodeFailures, pace, timeout)
+		shared := nodeFailures
+		if p.Name == HTTPS {
+			shared = withoutRefusals(nodeFailures)
+		}
+		samples, excused := excludeSharedFailures(p.Samples, shared, pace, timeout)
+		lost := 0
+		if p.Name != Reused { // TCP retransmits the lost packets of an open connection
+			samples, lost = excludePacketLoss(samples, cfg.Moved)
+		}
 		p.Measurement, p.Excused = measureFailover(samples, cfg), excused
+		p.Suspect -= lost
 		if p.isTooImprecise(cfg) {
 			p.State = outage.Inconclusive
 		}
@@ -170,4 +183,58 @@ func excludeSharedFailures(samples []outage.Sample, nodeFailures [][]outage.Samp
 		}
 	}
 	return marked, excused
+}
+
+// withoutRefusals removes the refused connections, which prove that this host can reach the node.
+func withoutRefusals(nodeFailures [][]outage.Sample) (rest [][]outage.Sample) {
+	for _, samples := range nodeFailures {
+		rest = append(rest, slices.DeleteFunc(slices.Clone(samples), func(s outage.Sample) bool { return s.Result == outage.Refused }))
+	}
+	return rest
+}
+
+// Probes that time out are an outage only if this many fail in a row, over this period. At the default interval, that
+// takes six probes, which 1% packet loss does not cause in years of probing.
+const (
+	minOutageProbes = 3
+	minOutagePeriod = 90 * time.Millisecond
+)
+
+// excludePacketLoss returns a copy of samples in which the timeouts that are not an outage are marked as suspect, and the
+// number of those timeouts. They still widen the upper bound. A graceful failover loses only a few probes, so the probes
+// that were in flight when the VIP moved always count. moved is 0 if the VIP did not move.
+func excludePacketLoss(samples []outage.Sample, moved time.Duration) (marked []outage.Sample, lost int) {
+	marked = slices.SortedStableFunc(slices.Values(samples), func(a, b outage.Sample) int { return cmp.Compare(a.Sent, b.Sent) })
+	isProof := func(s *outage.Sample) bool {
+		isTimeout := s.Result == outage.Timeout || s.Result == outage.Late
+		return !isTimeout || (s.Sent < moved && moved <= s.Done)
+	}
+	for _, run := range consecutiveFailures(marked) {
+		isSustained := len(run) >= minOutageProbes && run[len(run)-1].Sent-run[0].Sent >= minOutagePeriod
+		if isSustained || slices.ContainsFunc(run, isProof) {
+			continue
+		}
+		for _, s := range run {
+			s.Suspect = true
+		}
+		lost += len(run)
+	}
+	return marked, lost
+}
+
+// consecutiveFailures groups the failed samples that no good sample separates.
+func consecutiveFailures(samples []outage.Sample) (runs [][]*outage.Sample) {
+	isInRun := false
+	for i, s := range samples {
+		switch {
+		case s.Suspect:
+		case s.Result == outage.OK:
+			isInRun = false
+		case isInRun:
+			runs[len(runs)-1] = append(runs[len(runs)-1], &samples[i])
+		default:
+			runs, isInRun = append(runs, []*outage.Sample{&samples[i]}), true
+		}
+	}
+	return runs
 }

@@ -122,12 +122,21 @@ func (r *run) isAPIServerReady() bool {
 	if i < 0 {
 		return true
 	}
-	samples := r.observation.Probers[i].Samples(0)
-	wasReady := slices.ContainsFunc(samples, func(s outage.Sample) bool { return s.Result == outage.OK && s.Done < r.out.FaultAt })
-	return !wasReady || outage.Lasting(samples, r.out.FaultAt, minUptime, r.elapsed())
+	samples, _ := excludePacketLoss(r.observation.Probers[i].Samples(0), 0)
+	return !wasUpBefore(samples, r.out.FaultAt) || outage.Lasting(samples, r.out.FaultAt, minUptime, r.elapsed())
+}
+
+func wasUpBefore(samples []outage.Sample, fault time.Duration) bool {
+	return slices.ContainsFunc(samples, func(s outage.Sample) bool { return s.Result == outage.OK && s.Done < fault })
 }
 
 // recentSamples returns the VIP samples that are recent enough to determine whether the VIP is stable.
-func (r *run) recentSamples() []outage.Sample {
-	return r.vipProber.Samples(r.elapsed() - r.recentPeriod())
+func (r *run) recentSamples() []outage.Sample { return r.vipSamples(r.elapsed() - r.recentPeriod()) }
+
+// vipSamples returns the samples of the VIP since the given time. As in Measure, the failures that are not an outage of the
+// VIP are marked as suspect.
+func (r *run) vipSamples(since time.Duration) []outage.Sample {
+	samples, _ := excludeSharedFailures(r.vipProber.Samples(since), r.abnormalSamplesOfOtherNodes(since), r.Interval, r.Timeout)
+	samples, _ = excludePacketLoss(samples, Moved(r.observation.Moments()))
+	return samples
 }

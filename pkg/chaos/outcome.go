@@ -27,7 +27,7 @@ type Outcome struct {
 	Objective  time.Duration // 0 means no limit
 	// Resolution is the shortest outage that is certain to be detected. It is one probe interval, because an
 	// outage can fall between two probes, plus one timeout, because a response within the timeout counts as a
-	// success.
+	// success. Except during the failover, a few timeouts count as packet loss.
 	Resolution time.Duration
 
 	// Phase is the final phase: Recovered, Refused, Aborted or NotRecovered.
@@ -228,15 +228,33 @@ func overallResult(o Outcome) Result {
 	return o.Judged()
 }
 
-// Judged evaluates only the measured downtime. It returns ResultPass, ResultObjectiveMissed or
-// ResultInconclusive. Unlike Result, it reveals a missed objective even if the drill was interrupted.
+// longestAPIOutage returns the longest period in which requests through the VIP failed. Every move breaks the one or two
+// requests in flight, which does not count.
+func (o Outcome) longestAPIOutage() (longest outage.Window) {
+	_, readyz := vipProbes(o.Probes)
+	if !wasUpBefore(readyz.Samples, o.FaultAt) {
+		return longest
+	}
+	for _, w := range append([]outage.Window{readyz.Outage}, readyz.Later...) {
+		if w.Lost >= minOutageProbes && w.Value > longest.Value {
+			longest = w
+		}
+	}
+	return longest
+}
+
+// Judged evaluates only the measured downtime of the VIP and the Kubernetes API. It returns ResultPass,
+// ResultObjectiveMissed or ResultInconclusive. Unlike Result, it reveals a missed objective even if the drill was interrupted.
 func (o Outcome) Judged() Result {
 	m, measured := o.vipMeasurement()
 	least, most := m.Longest()
 	moved := o.NewOwner != "" && o.NewOwner != o.Owner
 	movedAgainstPrediction := moved && o.Predicted.Upper == 0
-	tooLong := o.Objective > 0 && least > o.Objective
+	api := o.longestAPIOutage()
+	tooLong := o.Objective > 0 && max(least, api.Value) > o.Objective
 	switch {
+	case o.Objective > 0 && api.Lower > o.Objective:
+		return ResultObjectiveMissed
 	case !measured:
 		return ResultInconclusive
 	case o.TimedOut || movedAgainstPrediction || tooLong:

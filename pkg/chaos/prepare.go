@@ -144,7 +144,7 @@ func (r *run) prepareFault(ctx context.Context) (err error) {
 	return err
 }
 
-// runBaseline starts probing the VIP and requires every probe to succeed. It then repeats the preflight
+// runBaseline starts probing the VIP and requires that it has no outage. It then repeats the preflight
 // checks and starts the power restorer. If runBaseline returns nil, the journal records that a fault is about
 // to be injected.
 func (r *run) runBaseline(ctx, observing context.Context) error {
@@ -192,16 +192,15 @@ func (r *run) recheckCluster(ctx context.Context) error {
 	return nil
 }
 
-// awaitBaseline waits for the baseline period and for the probes in flight. It refuses the drill if a probe
-// of the VIP failed or too few probes were sent on time.
+// awaitBaseline waits for the baseline period and for the probes in flight. It refuses the drill if the VIP
+// had an outage or too few probes succeeded.
 func (r *run) awaitBaseline(ctx context.Context) error {
 	from := r.elapsed()
 	if err := pause.For(ctx, r.Baseline+r.Timeout+r.Interval); err != nil {
 		return err
 	}
-	samples, _ := excludeSharedFailures(r.vipProber.Samples(from), r.abnormalSamplesOfOtherNodes(from), r.Interval, r.Timeout)
 	var good, failed int
-	for _, s := range samples {
+	for _, s := range r.vipSamples(from) {
 		switch {
 		case s.Suspect || s.Sent >= from+r.Baseline:
 		case s.Result == outage.OK:
@@ -220,8 +219,8 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 	case good == 0 || good < due/2:
 		return &RefusedError{
 			Guard:  GuardBaseline,
-			Reason: fmt.Sprintf("this host is too slow to probe every %s: only %d of %d probes were sent on time", text.ExactDuration(r.Interval), good, due),
-			Remedy: "increase --interval, or reduce the CPU load on this host",
+			Reason: fmt.Sprintf("this host cannot probe every %s: only %d of %d probes succeeded on time", text.ExactDuration(r.Interval), good, due),
+			Remedy: "increase --interval, or check the CPU load and the network of this host",
 		}
 	}
 	return nil

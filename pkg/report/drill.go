@@ -166,7 +166,8 @@ type Drill struct {
 	ResolutionSeconds float64 `json:"resolutionSeconds"`
 	// ObjectiveSeconds is the maximum acceptable downtime. Zero means no limit.
 	ObjectiveSeconds float64 `json:"objectiveSeconds,omitempty"`
-	// Objective reports whether the longest outage stayed within ObjectiveSeconds, regardless of Result.
+	// Objective reports whether the longest outage stayed within ObjectiveSeconds, regardless of Result. Outages of the
+	// Kubernetes API, which the probe named "https" measures, count too.
 	Objective string            `json:"objective,omitempty" jsonschema:"enum=met,enum=missed,enum=unknown"`
 	Predicted checks.Prediction `json:"predicted"`
 	// Length compares the downtime with the prediction. It is omitted if unknown.

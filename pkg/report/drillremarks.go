@@ -174,9 +174,38 @@ func (d Drill) explainDowntime() string {
 	return d.Cause
 }
 
-// describeAPIOutages reports the periods in which /readyz failed on the VIP, except those that a VIP outage or a move
-// of the VIP accounts for.
 func (d Drill) describeAPIOutages() []string {
+	lines := describeOutages("The Kubernetes API was down", d.apiOutages())
+	if len(lines) > 0 {
+		lines[0] += " Downtime of its port: " + d.Outage.formatShort() + "."
+	}
+	return lines
+}
+
+// formatAPIDowntime formats the total time in which /readyz failed on the VIP. It returns "" if the downtime of the VIP
+// accounts for those failures, and for the result.
+func (d Drill) formatAPIDowntime() string {
+	p := d.findProbe(chaos.HTTPS)
+	if p == nil || p.Outage == nil || d.Outage == nil {
+		return ""
+	}
+	total, prefix := 0.0, ""
+	for _, w := range p.Outage.Windows {
+		total += w.end() - w.FromAtSeconds
+		if w.ToAtSeconds == nil {
+			prefix = ">"
+		}
+	}
+	decidesResult := d.Objective == "missed" && d.Outage.LowerSeconds <= d.ObjectiveSeconds && total > 0
+	if len(d.apiOutages()) == 0 && !decidesResult {
+		return ""
+	}
+	return prefix + formatSeconds(total)
+}
+
+// apiOutages returns the periods in which /readyz failed on the VIP, except those that a VIP outage or a move
+// of the VIP accounts for.
+func (d Drill) apiOutages() []Window {
 	p := d.findProbe(chaos.HTTPS)
 	if p == nil || p.Outage == nil || d.Outage == nil {
 		return nil
@@ -195,7 +224,7 @@ func (d Drill) describeAPIOutages() []string {
 			return down.FromAtSeconds-before <= w.FromAtSeconds && w.end() <= down.end()+after
 		})
 	}
-	return describeOutages("The Kubernetes API was also unavailable", slices.DeleteFunc(slices.Clone(p.Outage.Windows), isExplained))
+	return slices.DeleteFunc(slices.Clone(p.Outage.Windows), isExplained)
 }
 
 // describeOutages returns one sentence about the windows, or nothing if there are none.

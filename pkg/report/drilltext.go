@@ -189,16 +189,23 @@ func (d Drill) describeFailover() string {
 	if d.isUndisrupted() {
 		return move + "There was no downtime."
 	}
-	return fmt.Sprintf("%sDowntime was %s (expected %s).", move, d.Outage, formatPrediction(d.Predicted))
+	return fmt.Sprintf("%sDowntime was %s (expected %s).", move, d.formatDowntime(), formatPrediction(d.Predicted))
 }
 
 // isUndisrupted reports whether the VIP stayed on its owner and no probe failed.
 func (d Drill) isUndisrupted() bool {
-	return d.NewOwner == d.OldOwner && d.Outage != nil && d.Outage.State == string(outage.None) && len(d.Outage.Interruptions) == 0
+	if d.NewOwner != d.OldOwner || d.Outage == nil {
+		return false
+	}
+	return d.Outage.State == string(outage.None) && len(d.Outage.Interruptions) == 0 && len(d.apiOutages()) == 0
 }
 
-// formatDowntime formats the downtime of the VIP for every table and sentence.
+// formatDowntime formats the downtime for every table and sentence. If the Kubernetes API was down for longer than its
+// port, clients saw the downtime of the API.
 func (d Drill) formatDowntime() string {
+	if api := d.formatAPIDowntime(); api != "" {
+		return api + " (API)"
+	}
 	if d.isUndisrupted() {
 		return "none"
 	}

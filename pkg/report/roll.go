@@ -50,9 +50,9 @@ func (r *DrillReport) Back() string {
 	}
 	vip := fmt.Sprintf("%s stayed on %s.", r.VIP, owner)
 	if !last.isUndisrupted() {
-		vip = fmt.Sprintf("%s is on %s (downtime %s).", r.VIP, owner, last.formatDowntime())
+		vip = fmt.Sprintf("%s is on %s. Downtime: %s.", r.VIP, owner, last.formatDowntime())
 	}
-	return strings.Join(slices.Concat([]string{node, vip}, last.describeAPIOutages(), describeOtherVIPs([]Drill{last})), " ")
+	return strings.Join(slices.Concat([]string{node, vip}, describeOtherVIPs([]Drill{last})), " ")
 }
 
 // describeOtherVIPs returns a sentence on the downtime of each additional VIP of the cluster.
@@ -104,7 +104,7 @@ func (o *Outage) maxDowntime() float64 {
 
 // rollResultGrid returns a table with a row for each node. Nodes that pass a dry run have no row.
 func (r *DrillReport) rollResultGrid() Grid {
-	g := Grid{Header: []string{"NODE", "TALOS", "BACK AFTER", "VIP OWNER", "VIP DOWNTIME", "RESULT"}}
+	g := Grid{Header: []string{"NODE", "TALOS", "BACK AFTER", "VIP OWNER", "DOWNTIME", "RESULT"}}
 	for _, d := range r.Drills {
 		result := formatResult(d.Result, r.DryRun)
 		if d.faultInjected() {
