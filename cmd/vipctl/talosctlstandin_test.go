@@ -14,14 +14,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cosi-project/runtime/pkg/safe"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
+	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
+	configres "github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc/codes"
 )
 
 // The test binary can also act as a minimal talosctl. It accepts the real flags and makes the API calls of
-// "upgrade", "shutdown" and the commands that doctor suggests. It does not wait for a node to reboot.
+// "upgrade", "patch", "shutdown" and the commands that doctor suggests. It does not wait for a node to reboot.
 func init() {
 	programs["talosctl"] = func() int {
 		if err := talosctl(os.Args[1:]); err != nil {
@@ -40,6 +43,9 @@ func talosctl(args []string) error {
 	reboot := flags.Bool("reboot", false, "")
 	graceful := flags.Bool("graceful", true, "")
 	image := flags.StringP("image", "i", "", "")
+	patches := flags.StringArrayP("patch", "p", nil, "")
+	mode := flags.StringP("mode", "m", "auto", "")
+	flags.Bool("drain", false, "") // lab nodes have no pods to evict
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -60,6 +66,8 @@ func talosctl(args []string) error {
 		return c.Shutdown(ctx)
 	case "upgrade":
 		return upgradeNode(ctx, c, *image)
+	case "patch machineconfig", "patch mc":
+		return patchMachineConfig(ctx, c, *patches, *mode)
 	case "reset":
 		req := &machineapi.ResetRequest{Graceful: *graceful, Reboot: *reboot}
 		for _, label := range *wipe {
@@ -80,6 +88,32 @@ func talosctl(args []string) error {
 	default: // a read-only command
 		return nil
 	}
+	return err
+}
+
+// patchMachineConfig applies the patches, each either YAML or @file, to the node's active configuration.
+func patchMachineConfig(ctx context.Context, c *talosclient.Client, sources []string, modeName string) error {
+	mode, ok := machineapi.ApplyConfigurationRequest_Mode_value[strings.ToUpper(strings.ReplaceAll(modeName, "-", "_"))]
+	if !ok {
+		return fmt.Errorf("invalid mode %q", modeName)
+	}
+	patches, err := configpatcher.LoadPatches(sources)
+	if err != nil {
+		return err
+	}
+	active, err := safe.StateGetByID[*configres.MachineConfig](ctx, c.COSI, configres.ActiveID)
+	if err != nil {
+		return err
+	}
+	patched, err := configpatcher.Apply(configpatcher.WithConfig(active.Provider()), patches)
+	if err != nil {
+		return err
+	}
+	req := &machineapi.ApplyConfigurationRequest{Mode: machineapi.ApplyConfigurationRequest_Mode(mode)}
+	if req.Data, err = patched.Bytes(); err != nil {
+		return err
+	}
+	_, err = c.ApplyConfiguration(ctx, req)
 	return err
 }
 

@@ -51,6 +51,10 @@ type Spec struct {
 	// BootTime, limited to 2.5-25s, and a negative value disables both delays. The first start of a lab has no
 	// delay.
 	APIServerStartTime time.Duration `json:"apiServerStartTime,omitempty"`
+	// KubeletDelay is the longest time until the kubelet stops a static pod whose manifest has changed. Zero
+	// selects the 22s of a real kubelet. The shortest delay (2s) and the pod's termination (30s) scale in
+	// proportion.
+	KubeletDelay time.Duration `json:"kubeletDelay,omitempty"`
 	// VIPNodes lists the nodes that have the VIPs configured. The default is all control plane nodes. As on
 	// Talos, a worker with a VIP never joins the election.
 	VIPNodes []string `json:"vipNodes,omitempty"`
@@ -264,13 +268,16 @@ func (s Spec) checkAgent(addError func(field, format string, args ...any)) {
 	}
 }
 
-// checkDurations validates the lease TTL, the boot time and the Hetzner Cloud API latency.
+// checkDurations validates the lease TTL and the simulated delays.
 func (s Spec) checkDurations(addError func(field, format string, args ...any)) {
 	if s.LeaseTTL < minLeaseTTL || s.LeaseTTL > maxLeaseTTL || s.LeaseTTL%time.Second != 0 {
 		addError("lease-ttl", "must be a whole number of seconds between %gs and %gs, got %gs", minLeaseTTL.Seconds(), maxLeaseTTL.Seconds(), s.LeaseTTL.Seconds())
 	}
 	if s.BootTime < 0 || s.BootTime > maxBootTime {
 		addError("boot-time", "must be between 0s and %[2]gs, got %[1]gs", s.BootTime.Seconds(), maxBootTime.Seconds())
+	}
+	if s.KubeletDelay < 0 || s.KubeletDelay > maxDelay {
+		addError("kubelet-delay", "must be between 0s and %gs, got %gs", maxDelay.Seconds(), s.KubeletDelay.Seconds())
 	}
 	if s.HCloudCall < 0 || s.HCloudCall > maxDelay {
 		addError("hcloud-call", "must be between 0s and %[2]gs, got %[1]gs", s.HCloudCall.Seconds(), maxDelay.Seconds())

@@ -31,6 +31,10 @@ import (
 // stopTimeout is how long in-flight requests can continue after SIGTERM. Watches end immediately.
 const stopTimeout = 500 * time.Millisecond
 
+// DrainSignal makes the server close its port and keep serving its open watches until SIGTERM or SIGKILL. A
+// real kube-apiserver does that on SIGTERM. The separate signal keeps the lab's reboots fast.
+const DrainSignal = syscall.SIGHUP
+
 // Main is the entry point of the process that Command starts. It returns the exit code, which is 0 after a
 // graceful stop by SIGTERM.
 func Main(configPath string) int {
@@ -42,10 +46,12 @@ func Main(configPath string) int {
 	signal.Ignore(syscall.SIGINT)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
+	draining, stopDraining := signal.NotifyContext(ctx, DrainSignal)
+	defer stopDraining()
 	events := process.InheritedEventLog()
 	defer func() { _ = events.Close() }()
 	fmt.Fprintf(os.Stderr, "%s       1 server.go:1] the lab's stand-in for kube-apiserver serves on %s\n", time.Now().UTC().Format("I0102 15:04:05.000000"), cfg.listenAddress())
-	if err := Serve(ctx, cfg, truth.NewWriter(cfg.Node, events)); err != nil {
+	if err := serve(draining, ctx.Done(), cfg, truth.NewWriter(cfg.Node, events)); err != nil {
 		return reportFatalError(err)
 	}
 	return 0
@@ -59,6 +65,11 @@ func reportFatalError(err error) int {
 // Serve runs the API server in this process until ctx is done. It records a truth.Listening event once the
 // server is listening, and a truth.APIServerReady event once the server is ready.
 func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
+	return serve(ctx, ctx.Done(), cfg, events)
+}
+
+// serve accepts connections until ctx is done, and then serves the open watches until exit is closed.
+func serve(ctx context.Context, exit <-chan struct{}, cfg Config, events truth.Recorder) error {
 	start := newStartup(time.Now(), cfg.StartTime)
 	cert, authorities, err := cfg.Files.ServerTLS()
 	if err != nil {
@@ -86,7 +97,7 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 		onReady: sync.OnceFunc(func() { events.Record(truth.Event{At: truth.Now(), Kind: truth.APIServerReady}) }),
 	}
 	mux, anonymous := newStatusHandlers(cfg, state, start)
-	api := newAPI(client, ctx.Done())
+	api := newAPI(client, exit)
 	api.register(mux)
 	go api.store.createNamespaces(ctx)
 	entry := endpointReconciler{client, cfg.Advertise}
@@ -115,7 +126,9 @@ func Serve(ctx context.Context, cfg Config, events truth.Recorder) error {
 	defer cancel()
 	stopRenewing()
 	_ = entry.removeOnShutdown(ctx) // on failure, the endpoint expires with its lease
-	if err := server.Shutdown(ctx); errors.Is(err, context.DeadlineExceeded) {
+	err = server.Shutdown(ctx)
+	<-exit
+	if errors.Is(err, context.DeadlineExceeded) {
 		return server.Close()
 	}
 	return nil

@@ -72,6 +72,8 @@ type Config struct {
 	// APIServerStartTime is how long the emulated kube-apiserver takes to become ready, except at its first
 	// start in the first boot.
 	APIServerStartTime time.Duration `json:"apiServerStartTime,omitempty"`
+	// KubeletDelay is the longest time until the kubelet stops a changed static pod. Zero selects the real delay.
+	KubeletDelay time.Duration `json:"kubeletDelay,omitempty"`
 	// InitialTalosVersion is the version with which the lab started. TalosVersion differs after an upgrade.
 	InitialTalosVersion string `json:"-"`
 	// FirstBoot is true during the boot that starts the lab.

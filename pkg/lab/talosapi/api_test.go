@@ -15,6 +15,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
+	talosconfig "github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -36,6 +37,7 @@ func (f *fakeNode) Reset(graceful bool) string                    { return fmt.S
 func (f *fakeNode) Bootstrap() error                              { return nil }
 func (f *fakeNode) Install(version string) error                  { f.installed = version; return nil }
 func (f *fakeNode) SelectPrevious() error                         { return nil }
+func (f *fakeNode) ApplyConfig(talosconfig.Provider, bool) error  { return nil }
 func (f *fakeNode) RestartKubelet() error                         { f.kubelets++; return nil }
 func (f *fakeNode) StartKubelet() error                           { f.kubelets++; return nil }
 func (f *fakeNode) List() []*machine.ServiceInfo {

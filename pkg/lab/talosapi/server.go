@@ -23,6 +23,7 @@ import (
 	clusterapi "github.com/siderolabs/talos/pkg/machinery/api/cluster"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	timeapi "github.com/siderolabs/talos/pkg/machinery/api/time"
+	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
@@ -108,6 +109,8 @@ type Sequencer interface {
 	// Install and SelectPrevious choose the Talos version of the next boot. They do not reboot the machine.
 	Install(version string) error
 	SelectPrevious() error
+	// ApplyConfig replaces the machine configuration. A staged configuration takes effect at the next boot.
+	ApplyConfig(cfg config.Provider, staged bool) error
 }
 
 // Services lists and controls the machine's services.

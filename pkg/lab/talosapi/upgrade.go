@@ -15,7 +15,7 @@ import (
 	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// Lab nodes cannot download a release or apply configuration changes. They still accept these requests, so
+// Lab nodes cannot download a release, and emulate only a few settings. They still accept these requests, so
 // that users can try every command that vipctl recommends. Each handler reports what the lab does instead.
 
 var errNoImage = status.Error(codes.InvalidArgument, "the installer image is missing")
@@ -65,18 +65,31 @@ func (s *machineService) Rollback(context.Context, *machine.RollbackRequest) (*m
 	return &machine.RollbackResponse{Messages: []*machine.Rollback{{}}}, nil
 }
 
-// ApplyConfiguration parses the configuration without applying it. It reboots the node if the request's mode
-// is REBOOT.
+// ApplyConfiguration replaces the machine configuration. It reboots the node only if the request's mode is REBOOT.
 func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
-	if _, err := configloader.NewFromBytes(req.GetData()); err != nil {
+	cfg, err := configloader.NewFromBytes(req.GetData())
+	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	message := "The configuration is valid. The lab does not apply configuration changes."
-	if req.GetMode() == machine.ApplyConfigurationRequest_REBOOT && !req.GetDryRun() {
-		message += " The node is rebooting as requested."
-		s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
+	if raw := cfg.RawV1Alpha1(); raw == nil || raw.MachineConfig == nil || raw.ClusterConfig == nil {
+		return nil, status.Error(codes.InvalidArgument, "the configuration requires the machine and cluster sections")
 	}
-	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{{Mode: req.GetMode(), ModeDetails: message}}}, nil
+	mode := req.GetMode()
+	if mode == machine.ApplyConfigurationRequest_AUTO {
+		mode = machine.ApplyConfigurationRequest_NO_REBOOT
+	}
+	message := "The configuration is valid. The lab has not applied it."
+	if !req.GetDryRun() && mode != machine.ApplyConfigurationRequest_TRY {
+		if err := s.cfg.Sequencer.ApplyConfig(cfg, mode != machine.ApplyConfigurationRequest_NO_REBOOT); err != nil {
+			return nil, err
+		}
+		message = "The configuration was saved. The lab emulates only the extraArgs of kube-apiserver, the kubelet and etcd."
+		if mode == machine.ApplyConfigurationRequest_REBOOT {
+			message += " The node is rebooting as requested."
+			s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
+		}
+	}
+	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{{Mode: mode, ModeDetails: message}}}, nil
 }
 
 // GenerateClientConfiguration returns a new talosconfig for the requested role. The request must have exactly

@@ -59,8 +59,15 @@ const (
 	// name, such as etcd or apiserver.
 	ProcessStarted Kind = "process-started"
 	// ProcessKilled records that a process exited for any reason. The timestamp is late by the time taken to
-	// reap the process. Detail is the process name.
+	// reap the process. Detail is the process name. For a kube-apiserver whose pod is being replaced, the
+	// event instead marks the signal that closes the port, and the timestamp is early.
 	ProcessKilled Kind = "process-killed"
+	// ConfigApplied records that the node accepted a configuration change that requires a static pod to be
+	// replaced. A staged change is not recorded. The timestamp is early. Detail is the process name.
+	ConfigApplied Kind = "config-applied"
+	// PodReplaced records the first start of a static pod's process with the changes of all the node's earlier
+	// ConfigApplied events, possibly after a reboot. The timestamp is early. Detail is the process name.
+	PodReplaced Kind = "pod-replaced"
 	// EtcdReady records that the node's etcd member serves linearizable reads. The timestamp is late.
 	EtcdReady Kind = "etcd-ready"
 	// LeaderElected records that the node's etcd member became the Raft leader. The timestamp is microseconds

@@ -38,9 +38,9 @@ func (k *Kubelet) apiserverStartTime(nth int) time.Duration {
 }
 
 // apiserverCommand returns the command that runs the real or the emulated kube-apiserver for the nth time.
-func (k *Kubelet) apiserverCommand(nth int) (*exec.Cmd, error) {
+func (k *Kubelet) apiserverCommand(nth int, extra node.Args) (*exec.Cmd, error) {
 	if k.Config.KubeAPIServer != "" {
-		return realAPIServerCommand(k.Config, k.files)
+		return realAPIServerCommand(k.Config, k.files, extra)
 	}
 	return apiserver.Command(apiserver.Config{
 		Node: k.Config.Name, Files: k.files.APIServer, Etcd: k.files.Etcd, KubernetesVersion: k.Config.KubernetesVersion,
@@ -51,7 +51,7 @@ func (k *Kubelet) apiserverCommand(nth int) (*exec.Cmd, error) {
 }
 
 // realAPIServerCommand returns the command that runs a real kube-apiserver.
-func realAPIServerCommand(cfg node.Config, s pki.NodeFiles) (*exec.Cmd, error) {
+func realAPIServerCommand(cfg node.Config, s pki.NodeFiles, extra node.Args) (*exec.Cmd, error) {
 	admission, err := writeAdmissionConfig(cfg, s.Cluster)
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func realAPIServerCommand(cfg node.Config, s pki.NodeFiles) (*exec.Cmd, error) {
 		"--service-account-key-file="+s.ServiceAccount, "--service-account-signing-key-file="+s.ServiceAccount,
 		"--cert-dir="+cfg.Path("pki", "apiserver"), "--admission-control-config-file="+admission,
 	)
-	return exec.Command(cfg.KubeAPIServer, args...), nil
+	return exec.Command(cfg.KubeAPIServer, extra.MergeInto(args)...), nil
 }
 
 // writeAdmissionConfig writes the admission control configuration from the node's machine configuration to a

@@ -16,6 +16,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
 	"github.com/vipctl/vipctl/pkg/lab/background"
+	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/node/resources"
 	"github.com/vipctl/vipctl/pkg/lab/node/services"
 	"github.com/vipctl/vipctl/pkg/lab/pki"
@@ -57,29 +58,28 @@ type Kubelet struct {
 	ready       atomic.Bool                // readiness of the kube-apiserver pod
 	oomKilled   atomic.Bool                // true if the next kube-apiserver exit must be reported as an OOM kill
 
+	manifest manifest
+	resync   chan struct{} // buffered; wakes replaceOutdatedPods
+
 	mu      sync.Mutex // guards the following fields
 	running bool
 	down    bool               // true while a fault prevents the kubelet from starting
 	absent  bool               // true while a fault has removed the kube-apiserver's static pod
-	cancel  context.CancelFunc // stops the tasks of a running kubelet
+	cancel  context.CancelFunc // stops the tasks of a running or crash-looping kubelet
+
+	args        node.Args // machine.kubelet.extraArgs
+	firstStart  time.Time // first attempt to start the kubelet in this boot
+	terminating bool      // true while an outdated kube-apiserver pod terminates
 }
 
 // New returns a kubelet whose static pods wait for etcd.
 func New(r *services.Runtime, bootID string, etcd *services.Unit) *Kubelet {
 	k := &Kubelet{Runtime: r, bootID: bootID, etcd: etcd, PodRefresh: labPodRefresh}
+	k.resync, k.cancel = make(chan struct{}, 1), func() {}
 	if r.Config.TalosTiming {
 		k.PodRefresh = talosPodRefresh
 	}
-	k.APIServer = r.NewUnit("apiserver", containerRestartDelay, func(nth int) (services.Proc, error) {
-		if err := k.recordContainerStart(time.Now()); err != nil {
-			return nil, err
-		}
-		cmd, err := k.apiserverCommand(nth)
-		if err != nil {
-			return nil, err
-		}
-		return k.Launch(cmd, k.Journal.Logs.NewContainerWriter(k.apiserverPod().containerDisplayName(nth)))
-	})
+	k.APIServer = r.NewUnit("apiserver", containerRestartDelay, k.launchAPIServer)
 	k.agent = r.NewUnit("agent", containerRestartDelay, func(nth int) (services.Proc, error) {
 		return k.Launch(k.agentCommand(), k.Journal.Logs.NewContainerWriter(k.agentPod().containerDisplayName(nth)))
 	})
@@ -101,6 +101,7 @@ func (k *Kubelet) Run(ctx context.Context) {
 	wg.Go(func() { k.APIServer.Run(ctx) })
 	wg.Go(func() { k.agent.Run(ctx) })
 	wg.Go(func() { k.refreshPodStatuses(ctx) })
+	wg.Go(func() { k.replaceOutdatedPods(ctx) })
 	if k.kubernetes != nil && !k.Config.Worker {
 		wg.Go(func() { k.kubernetes.monitorNodes(ctx) })
 	}
@@ -114,6 +115,10 @@ func (k *Kubelet) Start() {
 	if k.running {
 		return
 	}
+	k.cancel() // ends a crash loop
+	if k.firstStart.IsZero() {
+		k.firstStart = time.Now()
+	}
 	k.Services.SetState("kubelet", machineapi.ServiceStateEvent_PREPARING, "Running pre state", services.Unknown)
 	if k.down {
 		k.publishCrashedServiceState()
@@ -123,16 +128,21 @@ func (k *Kubelet) Start() {
 	if err != nil && !state.IsConflictError(err) {
 		k.Log.Printf("failed to create the kubelet lifecycle resource: %v", err)
 	}
-	k.Services.SetState("kubelet", machineapi.ServiceStateEvent_RUNNING, "Started task kubelet", services.Good)
-	k.running = true
+	if flag := k.args.UnknownFlag(); flag != "" {
+		k.cancel = background.Start(func(ctx context.Context) { k.crashLoop(ctx, flag) })
+		return
+	}
 	var ctx context.Context
 	ctx, k.cancel = context.WithCancel(context.Background())
+	k.Services.SetState("kubelet", machineapi.ServiceStateEvent_RUNNING, "Started task kubelet", services.Good)
+	k.running = true
 	go k.runRegistrationLoop(ctx)
 	if k.Config.Worker {
 		k.publishNodeStatus()
 		return
 	}
 	k.startAPIServer()
+	k.requestResync()
 	go k.probeAPIServer(ctx)
 }
 
@@ -146,7 +156,10 @@ func (k *Kubelet) NotifyEtcdStarted() {
 
 // startAPIServer starts the kube-apiserver if it should run. The caller holds mu.
 func (k *Kubelet) startAPIServer() {
-	if k.running && !k.absent && k.etcd.IsStartRequested() {
+	if k.absent || k.terminating {
+		return
+	}
+	if k.running && k.etcd.IsStartRequested() {
 		k.APIServer.RequestStart()
 	}
 }
@@ -166,6 +179,7 @@ func (k *Kubelet) startAgent() {
 func (k *Kubelet) Stop() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.cancel() // ends a crash loop
 	if k.running {
 		k.Services.SetState("kubelet", machineapi.ServiceStateEvent_STOPPING, "Sending SIGTERM to task kubelet", services.Unknown)
 		k.stopTasks()
@@ -251,16 +265,22 @@ func (k *Kubelet) NewStaticPodStatus(name string) *k8s.StaticPodStatus {
 }
 
 func (k *Kubelet) podStatus(container string, ready bool) map[string]any {
-	status := map[string]any{"name": container, "ready": ready}
+	c := podContainer{StartedAt: k.firstStart} // the other pods have no process and never restart
 	if container == k8s.APIServerID {
-		c, err := k.readContainerState()
-		if err != nil {
+		var err error
+		if c, err = k.readContainerState(); err != nil {
 			k.Log.Printf("failed to read the kube-apiserver container state: %v", err)
 		}
-		status["restartCount"], status["state"] = c.Restarts, map[string]any{"running": map[string]any{"startedAt": c.StartedAt.UTC().Format(time.RFC3339)}}
-		if status["lastState"] = map[string]any{}; c.Before != nil {
-			status["lastState"] = map[string]any{"terminated": c.Before}
-		}
+	}
+	status := map[string]any{
+		"name": container, "ready": ready, "restartCount": c.Restarts, "lastState": map[string]any{},
+		"state": map[string]any{"running": map[string]any{"startedAt": c.StartedAt.UTC().Format(time.RFC3339)}},
+	}
+	if c.Crashed {
+		status["state"] = map[string]any{"waiting": map[string]any{"reason": "CrashLoopBackOff"}}
+	}
+	if c.Before != nil {
+		status["lastState"] = map[string]any{"terminated": c.Before}
 	}
 	condition := "False"
 	if ready {

@@ -84,6 +84,7 @@ type podContainer struct {
 	StartedAt time.Time // time of the most recent start
 	StoppedAt time.Time // time of the graceful stop, if any
 	Restarts  int
+	Crashed   bool           // true if the container exited on an unknown flag
 	Before    map[string]any `json:",omitempty"` // last termination state, in the Kubernetes format
 }
 
@@ -113,15 +114,17 @@ func (k *Kubelet) writeContainerState(c podContainer) error {
 // recordContainerStart records that the container is running, along with how the previous container
 // terminated. After a node crash, containerd cannot determine the cause and records exit code 255 with the
 // reason Unknown (v2.1 internal/cri/server/restart.go).
-func (k *Kubelet) recordContainerStart(now time.Time) error {
+func (k *Kubelet) recordContainerStart(now time.Time, crashed bool) error {
 	previous, err := k.readContainerState()
 	if err != nil {
 		return err
 	}
-	current := podContainer{Boot: k.bootID, StartedAt: now}
+	current := podContainer{Boot: k.bootID, StartedAt: now, Crashed: crashed}
 	if !previous.StartedAt.IsZero() {
 		code, reason, ended := 255, "Unknown", now
 		switch {
+		case previous.Crashed:
+			code, reason, ended = 1, "Error", previous.StartedAt
 		case !previous.StoppedAt.IsZero():
 			code, reason, ended = 0, "Completed", previous.StoppedAt
 		case previous.Boot == k.bootID:

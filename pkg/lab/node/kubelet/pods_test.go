@@ -37,7 +37,7 @@ func TestContainerTerminationState(t *testing.T) {
 		},
 	} {
 		k := New(&services.Runtime{Config: node.Config{Dir: t.TempDir()}}, "one", nil)
-		for _, err := range []error{k.recordContainerStart(at), tt.meantime(k), k.recordContainerStart(at.Add(time.Minute))} {
+		for _, err := range []error{k.recordContainerStart(at, false), tt.meantime(k), k.recordContainerStart(at.Add(time.Minute), false)} {
 			if err != nil {
 				t.Fatal(err)
 			}

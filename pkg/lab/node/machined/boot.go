@@ -98,7 +98,8 @@ func (m *machine) publishConfigResources() {
 	asWritten.VIPs = m.configuredVIPs
 	cfg, configErr := node.MachineConfig(asWritten, m.secrets.Cluster.Bundle())
 	if configErr == nil {
-		m.State.PublishMachineConfig(cfg)
+		m.State.PublishClusterInfo(cfg)
+		configErr = m.loadConfig(cfg)
 	}
 	if !m.Config.Worker {
 		err = errors.Join(err, m.State.PublishSecrets(m.secrets.NodeFiles))

@@ -52,6 +52,9 @@ type Member struct {
 	// RenewPeer issues a new etcd peer certificate. A negative ttl yields an expired certificate.
 	RenewPeer func(ttl time.Duration) error
 
+	// BootArgs holds cluster.etcd.extraArgs as of this boot. Talos does not apply later changes to the service.
+	BootArgs node.Args
+
 	joining      joinState
 	cluster      atomic.Pointer[[]labetcd.Peer] // initial cluster for an empty member; nil means all control plane nodes
 	peerOverride atomic.Pointer[netip.Addr]     // wrong peer address set by a fault, or nil
@@ -71,6 +74,11 @@ type Parts struct {
 func New(r *services.Runtime) *Member {
 	e := &Member{Runtime: r}
 	e.Process = r.NewUnit("etcd", etcdRestartDelay, func(int) (services.Proc, error) {
+		if flag := e.BootArgs.UnknownFlag(); flag != "" {
+			fmt.Fprintf(e.Journal.Logs.ServiceWriter("etcd"), "flag provided but not defined: -%s\n", flag)
+			e.exitCode.Store(2)
+			return services.ExitedProc{}, nil
+		}
 		cmd, err := labetcd.Command(e.config(), e.Config.Path("etcd.json"))
 		if err != nil {
 			return nil, err

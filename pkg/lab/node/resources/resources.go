@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path"
+	"strconv"
 	"strings"
 
 	"github.com/cosi-project/runtime/pkg/resource"
@@ -126,7 +127,7 @@ func (s *Store) PublishConfigResources(advertised []netip.Addr) {
 	if !s.Config.Worker {
 		s.publishEtcd(advertised)
 		for _, name := range ControlPlanePods {
-			SetSpec(s, "k8s.ControlPlaneStaticPodController", k8s.NewStaticPod(k8s.NamespaceName, name), k8s.StaticPodSpec{Pod: s.staticPodManifest(name)})
+			s.PublishStaticPod(name, 1, nil)
 		}
 	}
 }
@@ -177,11 +178,23 @@ func (s *Store) publishEtcd(advertised []netip.Addr) {
 	if s.Config.EtcdListenSubnets {
 		cfg.ListenValidSubnets, peers = []string{s.Config.Addr.Masked().String()}, listen[1:]
 	}
-	SetSpec(s, "etcd.ConfigController", etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), cfg)
+	SetSpec(s, etcdConfigOwner, etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), cfg)
 	SetSpec(s, etcdSpecOwner, etcd.NewSpec(etcd.NamespaceName, etcd.SpecID), etcd.SpecSpec{
 		Name: s.Config.Name, AdvertisedAddresses: advertised, Image: etcdImage, ExtraArgs: args,
 		ListenPeerAddresses: peers, ListenClientAddresses: listen,
 	})
+}
+
+// PublishEtcdArgs replaces the extra arguments in the etcd configuration and spec.
+func (s *Store) PublishEtcdArgs(extra node.Args) {
+	args := map[string]etcd.ArgValues{}
+	for name, values := range extra {
+		args[name] = etcd.ArgValues{Values: values}
+	}
+	Modify(s, etcdConfigOwner, etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), func(r *etcd.Config) {
+		r.TypedSpec().ExtraArgs = args
+	})
+	s.ChangeEtcdSpec(func(spec *etcd.SpecSpec) { spec.ExtraArgs = args })
 }
 
 // ChangeEtcdSpec updates the etcd spec resource. It does nothing on a worker.
@@ -195,22 +208,24 @@ func (s *Store) ChangeEtcdSpec(change func(*etcd.SpecSpec)) {
 // lab.
 var ControlPlanePods = []string{k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID}
 
-// staticPodManifest returns the manifest of a static pod.
-func (s *Store) staticPodManifest(name string) map[string]any {
+// PublishStaticPod publishes the manifest of a static pod.
+func (s *Store) PublishStaticPod(name string, configVersion int, extra node.Args) {
 	command := []any{"/usr/local/bin/" + name}
 	if name == k8s.APIServerID {
-		for _, arg := range APIServerArgs(s.Config, "$(POD_IP)") {
+		for _, arg := range extra.MergeInto(APIServerArgs(s.Config, "$(POD_IP)")) {
 			command = append(command, arg)
 		}
 	}
-	return map[string]any{
+	annotations := map[string]any{constants.AnnotationStaticPodConfigVersion: strconv.Itoa(configVersion)}
+	pod := map[string]any{
 		"apiVersion": "v1",
 		"kind":       "Pod",
-		"metadata":   map[string]any{"name": name, "namespace": "kube-system"},
+		"metadata":   map[string]any{"name": name, "namespace": "kube-system", "annotations": annotations},
 		"spec": map[string]any{"hostNetwork": true, "containers": []any{map[string]any{
 			"name": name, "image": fmt.Sprintf("registry.k8s.io/%s:%s", name, s.Config.KubernetesVersion), "command": command,
 		}}},
 	}
+	SetSpec(s, "k8s.ControlPlaneStaticPodController", k8s.NewStaticPod(k8s.NamespaceName, name), k8s.StaticPodSpec{Pod: pod})
 }
 
 // APIServerArgs returns the kube-apiserver arguments that Talos clients can see in the static pod (Talos
@@ -239,12 +254,19 @@ func (s *Store) EnableIPv4Forwarding() error {
 	return nil
 }
 
-// PublishMachineConfig publishes the machine configuration and the KubePrism endpoints. It also publishes the
+// PublishMachineConfig publishes the active or the persistent machine configuration, depending on id.
+func (s *Store) PublishMachineConfig(id resource.ID, cfg talosconfig.Provider) {
+	Modify(s, "", config.NewMachineConfigWithID(cfg, id), func(r *config.MachineConfig) {
+		// The spec of this resource has no setter.
+		updated := config.NewMachineConfigWithID(cfg, id)
+		*updated.Metadata() = *r.Metadata()
+		*r = *updated
+	})
+}
+
+// PublishClusterInfo publishes the cluster's identity and the KubePrism endpoints. It also publishes the
 // KubePrism configuration and status if KubePrism is enabled.
-func (s *Store) PublishMachineConfig(cfg talosconfig.Provider) {
-	for _, id := range []string{config.ActiveID, config.PersistentID} {
-		Modify(s, "", config.NewMachineConfigWithID(cfg, id), func(*config.MachineConfig) {})
-	}
+func (s *Store) PublishClusterInfo(cfg talosconfig.Provider) {
 	SetSpec(s, "cluster.InfoController", cluster.NewInfo(), cluster.InfoSpec{ClusterID: cfg.Cluster().ID(), ClusterName: cfg.Cluster().Name()})
 	var endpoints []k8s.KubePrismEndpoint
 	for _, host := range append([]string{cfg.Cluster().Endpoint().Hostname()}, s.Config.ControlPlaneAddrs()...) {
@@ -285,7 +307,10 @@ func (s *Store) PublishSecrets(node pki.NodeFiles) error {
 	return nil
 }
 
-const etcdSpecOwner = "etcd.SpecController"
+const (
+	etcdConfigOwner = "etcd.ConfigController"
+	etcdSpecOwner   = "etcd.SpecController"
+)
 
 // OperatorSpecOwner is the controller that runs the VIP operators.
 const OperatorSpecOwner = "network.OperatorSpecController"

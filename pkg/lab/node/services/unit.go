@@ -38,6 +38,19 @@ type child struct {
 // Done is closed when the process has exited.
 func (c child) Done() <-chan struct{} { return c.done }
 
+// ExitedProc is a process that has exited immediately after its start.
+type ExitedProc struct{}
+
+// Signal always fails.
+func (ExitedProc) Signal(os.Signal) error { return os.ErrProcessDone }
+
+// Done returns a closed channel.
+func (ExitedProc) Done() <-chan struct{} {
+	done := make(chan struct{})
+	close(done)
+	return done
+}
+
 // Runtime holds the dependencies that a node's components share.
 type Runtime struct {
 	Config   node.Config
@@ -64,12 +77,13 @@ type Unit struct {
 
 	StopPausing func() // stops the pauses that PausePeriodically started
 
-	mu      sync.Mutex // guards the following fields
-	wanted  bool
-	held    bool // true while a fault prevents the process from starting
-	running Proc
-	starts  int           // number of starts in this boot
-	changed chan struct{} // closed and replaced at each change
+	mu       sync.Mutex // guards the following fields
+	wanted   bool
+	held     bool // true while a fault prevents the process from starting
+	running  Proc
+	draining bool          // true if Drain has already recorded the end of the running process
+	starts   int           // number of starts in this boot
+	changed  chan struct{} // closed and replaced at each change
 }
 
 // NewUnit returns a Unit that restarts its process after the given delay if the process exits unexpectedly.
@@ -158,8 +172,12 @@ func (u *Unit) runOnce(ctx context.Context) (again bool) {
 		return false
 	}
 	var wanted bool
-	u.updateAndNotify(func() { u.running, wanted = nil, u.wanted })
-	u.truth.Record(truth.Event{Kind: truth.ProcessKilled, Detail: u.name})
+	u.updateAndNotify(func() {
+		if !u.draining {
+			u.truth.Record(truth.Event{Kind: truth.ProcessKilled, Detail: u.name})
+		}
+		u.running, u.draining, wanted = nil, false, u.wanted
+	})
 	u.Down(wanted)
 	return wanted
 }
@@ -224,15 +242,34 @@ func (u *Unit) Signal(sig syscall.Signal) error {
 func (u *Unit) Stop() {
 	var p Proc
 	u.updateAndNotify(func() { u.wanted, p = false, u.running })
+	terminate(p, syscall.SIGTERM, KillAfter)
+}
+
+// Drain is like Stop for a server that closes its port on sig and keeps running for up to grace. The event
+// log shows the server as down from the time of the signal.
+func (u *Unit) Drain(sig syscall.Signal, grace time.Duration) {
+	var p Proc
+	u.updateAndNotify(func() {
+		u.wanted, p = false, u.running
+		if p != nil {
+			u.draining = true
+			u.truth.Record(truth.Event{Kind: truth.ProcessKilled, Detail: u.name})
+		}
+	})
+	terminate(p, sig, grace)
+}
+
+// terminate sends sig, followed by SIGKILL after grace, and waits for the process to exit. p can be nil.
+func terminate(p Proc, sig syscall.Signal, grace time.Duration) {
 	if p == nil {
 		return
 	}
-	_ = p.Signal(syscall.SIGTERM) // the process may have already exited
-	_ = p.Signal(syscall.SIGCONT) // a paused process cannot handle SIGTERM
+	_ = p.Signal(sig)             // the process may have already exited
+	_ = p.Signal(syscall.SIGCONT) // a paused process cannot handle the signal
 	select {
 	case <-p.Done():
 		return
-	case <-time.After(KillAfter):
+	case <-time.After(grace):
 	}
 	_ = p.Signal(syscall.SIGKILL)
 	<-p.Done()
