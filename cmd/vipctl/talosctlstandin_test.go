@@ -65,7 +65,7 @@ func talosctl(args []string) error {
 	case "shutdown":
 		return c.Shutdown(ctx)
 	case "upgrade":
-		return upgradeNode(ctx, c, *image)
+		return upgradeNode(context.WithoutCancel(ctx), c, *image) // the installation can take minutes
 	case "patch machineconfig", "patch mc":
 		return patchMachineConfig(ctx, c, *patches, *mode)
 	case "reset":

@@ -55,6 +55,8 @@ type Spec struct {
 	// selects the 22s of a real kubelet. The shortest delay (2s) and the pod's termination (30s) scale in
 	// proportion.
 	KubeletDelay time.Duration `json:"kubeletDelay,omitempty"`
+	// UpgradeTime is how long an upgrade takes to install its image, before the node can reboot.
+	UpgradeTime time.Duration `json:"upgradeTime,omitempty"`
 	// VIPNodes lists the nodes that have the VIPs configured. The default is all control plane nodes. As on
 	// Talos, a worker with a VIP never joins the election.
 	VIPNodes []string `json:"vipNodes,omitempty"`
@@ -278,6 +280,9 @@ func (s Spec) checkDurations(addError func(field, format string, args ...any)) {
 	}
 	if s.KubeletDelay < 0 || s.KubeletDelay > maxDelay {
 		addError("kubelet-delay", "must be between 0s and %gs, got %gs", maxDelay.Seconds(), s.KubeletDelay.Seconds())
+	}
+	if s.UpgradeTime < 0 {
+		addError("upgrade-time", "must not be negative, got %gs", s.UpgradeTime.Seconds())
 	}
 	if s.HCloudCall < 0 || s.HCloudCall > maxDelay {
 		addError("hcloud-call", "must be between 0s and %[2]gs, got %[1]gs", s.HCloudCall.Seconds(), maxDelay.Seconds())

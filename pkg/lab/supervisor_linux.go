@@ -237,7 +237,7 @@ func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string) e
 		TalosVersion: s.spec.TalosVersion, KubernetesVersion: KubernetesVersion,
 		Dir: dir + "/disk", Secrets: s.files.secretsPath(), KubeAPIServer: s.spec.KubeAPIServer,
 		APIServerPort: s.spec.APIServerPort, NoKubePrism: s.spec.NoKubePrism, Endpoint: s.spec.Endpoint,
-		APIServerStartTime: s.spec.apiServerStartTime(), KubeletDelay: s.spec.KubeletDelay,
+		APIServerStartTime: s.spec.apiServerStartTime(), KubeletDelay: s.spec.KubeletDelay, UpgradeTime: s.spec.UpgradeTime,
 		EtcdArgs: s.spec.EtcdArgs, EtcdListenSubnets: s.spec.EtcdListenSubnets,
 		Agent: s.spec.Agent, AgentCapabilities: s.spec.AgentCapabilities || s.spec.AgentResetConnections,
 		AgentResetConnections: s.spec.AgentResetConnections,

@@ -6,12 +6,17 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/cosi-project/runtime/pkg/safe"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
+	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"google.golang.org/grpc"
 
+	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
@@ -40,32 +45,52 @@ func upgradeWithLifecycleAPI(t *testing.T, c *talosclient.Client, image string) 
 }
 
 func TestUpgradeAndRollback(t *testing.T) {
-	const node, addr, installer = "cp-1", "10.5.0.2", "factory.talos.dev/metal-installer/abc:"
-	l := start(t, singleControlPlane, func(s *Spec) { s.TalosVersion, s.APIServerStartTime = "v1.12.6", -1 })
+	const node, addr, installer = "cp-1", "10.5.0.2", "ghcr.io/siderolabs/installer:"
+	const upgradeTime = 300 * time.Millisecond
+	custom := strings.Repeat("ab", 32)
+	l := start(t, singleControlPlane, func(s *Spec) { s.TalosVersion, s.APIServerStartTime, s.UpgradeTime = "v1.12.6", -1, upgradeTime })
 	r := labClient{t, l}
+	schematic := func() string {
+		list, err := safe.StateListAll[*runtime.ExtensionStatus](t.Context(), r.talos(addr, "reader").COSI)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for extension := range list.All() {
+			if md := extension.TypedSpec().Metadata; md.Name == "schematic" {
+				return md.Version
+			}
+		}
+		return ""
+	}
+	if got := schematic(); got != labnode.DefaultSchematic {
+		t.Errorf("initial schematic = %q; want the default", got)
+	}
 	fault := FaultRequest{Fault: "upgrade-rollback", Node: node}
 	for _, step := range []struct {
-		name string
-		do   func(*talosclient.Client) error
-		want string
+		name            string
+		do              func(*talosclient.Client) error
+		want, schematic string
 	}{
-		{name: "legacy upgrade", want: "v1.13.9", do: func(c *talosclient.Client) error {
+		{name: "legacy upgrade", want: "v1.13.9", schematic: custom, do: func(c *talosclient.Client) error {
 			//nolint:staticcheck // Talos v1.12 has no other API
-			_, err := c.UpgradeWithOptions(t.Context(), talosclient.WithUpgradeImage(installer+"v1.13.9"))
+			_, err := c.UpgradeWithOptions(t.Context(), talosclient.WithUpgradeImage("factory.talos.dev/metal-installer/"+custom+":v1.13.9"))
 			return err
 		}},
-		{name: "upgrade that rolls back", want: "v1.13.9", do: func(c *talosclient.Client) error {
+		{name: "upgrade that rolls back", want: "v1.13.9", schematic: custom, do: func(c *talosclient.Client) error {
 			return errors.Join(l.Inject(t.Context(), fault), upgradeWithLifecycleAPI(t, c, installer+"v1.14.0"))
 		}},
 		{name: "upgrade after the fault is undone", want: "v1.14.1", do: func(c *talosclient.Client) error {
 			return errors.Join(l.Undo(t.Context(), fault), upgradeWithLifecycleAPI(t, c, installer+"v1.14.1"))
 		}},
 		{name: "reboot", want: "v1.14.1", do: func(c *talosclient.Client) error { return c.Reboot(t.Context()) }},
-		{name: "rollback", want: "v1.13.9", do: func(c *talosclient.Client) error { return c.Rollback(t.Context()) }},
+		{name: "rollback", want: "v1.13.9", schematic: custom, do: func(c *talosclient.Client) error { return c.Rollback(t.Context()) }},
 	} {
 		before := truth.Now()
 		if err := step.do(r.talos(addr, "admin")); err != nil {
 			t.Fatalf("%s: %v", step.name, err)
+		}
+		if took := truth.Now() - before; strings.Contains(step.name, "upgrade") && took < upgradeTime {
+			t.Errorf("%s took %s; want at least %s", step.name, took, upgradeTime)
 		}
 		eventually(t, "the node has rebooted", func() bool { return lastEventTime(events(t, l), node, truth.Booted) > before })
 		version, err := r.talos(addr, "reader").Version(t.Context())
@@ -74,6 +99,9 @@ func TestUpgradeAndRollback(t *testing.T) {
 		}
 		if got := version.GetMessages()[0].GetVersion().GetTag(); got != step.want {
 			t.Errorf("%s: version = %s; want %s", step.name, got, step.want)
+		}
+		if got := schematic(); got != step.schematic {
+			t.Errorf("%s: schematic = %q; want %q", step.name, got, step.schematic)
 		}
 		// An upgrade keeps the machine configuration, which disables anonymous access.
 		resp, err := r.https().Get("https://" + addr + ":6443/readyz")

@@ -36,6 +36,7 @@ func addSpecFlags(cmd *cobra.Command) *specFlags {
 	fl.DurationVar(&f.spec.BootTime, "boot-time", f.spec.BootTime, "simulated firmware delay when a node powers on or reboots. A restarted kube-apiserver takes equally long to become ready, within 2.5-25s")
 	fl.DurationVar(&f.spec.KubeletDelay, "kubelet-delay", 0,
 		"longest time until the kubelet stops a changed static pod. The pod's termination scales in proportion (default: 22s)")
+	fl.DurationVar(&f.spec.UpgradeTime, "upgrade-time", 0, "time that an upgrade takes to install its image before the reboot")
 	fl.StringSliceVar(&f.spec.VIPNodes, "vip-nodes", nil, "nodes to configure the VIP on (default: all control plane nodes)")
 	fl.StringSliceVar(&f.links, "vip-link", nil, "interface to configure the VIP on, as NAME or NODE=NAME. The name is not validated against the node's interfaces. enx<MAC> is an alias for eth0 (default: eth0, or the VLAN interface if the VIP is in the VLAN)")
 	fl.Uint16Var(&f.spec.VLAN, "vlan", 0, "add a VLAN with this ID to all nodes, as eth0.ID with subnets 10.6.0.0/24 and fd10:6::/64")

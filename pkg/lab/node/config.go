@@ -74,6 +74,10 @@ type Config struct {
 	APIServerStartTime time.Duration `json:"apiServerStartTime,omitempty"`
 	// KubeletDelay is the longest time until the kubelet stops a changed static pod. Zero selects the real delay.
 	KubeletDelay time.Duration `json:"kubeletDelay,omitempty"`
+	// UpgradeTime is how long an upgrade takes to install its image.
+	UpgradeTime time.Duration `json:"upgradeTime,omitempty"`
+	// Schematic is the schematic ID of the image that the node booted, if the image has one.
+	Schematic string `json:"-"`
 	// InitialTalosVersion is the version with which the lab started. TalosVersion differs after an upgrade.
 	InitialTalosVersion string `json:"-"`
 	// FirstBoot is true during the boot that starts the lab.

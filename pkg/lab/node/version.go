@@ -8,6 +8,17 @@ import (
 	"github.com/blang/semver/v4"
 )
 
+// DefaultSchematic is the schematic ID of a new node. The Image Factory uses this ID for images without
+// customizations.
+const DefaultSchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+
+// Image identifies an installed Talos image.
+type Image struct {
+	Version string `json:"version"`
+	// Schematic is empty unless the image comes from an Image Factory.
+	Schematic string `json:"schematic"`
+}
+
 // Release is a Talos release. The zero value represents the newest release.
 type Release struct {
 	version semver.Version

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
@@ -35,7 +36,7 @@ func (f *fakeNode) Reboot(mode machine.RebootRequest_Mode) string { return "rebo
 func (f *fakeNode) Shutdown(bool) string                          { return "shutdown" }
 func (f *fakeNode) Reset(graceful bool) string                    { return fmt.Sprintf("reset-%v", graceful) }
 func (f *fakeNode) Bootstrap() error                              { return nil }
-func (f *fakeNode) Install(version string) error                  { f.installed = version; return nil }
+func (f *fakeNode) Install(image labnode.Image) error             { f.installed = image.Version; return nil }
 func (f *fakeNode) SelectPrevious() error                         { return nil }
 func (f *fakeNode) ApplyConfig(talosconfig.Provider, bool) error  { return nil }
 func (f *fakeNode) RestartKubelet() error                         { f.kubelets++; return nil }

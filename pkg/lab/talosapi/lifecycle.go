@@ -34,7 +34,7 @@ func (s *lifecycleService) Upgrade(
 	req *machine.LifecycleServiceUpgradeRequest,
 	stream grpc.ServerStreamingServer[machine.LifecycleServiceUpgradeResponse],
 ) error {
-	message, err := s.cfg.install(req.GetSource().GetImageName())
+	message, err := s.cfg.install(stream.Context(), req.GetSource().GetImageName())
 	if err != nil {
 		return err
 	}

@@ -42,6 +42,8 @@ type Config struct {
 	Hostname func() (string, error)
 	// TalosVersion is the node's Talos release, such as "v1.13.9".
 	TalosVersion string
+	// UpgradeTime is how long the installation of an image takes.
+	UpgradeTime time.Duration
 	// Started is the start time of this boot, and BootTime is the same time in Unix seconds. BootID is the
 	// content of /proc/sys/kernel/random/boot_id.
 	Started  time.Time
@@ -106,8 +108,8 @@ type Sequencer interface {
 	// Bootstrap starts a new etcd cluster with this node as its only member. If etcd already has data, it
 	// returns the same gRPC status as Talos.
 	Bootstrap() error
-	// Install and SelectPrevious choose the Talos version of the next boot. They do not reboot the machine.
-	Install(version string) error
+	// Install and SelectPrevious choose the Talos image of the next boot. They do not reboot the machine.
+	Install(image labnode.Image) error
 	SelectPrevious() error
 	// ApplyConfig replaces the machine configuration. A staged configuration takes effect at the next boot.
 	ApplyConfig(cfg config.Provider, staged bool) error

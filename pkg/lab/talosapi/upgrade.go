@@ -2,6 +2,8 @@ package talosapi
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"path"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vipctl/vipctl/pkg/lab/background"
 	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 )
 
@@ -27,11 +30,24 @@ func imageTag(image string) string {
 	return tag
 }
 
-// install selects the version in the image's tag for the next boot, and returns a message for the client. If
+// imageSchematic returns the schematic ID in an Image Factory reference, or "" for any other image.
+func imageSchematic(image string) string {
+	image, _, _ = strings.Cut(image, "@")
+	name, _, _ := strings.Cut(path.Base(image), ":")
+	if id, err := hex.DecodeString(name); err != nil || len(id) != sha256.Size {
+		return ""
+	}
+	return name
+}
+
+// install selects the image's version and schematic for the next boot, and returns a message for the client. If
 // the lab cannot emulate that version, the running version is installed again.
-func (cfg Config) install(image string) (message string, err error) {
+func (cfg Config) install(ctx context.Context, image string) (message string, err error) {
 	if image == "" {
 		return "", errNoImage
+	}
+	if !background.Sleep(ctx, cfg.UpgradeTime) {
+		return "", status.FromContextError(ctx.Err()).Err()
 	}
 	version := imageTag(image)
 	message = fmt.Sprintf("the lab emulates Talos %s from the next boot and does not download %s", version, image)
@@ -39,7 +55,7 @@ func (cfg Config) install(image string) (message string, err error) {
 		version = cfg.TalosVersion
 		message = fmt.Sprintf("the lab keeps Talos %s, because the tag of %s is not a supported version", version, image)
 	}
-	if err := cfg.Sequencer.Install(version); err != nil {
+	if err := cfg.Sequencer.Install(labnode.Image{Version: version, Schematic: imageSchematic(image)}); err != nil {
 		return "", err
 	}
 	cfg.Logs.AppendKernelLine("[talos] " + message)
@@ -47,8 +63,8 @@ func (cfg Config) install(image string) (message string, err error) {
 }
 
 // Upgrade reboots the node into the image's version.
-func (s *machineService) Upgrade(_ context.Context, req *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
-	message, err := s.cfg.install(req.GetImage())
+func (s *machineService) Upgrade(ctx context.Context, req *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
+	message, err := s.cfg.install(ctx, req.GetImage())
 	if err != nil {
 		return nil, err
 	}

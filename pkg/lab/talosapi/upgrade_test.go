@@ -76,7 +76,7 @@ func TestInstallSelectsTheVersionInTheTag(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			fake := &fakeNode{}
-			_, err := Config{TalosVersion: running, Sequencer: fake, Logs: NewLogs()}.install(test.image)
+			_, err := Config{TalosVersion: running, Sequencer: fake, Logs: NewLogs()}.install(t.Context(), test.image)
 			if err != nil || fake.installed != test.want {
 				t.Errorf("install(%q) installed %q, %v; want %s", test.image, fake.installed, err, test.want)
 			}

@@ -70,9 +70,11 @@ func powerOn(configPath string, logger *log.Logger) (int, error) {
 		return 1, fmt.Errorf("failed to record the boot: %w", err)
 	}
 	cfg.InitialTalosVersion = cfg.TalosVersion
-	if cfg.TalosVersion, err = selectBootVersion(cfg); err != nil {
+	image, err := selectBootImage(cfg)
+	if err != nil {
 		return 1, err
 	}
+	cfg.TalosVersion, cfg.Schematic = image.Version, image.Schematic
 	m, err := newMachine(cfg, rec, logger, mark)
 	if err != nil {
 		return 1, err

@@ -13,12 +13,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
-// bootEntries holds the Talos versions on the node's disk. An empty version is not installed.
+// bootEntries holds the Talos images on the node's disk. An image without a version is not installed.
 type bootEntries struct {
-	Running  string `json:"running"`
-	Previous string `json:"previous,omitempty"`
-	// Pending is the version that an upgrade has installed for the next boot.
-	Pending string `json:"pending,omitempty"`
+	Running  node.Image `json:"running"`
+	Previous node.Image `json:"previous,omitzero"`
+	// Pending is the image that an upgrade has installed for the next boot.
+	Pending node.Image `json:"pending,omitzero"`
 	// RollBack selects Previous for the next boot.
 	RollBack bool `json:"rollBack,omitempty"`
 }
@@ -29,7 +29,7 @@ func rollbackMarkerPath(dir string) string { return filepath.Join(dir, "upgrade-
 // updateBootEntries applies change to the boot entries on the node's disk, and returns the result.
 func updateBootEntries(cfg node.Config, change func(*bootEntries)) (bootEntries, error) {
 	path := cfg.Path("boot-entries.json")
-	entries := bootEntries{Running: cfg.TalosVersion}
+	entries := bootEntries{Running: node.Image{Version: cfg.TalosVersion, Schematic: node.DefaultSchematic}}
 	data, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(data, &entries)
@@ -48,32 +48,32 @@ func updateBootEntries(cfg node.Config, change func(*bootEntries)) (bootEntries,
 	return entries, os.Rename(path+".new", path)
 }
 
-// selectBootVersion acts as the bootloader and returns the Talos version to boot.
-func selectBootVersion(cfg node.Config) (string, error) {
+// selectBootImage acts as the bootloader and returns the Talos image to boot.
+func selectBootImage(cfg node.Config) (node.Image, error) {
 	upgradeFails := node.MarkerFileExists(rollbackMarkerPath(cfg.Dir))
 	entries, err := updateBootEntries(cfg, func(e *bootEntries) {
 		switch {
-		case e.Pending != "" && !upgradeFails:
+		case e.Pending.Version != "" && !upgradeFails:
 			e.Running, e.Previous = e.Pending, e.Running
-		case e.RollBack && e.Previous != "":
+		case e.RollBack && e.Previous.Version != "":
 			e.Running, e.Previous = e.Previous, e.Running
 		}
-		e.Pending, e.RollBack = "", false
+		e.Pending, e.RollBack = node.Image{}, false
 	})
 	return entries.Running, err
 }
 
-// Install makes the node boot the given Talos version next.
-func (m *machine) Install(version string) error {
-	return m.setNextBoot(version, false)
+// Install makes the node boot the given Talos image next.
+func (m *machine) Install(image node.Image) error {
+	return m.setNextBoot(image, false)
 }
 
 // SelectPrevious makes the node boot its previous Talos version next, if it has one.
 func (m *machine) SelectPrevious() error {
-	return m.setNextBoot("", true)
+	return m.setNextBoot(node.Image{}, true)
 }
 
-func (m *machine) setNextBoot(pending string, rollBack bool) error {
+func (m *machine) setNextBoot(pending node.Image, rollBack bool) error {
 	m.bootEntriesMu.Lock()
 	defer m.bootEntriesMu.Unlock()
 	_, err := updateBootEntries(m.Config, func(e *bootEntries) { e.Pending, e.RollBack = pending, rollBack })

@@ -91,6 +91,12 @@ func (s *Store) PublishBaseResources(kind machinetype.Type, bootID string, synce
 	if s.Config.HasChange(node.BootIDs) {
 		SetSpec(s, "runtime.BootIDController", talosapi.NewBootID(), talosapi.BootIDSpec{BootID: bootID})
 	}
+	if s.Config.Schematic != "" {
+		Modify(s, "runtime.ExtensionStatusController", runtime.NewExtensionStatus(runtime.NamespaceName, "0"), func(r *runtime.ExtensionStatus) {
+			layer := r.TypedSpec()
+			layer.Image, layer.Metadata.Name, layer.Metadata.Version = "0.sqsh", "schematic", s.Config.Schematic
+		})
+	}
 	s.PublishTimeStatus(synced)
 	SetSpec(s, "network.TimeServerSpecController", network.NewTimeServerStatus(network.NamespaceName, network.TimeServerID),
 		network.TimeServerStatusSpec{NTPServers: []string{constants.DefaultNTPServer}})
