@@ -258,7 +258,8 @@ var harmlessFaults = []string{
 // randomFailoverScenario returns a scenario that depends only on the seed.
 func randomFailoverScenario(seed uint64) failoverScenario {
 	faults := slices.DeleteFunc(lab.Faults(), func(f lab.Fault) bool {
-		return strings.HasPrefix(f.Name, "api-") || slices.Contains(harmlessFaults, f.Name)
+		// etcd-firewall does not affect the VIP until a member restarts.
+		return strings.HasPrefix(f.Name, "api-") || f.Name == "etcd-firewall" || slices.Contains(harmlessFaults, f.Name)
 	})
 	clusters := []clusterVariant{
 		{}, twoNICCluster, customPortCluster, talos113Cluster, ipv6LoopbackCluster,

@@ -113,6 +113,7 @@ var faultCases = []faultCase{
 	{fault: "slow-disk NODE --pause 50ms", reason: "etcd tolerates pauses of this length."},
 	{fault: "rename NODE", reason: "The node rejoins the VIP election under its new hostname."},
 	{fault: "apiserver-firewall NODE", reason: "Only connections between nodes are affected."},
+	{fault: "etcd-firewall", reason: "Established connections keep etcd working until a member restarts."},
 	{fault: "ghost NODE", reason: "`vipctl owner --election` shows the stale key."},
 	{fault: "upgrade-rollback NODE", reason: "The fault only takes effect during an upgrade."},
 }

@@ -92,6 +92,7 @@ const (
 	faultLoseGARP    = "lose-garp"
 	faultSecurity    = "port-security"
 	faultAPIPort     = "apiserver-firewall"
+	faultEtcdPorts   = "etcd-firewall"
 	faultForeignHost = "foreign-host"
 )
 
@@ -116,6 +117,8 @@ func Faults() []Fault { //nolint:funlen // a table
 		{Name: faultSecurity, Scope: ScopeSwitch, What: "simulate switch port security by dropping packets that the node sends from a VIP",
 			Flags: map[string]string{flagVIP: "VIP to block as a source address (default: all)"}},
 		{Name: faultAPIPort, Scope: ScopeSwitch, What: "drop other nodes' connections to the kube-apiserver port at the node's own addresses, but not at a VIP"},
+		{Name: faultEtcdPorts, Scope: ScopeSwitch, Target: TargetNodeAll,
+			What: "drop new connections to etcd's ports on one node or on all nodes. Established connections work until a member restarts"},
 		{Name: faultForeignHost, Scope: ScopeNetwork, Target: TargetNone, What: "add a non-cluster host that uses the VIP as its IP address",
 			Flags: map[string]string{flagVIP: vip[flagVIP], flagAnnounce: "send a gratuitous ARP from the added host (default: false)"}},
 		{Name: "apiserver-kill", Scope: ScopeNode, What: "kill the kube-apiserver and prevent it from restarting",

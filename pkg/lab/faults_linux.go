@@ -52,6 +52,7 @@ func (f *faultInjector) lookupFaultSetter(fault Fault) faultSetter {
 		faultLoseGARP:    f.setGARPLoss,
 		faultSecurity:    f.setPortSecurity,
 		faultAPIPort:     f.setAPIServerFirewall,
+		faultEtcdPorts:   f.setEtcdFirewall,
 		faultForeignHost: f.setForeignHost,
 	}[fault.Name]
 }

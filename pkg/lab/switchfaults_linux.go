@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+
 	"github.com/vipctl/vipctl/pkg/lab/l2"
 )
 
@@ -164,6 +166,29 @@ func (f *faultInjector) setAPIServerFirewall(_ context.Context, a ActiveFault, o
 				sw.BlockTCP(netip.AddrPortFrom(prefix.Addr(), f.spec.APIServerPort), senders...)
 			}
 		}
+	}
+	return nil
+}
+
+// setEtcdFirewall drops new connections to etcd's ports on every node that an active fault selects. Like a
+// new rule in the Talos ingress firewall, it spares established connections.
+func (f *faultInjector) setEtcdFirewall(_ context.Context, a ActiveFault, on bool) error {
+	active := f.activeFaultsAfterChange(a, on)
+	var blocked []netip.AddrPort
+	for name, m := range f.machines {
+		selectsNode := func(b ActiveFault) bool { return b.Fault == faultEtcdPorts && (b.Node == "" || b.Node == name) }
+		if !slices.ContainsFunc(active, selectsNode) {
+			continue
+		}
+		for _, link := range m.layout.Links {
+			for _, prefix := range link.Addrs {
+				blocked = append(blocked, netip.AddrPortFrom(prefix.Addr(), constants.EtcdClientPort),
+					netip.AddrPortFrom(prefix.Addr(), constants.EtcdPeerPort))
+			}
+		}
+	}
+	for _, sw := range f.segments {
+		sw.BlockNewTCP(blocked...)
 	}
 	return nil
 }

@@ -97,10 +97,25 @@ func (s *Switch) BlockTCP(dst netip.AddrPort, ports ...string) {
 	s.blockedTCP[dst] = ports
 }
 
-// isBlockedTCP reports whether a frame that arrived on the port matches a BlockTCP filter. The caller must hold
-// mu.
+// BlockNewTCP emulates a stateful firewall by dropping the SYN segments for the destinations. It replaces the
+// destinations of the previous call.
+func (s *Switch) BlockNewTCP(dsts ...netip.AddrPort) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.blockedSYN = dsts
+}
+
+// isBlockedTCP reports whether a frame that arrived on the port matches a BlockTCP or BlockNewTCP filter. The
+// caller must hold mu.
 func (s *Switch) isBlockedTCP(port string, frame []byte) bool {
-	return len(s.blockedTCP) > 0 && slices.Contains(s.blockedTCP[parseTCPDestination(frame)], port)
+	if len(s.blockedTCP) == 0 && len(s.blockedSYN) == 0 {
+		return false
+	}
+	dst, flags := parseTCPDestination(frame)
+	if flags&flagSYN != 0 && slices.Contains(s.blockedSYN, dst) {
+		return true
+	}
+	return slices.Contains(s.blockedTCP[dst], port)
 }
 
 // Unplug disconnects every port with the given name, so that the host's interfaces lose carrier. It must be

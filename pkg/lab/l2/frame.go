@@ -86,21 +86,21 @@ func parseSYNACK(frame []byte) (from netip.AddrPort, ok bool) {
 	return netip.AddrPortFrom(addr, binary.BigEndian.Uint16(tcp)), true
 }
 
-// parseTCPDestination returns the destination of a TCP segment, or the zero value for any other frame. The
+// parseTCPDestination returns the destination and flags of a TCP segment, or zero values for any other frame. The
 // frame must have at least headerLen bytes.
-func parseTCPDestination(frame []byte) netip.AddrPort {
+func parseTCPDestination(frame []byte) (dst netip.AddrPort, flags byte) {
 	packet := frame[headerLen:]
 	switch binary.BigEndian.Uint16(frame[12:14]) {
 	case typeIPv4:
-		if _, tcp := parseIPv4TCP(packet); len(tcp) >= 4 {
-			return netip.AddrPortFrom(netip.AddrFrom4([4]byte(packet[16:20])), binary.BigEndian.Uint16(tcp[2:]))
+		if _, tcp := parseIPv4TCP(packet); len(tcp) >= 14 {
+			return netip.AddrPortFrom(netip.AddrFrom4([4]byte(packet[16:20])), binary.BigEndian.Uint16(tcp[2:])), tcp[13]
 		}
 	case typeIPv6:
-		if _, tcp := parseIPv6TCP(packet); len(tcp) >= 4 {
-			return netip.AddrPortFrom(netip.AddrFrom16([16]byte(packet[24:40])), binary.BigEndian.Uint16(tcp[2:]))
+		if _, tcp := parseIPv6TCP(packet); len(tcp) >= 14 {
+			return netip.AddrPortFrom(netip.AddrFrom16([16]byte(packet[24:40])), binary.BigEndian.Uint16(tcp[2:])), tcp[13]
 		}
 	}
-	return netip.AddrPort{}
+	return netip.AddrPort{}, 0
 }
 
 // parseIPv4TCP returns an IPv4 packet's source address and TCP segment. It returns zero values if the packet

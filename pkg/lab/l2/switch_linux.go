@@ -34,6 +34,8 @@ type Switch struct {
 	refused map[string][]netip.Addr // source addresses that port security blocks, by port name
 	// blockedTCP holds the ports whose TCP segments are dropped, by destination.
 	blockedTCP map[netip.AddrPort][]string
+	// blockedSYN holds the destinations to which new TCP connections are dropped.
+	blockedSYN []netip.AddrPort
 
 	learned sync.Map // forwarding table that maps each learned MAC to its *Port
 }
