@@ -81,6 +81,9 @@ func (o *Observer) KubeconfigHint(snap *cluster.Snapshot, purpose string) []stri
 	if i < 0 || o.Kube.HasKubeconfig() {
 		return nil
 	}
+	if !HasRole(o.Talosconfig, "os:admin") { // talosctl kubeconfig requires that role
+		return []string{"hint: to " + purpose + ", pass --kubeconfig"}
+	}
 	return []string{"hint: to " + purpose + ", fetch a kubeconfig:", "  $ talosctl -n " + snap.Nodes[i].Addr.String() + " kubeconfig"}
 }
 

@@ -75,11 +75,12 @@ var (
 // run is a Drill in progress.
 type run struct {
 	Drill
-	out    Outcome
-	before State // the cluster state before the fault
-	target cluster.Node
-	fault  Fault
-	power  *TrackedSwitch // the target's power controller; nil if the mode does not need one
+	out      Outcome
+	before   State // the cluster state before the fault
+	target   cluster.Node
+	fault    Fault
+	power    *TrackedSwitch // the target's power controller; nil if the mode does not need one
+	isManual bool           // the operator cuts and restores the power
 
 	observation Observation
 	vipProber   Prober // the prober in observation that measures the downtime
@@ -130,7 +131,7 @@ func (d Drill) Run(ctx context.Context) Outcome {
 		if r.inject(ctx, undoCtx) {
 			r.awaitFailover(undoCtx)
 		}
-		if r.out.Phase != Refused { // otherwise the fault was rejected
+		if r.out.Phase != Refused && r.out.Phase != Aborted { // otherwise the fault was rejected or withdrawn
 			r.recoverAndVerify(undoCtx)
 		}
 	}

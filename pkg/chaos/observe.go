@@ -14,6 +14,9 @@ import (
 // inject requests the fault and reports whether the request was accepted. If the request is rejected, no node
 // was disrupted and the drill ends as Refused.
 func (r *run) inject(ctx, undoCtx context.Context) (accepted bool) {
+	if r.isManual {
+		return r.awaitManualCut(ctx)
+	}
 	injecting, cancel := context.WithTimeout(undoCtx, injectTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)() // Ctrl-C cancels the pending request

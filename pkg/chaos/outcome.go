@@ -167,7 +167,9 @@ func (o Outcome) Doubt() string {
 // Hint returns the suggested next step after an unsuccessful drill, or "" if there is none.
 func (o Outcome) Hint() string {
 	var hinted interface{ Hint() string }
-	switch {
+	switch off, isOff := errors.AsType[*poweredOffError](o.Err); {
+	case isOff:
+		return off.Hint()
 	case o.Phase == NotRecovered && o.Mode.NeedsPower:
 		return o.Target + " may still be powered off. To restore power, run: vipctl recover"
 	case o.Phase == NotRecovered:

@@ -129,6 +129,10 @@ func (r *run) prepareFault(ctx context.Context) (err error) {
 	if err := r.enterPhase(Guarded, ""); err != nil {
 		return err
 	}
+	if r.Mode.CutsPower && r.World.IsManual != nil && r.World.IsManual(r.target) {
+		r.useOperator()
+		return nil
+	}
 	if r.Mode.NeedsPower {
 		power, err := r.World.Power(ctx, r.target)
 		if err != nil {
@@ -178,6 +182,20 @@ func (r *run) recheckCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.requireUnchanged(now); err != nil {
+		return err
+	}
+	if last, _ := r.lastResponse(r.target.Name); r.isManual && last.Result == "" {
+		return &RefusedError{Guard: GuardBaseline, Reason: "cannot detect a power cut, because " + r.target.Name + " does not respond to probes"}
+	}
+	if r.DryRun {
+		return errDryRun
+	}
+	return nil
+}
+
+// requireUnchanged updates r.before if the target is still safe to disrupt, and has the same role.
+func (r *run) requireUnchanged(now State) error {
 	switch err := r.World.Guard(now, r.target.Name); {
 	case err != nil:
 		return err
@@ -185,8 +203,6 @@ func (r *run) recheckCluster(ctx context.Context) error {
 		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s during the preflight checks", r.before.Owner, now.Owner), Remedy: "run the command again"}
 	case r.Leader != "" && now.Leader != r.before.Leader:
 		return &RefusedError{Guard: "leader", Reason: "the etcd leader changed during the preflight checks", Remedy: "run the command again"}
-	case r.DryRun:
-		return errDryRun
 	}
 	r.before = now
 	return nil

@@ -15,6 +15,19 @@ import (
 func (r *run) recoverAndVerify(undoCtx context.Context) {
 	recoveryCtx, cancel := context.WithTimeout(undoCtx, r.Recovery)
 	defer cancel()
+	if r.isManual {
+		_ = r.enterPhase(Recovering, "")
+		if err := r.awaitManualPowerOn(recoveryCtx); err != nil {
+			r.addError(err)
+			_ = r.enterPhase(NotRecovered, "")
+			return
+		}
+	}
+	r.revertFault(undoCtx, recoveryCtx)
+	r.awaitRecovery(undoCtx, recoveryCtx)
+}
+
+func (r *run) revertFault(undoCtx, recoveryCtx context.Context) {
 	if r.fault.Recover != nil && undoCtx.Err() == nil {
 		_ = r.enterPhase(Recovering, "Restoring power to "+r.target.Name)
 		if err := r.fault.Recover(recoveryCtx); err != nil {
@@ -24,6 +37,9 @@ func (r *run) recoverAndVerify(undoCtx context.Context) {
 			r.poweredOnAt = r.elapsed()
 		}
 	}
+}
+
+func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 	if undoCtx.Err() == nil {
 		_ = r.enterPhase(Verifying, "Waiting for the cluster to recover")
 	}

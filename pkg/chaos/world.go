@@ -11,7 +11,7 @@ import (
 )
 
 // World is the environment of a drill: the functions through which the drill queries the cluster, injects
-// faults and writes its journal. All fields are required.
+// faults and writes its journal. All fields but IsManual are required.
 type World struct {
 	VIP netip.Addr
 	// Start is the start time of the run. All timestamps of a drill are relative to Start.
@@ -29,6 +29,8 @@ type World struct {
 	// error if the node has no controller that could undo a power cut.
 	Talos func(cluster.Node) TalosAPI
 	Power func(context.Context, cluster.Node) (PowerSwitch, error)
+	// IsManual reports whether a person cuts and restores the node's power when the journal requests it.
+	IsManual func(cluster.Node) bool
 	// StandBy ensures that the fault is undone if this process exits or hangs. The drill calls release once
 	// the cluster has recovered, or if no fault was injected.
 	StandBy func(ctx context.Context, d Drill, before State, target cluster.Node) (release func(), err error)

@@ -185,7 +185,23 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 			if live != nil && slices.ContainsFunc(assessment.Snapshot.Nodes, requiresCredentials) {
 				doc.Hint = live.KubeconfigHint(assessment.Snapshot, "verify that the kube-apiservers are ready")
 			}
+			if live != nil && len(doc.Problems) > 0 {
+				deferToRunningDrill(doc, drillcmd.Running(ctx, live, assessment.Snapshot))
+			}
 			return doc, code, err // err is set if --save failed or every Talos node is unreachable
+		}
+	}
+}
+
+// deferToRunningDrill replaces the fixes while a drill or roll is running, because a repair would interfere with the run.
+// running identifies the run, and is nil if there is none.
+func deferToRunningDrill(doc *report.DoctorReport, running error) {
+	if running == nil {
+		return
+	}
+	for i := range doc.Problems {
+		if p := &doc.Problems[i]; p.Severity != string(checks.Note) {
+			p.Do, p.Commands = []string{"Check again later, because " + running.Error() + "."}, []string{}
 		}
 	}
 }

@@ -55,3 +55,10 @@ func CheckNoDrillRunning(ctx context.Context, client *kube.Client, snapshot *clu
 	}
 	return nil
 }
+
+// IsRunning reports whether the run that wrote an undo record still holds the lock on this host.
+func IsRunning(u runstate.Undo) bool {
+	_, err := hostlock.Check(hostLockName(u.Before, u.VIP))
+	busy, isBusy := errors.AsType[*hostlock.BusyError](err)
+	return isBusy && busy.Holder == u.Holder
+}

@@ -20,11 +20,12 @@ import (
 // Options are shared by every command that disrupts nodes.
 type Options struct {
 	chaos.Limits
-	DryRun   bool
-	Yes      bool
-	Accept   []string // IDs of the blockers to override
-	IsRoll   bool     // a roll covers all VIPs, and can start while they are down
-	Continue bool     // the roll resumes an earlier run
+	DryRun      bool
+	Yes         bool
+	Accept      []string // IDs of the blockers to override
+	IsRoll      bool     // a roll covers all VIPs, and can start while they are down
+	Continue    bool     // the roll resumes an earlier run
+	HasOperator bool     // a user at a terminal can cut the power of a node
 	// LeaseDuration is how long the command can still take a node down after its process has died. Other hosts must
 	// wait that long for the Kubernetes Lease.
 	LeaseDuration time.Duration

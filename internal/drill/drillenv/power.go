@@ -12,6 +12,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/power"
 )
 
+// IsManual reports whether the user cuts the power of the node, because the node has no power controller.
+func (e *Env) IsManual(node cluster.Node) bool {
+	return e.HasOperator && e.Settings.Nodes[node.Name].Power == nil
+}
+
 // openPowerController opens the node's power controller, and verifies that the controller can power that node
 // off and on again. The controller is stored in e.powerControllers, because the heartbeat to the power
 // restorer reports its pending cut.

@@ -112,7 +112,7 @@ func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.D
 				continue
 			}
 			possibleTargets = text.AppendUnique(possibleTargets, n.Name)
-			if d.Mode.NeedsPower {
+			if isManual := d.Mode.CutsPower && e.IsManual(n); d.Mode.NeedsPower && !isManual {
 				needPower = text.AppendUnique(needPower, n.Name)
 			}
 		}

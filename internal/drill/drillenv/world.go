@@ -35,6 +35,7 @@ func (e *Env) World(r Recorder) chaos.World {
 		Whole:      e.CheckRecovered,
 		MoveLeader: e.moveLeader,
 		Power:      e.openPowerController,
+		IsManual:   e.IsManual,
 		Look: func(ctx context.Context) (chaos.State, error) {
 			now, err := e.CollectState(ctx)
 			return now, cmp.Or(e.Lock.Renew(ctx), err) // a lost lock takes precedence: another drill may have caused err

@@ -93,7 +93,23 @@ func (r Recoverer) undo(ctx context.Context, run *runs.Run, u runstate.Undo) err
 	if err != nil {
 		return err
 	}
+	if mode, _ := chaos.ModeNamed(u.Mode); mode.CutsPower && controller == nil {
+		r.requestPowerOn(ctx, env)
+	}
 	return r.recoverDrill(ctx, env, run, u, controller)
+}
+
+// requestPowerOn names the nodes that a manual drill may have left off. The user may have unplugged the wrong node.
+func (r Recoverer) requestPowerOn(ctx context.Context, env *drillenv.Env) {
+	now, err := env.Collect(ctx)
+	if err != nil {
+		return // recoverDrill reports the error
+	}
+	for _, n := range now.Snapshot.Each() {
+		if !n.Reachable.Known() {
+			r.Logf("%s is unreachable. If it is still off, restore its power now.", n.Name)
+		}
+	}
 }
 
 // undoFromJournal reconstructs the undo record of a fault that only the journal has. The current state of the cluster

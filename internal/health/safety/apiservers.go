@@ -72,7 +72,7 @@ func (p *Policy) checkAPIServersSeenServing(reported []string) []Blocker {
 			continue
 		}
 		b := uncertainBlocker(kubernetes.APIServerID, "the kube-apiserver on %s has not reported that it is ready", n.Name)
-		blockers = append(blockers, b.causedBy(n.Name).WithFix(`retry in 30s, or run "talosctl kubeconfig" so that vipctl can query /readyz`))
+		blockers = append(blockers, b.causedBy(n.Name).WithFix("retry in 30s, or pass --kubeconfig so that vipctl can query /readyz"))
 	}
 	return blockers
 }

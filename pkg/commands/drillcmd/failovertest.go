@@ -47,7 +47,7 @@ func newFailoverTestCommand(f *factory.Factory, runF func(context.Context, *fail
 		fmt.Fprintf(&modes, "  %-10s  %s\n", m.Name, wrap.Text(m.Does, 80, 14))
 	}
 	cmd := &cobra.Command{
-		Use:        "failover-test --mode MODE[,MODE...]",
+		Use:        "failover-test [--mode MODE[,MODE...]]",
 		Short:      "Trigger a failover and measure the downtime",
 		SuggestFor: []string{"drill"},
 		Long: `failover-test runs a drill: it disrupts the VIP owner, measures how long the
@@ -62,19 +62,28 @@ Before the fault, Ctrl-C exits without disrupting a node. After the fault, the
 first Ctrl-C reverts the fault and waits for the cluster to recover. A second
 Ctrl-C exits immediately.
 
-The shutdown and hard modes require a power controller for the node in the
-config file. If vipctl crashes, a background process powers the node back on.
-See docs/drills.md for the other safeguards.`,
+The shutdown and hard modes use the node's power controller in the config file.
+If vipctl crashes, a background process powers the node back on. Without a
+controller, the hard mode tells you when to cut and restore the power, which
+requires a terminal and no --yes. See docs/drills.md for the other safeguards.`,
 		Example: `  # Try it in a local lab, without a cluster
   vipctl lab run --lease-ttl 5s -- vipctl failover-test -m graceful,hard --yes
 
-  # Preview a drill
-  vipctl failover-test --mode graceful --dry-run
+  # Preview a graceful drill
+  vipctl failover-test --dry-run
+
+  # Compare a reboot with a power cut
+  vipctl failover-test --mode graceful,hard
 
   # Cut power three times, and fail if any downtime exceeds 65s
   vipctl failover-test --mode hard --rounds 3 --max-outage 65s`,
 		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			opts.HasOperator = f.Streams.Interactive && !opts.Yes
+			showsPlanFirst := !opts.Yes && (f.Streams.Interactive || opts.DryRun)
+			if showsPlanFirst && !cmd.Flags().Changed("mode") {
+				opts.ModeNames = []string{"graceful"}
+			}
 			if err := cmp.Or(opts.validateAndDerive(), factory.RejectEmpty(cmd.Flags(), nonEmptyFlags...)); err != nil {
 				return err
 			}
@@ -85,13 +94,13 @@ See docs/drills.md for the other safeguards.`,
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringSliceVarP(&opts.ModeNames, "mode", "m", nil, "modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", "))
+	fs.StringSliceVarP(&opts.ModeNames, "mode", "m", nil, "modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", ")+" (default: graceful, but required with --yes)")
 	fs.IntVar(&opts.Rounds, "rounds", 1, "number of times to run each mode")
 	fs.DurationVar(&opts.Interval, "interval", 20*time.Millisecond, "interval between probes")
 	fs.DurationVar(&opts.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each TCP probe")
 	fs.DurationVar(&opts.Baseline, "baseline", 5*time.Second, "how long the VIP must be reachable before the fault")
 	fs.DurationVar(&opts.Settle, "settle", 15*time.Second, "how long the VIP must stay reachable after the last outage. Use 50s to wait until idle watches recover")
-	fs.DurationVar(&opts.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again")
+	fs.DurationVar(&opts.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again, and for a manual power cut")
 	fs.DurationVar(&opts.Recovery, "recovery-timeout", 30*time.Minute, "how long to wait for the cluster to recover")
 	fs.StringSliceVar(&opts.MaxOutages, "max-outage", nil, "maximum allowed downtime, as DURATION for all modes or MODE=DURATION for one mode (default: the objectives in the config file, if any)")
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks without injecting a fault")
@@ -234,7 +243,12 @@ func (d *session) confirmDrills(ctx context.Context, drills []chaos.Drill) error
 	if !d.Yes && !d.DryRun {
 		drills[0].Confirmed = target.Name
 	}
-	return d.confirmPlan(ctx, target.Name, report.Plan(d.doc.VIP, d.initial, drills), accepted)
+	plan := report.Plan(d.doc.VIP, d.initial, drills)
+	cutsPower := slices.ContainsFunc(drills, func(drill chaos.Drill) bool { return drill.Mode.CutsPower })
+	if cutsPower && slices.ContainsFunc(d.initial.Snapshot.Nodes, d.IsManual) {
+		plan = append(plan, "You cut and restore the power of a node that has no power controller. Wait until vipctl tells you to.")
+	}
+	return d.confirmPlan(ctx, target.Name, plan, accepted)
 }
 
 // coolDown prints the remaining cooldown and waits until the next drill may start.

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -42,6 +43,10 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 			what = "power cycle of " + u.Target
 		} else if run.Roll(&roll) == nil {
 			what = "roll"
+		}
+		if clusterlock.IsRunning(u) {
+			streams.Errorf("warning: a %s%s is running. Its target is %s.", what, of, u.Target)
+			continue
 		}
 		if len(roll.Left) > 0 {
 			next = append(next, "Or, to also process the remaining nodes:", "$ vipctl roll --continue "+text.ShellQuote(run.ID))

@@ -78,7 +78,7 @@ var (
 const endpointLoss = "Clients of {endpoint} fail. The Kubernetes API is still available at {working}."
 
 var (
-	fetchKubeconfig    = []string{"Fetch a new kubeconfig:", "$ talosctl -n {other} kubeconfig"}
+	fetchKubeconfig    = []string{"With the os:admin role, fetch a new kubeconfig:", "$ talosctl -n {other} kubeconfig"}
 	pointEndpointAtVIP = []string{"Set {endpointSetting} to https://{server}:", diagnosis.EditAllConfigs}
 )
 
