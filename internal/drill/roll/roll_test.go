@@ -228,6 +228,18 @@ func TestRollStopsAtTheFirstBrokenNode(t *testing.T) {
 			command: patch, effect: causes(func(i int) snap.Change { return podCrashLooping(i, schedulerPod) }),
 			want: down, wantActed: "cp-2", wantErr: "kube-scheduler",
 		},
+		"kube-scheduler is only in its backoff": {
+			command: patch,
+			effect: func(c *simulation, i int) error {
+				c.patchAPIServer(i, 0)
+				ended := cluster.ContainerEnd{Reason: "Error", ExitCode: 1, StartedAt: time.Now().Add(20 * time.Second)}
+				c.during(25*time.Second, 3*time.Minute, editPod(i, schedulerPod, func(p *cluster.StaticPod) {
+					p.Status = cluster.APIServerPod{Phase: "Running", Restarts: 5, Ended: ended}
+				}))
+				return nil
+			},
+			want: chaos.ResultPass, wantActed: allNodes,
+		},
 		"accepted node is unchanged": {
 			setUp: stuckExtension, accept: []string{"nodes-ready"},
 			want: chaos.ResultPass, wantActed: allNodes, wantCaveat: "ext-nut",

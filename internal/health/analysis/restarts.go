@@ -35,12 +35,14 @@ func (s *Nodes) CrashLoopingComponent(n *cluster.Node) string {
 		}
 	}
 	for _, pod := range n.StaticPods.Value {
-		// The restart count survives a reboot. The other pods exit whenever the kube-apiserver is down.
+		// The restart count survives a reboot.
 		ended := pod.Status.Ended
 		hasCrashed := ended.ExitCode != 0 && ended.StartedAt.After(n.Kernel.Value.BootedAt) && pod.Status.Restarts > 1
 		isDown := !s.APIServers.IsServing(n)
 		if pod.Name != "kube-apiserver" {
-			isDown = s.APIServers.IsServing(n) && !pod.Status.Ready
+			// The other pods exit while the kube-apiserver restarts, and their backoff can outlast that restart by minutes.
+			hadAPIServer := n.StaticPod.Value.Ready && ended.StartedAt.After(n.StaticPod.Value.StartedAt.Add(apiServerStartup))
+			isDown = hadAPIServer && s.APIServers.IsServing(n) && !pod.Status.Ready
 		}
 		if hasCrashed && isDown && !IsPodOutdated(pod) {
 			return pod.Name
