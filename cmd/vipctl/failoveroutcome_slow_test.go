@@ -97,7 +97,7 @@ func hadReleasedVIP(events []truth.Event, node string, at time.Duration) bool {
 // The ways in which fast failover can misbehave.
 const (
 	downtimeOverLimit   = "the API downtime exceeded the limit of the scenario"
-	forbiddenRelapse    = "the API was down again after recovering"
+	relapseOverLimit    = "the second API outage exceeded the limit of the scenario"
 	downtimeIncreased   = "fast failover increased the API downtime"
 	relapseIncreased    = "fast failover caused a second API outage"
 	tooManyMoves        = "the VIP changed owners too often"
@@ -109,8 +109,8 @@ func (s failoverScenario) checkLimits(fast failoverOutcome) (violations []string
 	if s.maxDowntime > 0 && fast.downtime > s.maxDowntime {
 		violations = append(violations, downtimeOverLimit)
 	}
-	if s.forbidsRelapse && fast.relapse > 0 {
-		violations = append(violations, forbiddenRelapse)
+	if s.maxRelapse > 0 && fast.relapse > s.maxRelapse {
+		violations = append(violations, relapseOverLimit)
 	}
 	return violations
 }
@@ -248,10 +248,10 @@ func TestFailoverViolations(t *testing.T) {
 			want: []string{relapseIncreased},
 		},
 		{
-			name:     "scenario forbids any relapse",
-			scenario: failoverScenario{forbidsRelapse: true},
-			fast:     failoverOutcome{relapse: vipProbeInterval},
-			want:     []string{forbiddenRelapse},
+			name:     "relapse exceeds the limit of the scenario",
+			scenario: failoverScenario{maxRelapse: time.Second},
+			fast:     failoverOutcome{relapse: time.Second + vipProbeInterval},
+			want:     []string{relapseOverLimit},
 		},
 		{name: "two moves", fast: failoverOutcome{owners: twoMoves}},
 		{name: "three moves", fast: failoverOutcome{owners: threeMoves}, want: []string{tooManyMoves}},

@@ -48,8 +48,8 @@ type failoverScenario struct {
 	maxDowntime time.Duration
 	// maxMoves, if set, replaces the usual limit on the changes of owner.
 	maxMoves int
-	// forbidsRelapse is true if any second outage fails the test.
-	forbidsRelapse bool
+	// maxRelapse, if set, limits the API downtime after the first recovery.
+	maxRelapse time.Duration
 }
 
 // failoverSetup selects the components that perform fast failover.
@@ -90,6 +90,9 @@ const maxCrashDowntime = 5 * time.Second
 // maxRestartDowntime is the longest acceptable downtime after a kube-apiserver has stopped.
 const maxRestartDowntime = 2 * time.Second
 
+// maxTwoNICRelapse is the limit that docs/failover.md states for a second outage with two interfaces.
+const maxTwoNICRelapse = 1500 * time.Millisecond
+
 var restartOnce = map[string]string{"once": "true"}
 
 // failoverRegressions lists scenarios in which fast failover is prone to miss a failure or to revoke a lease
@@ -104,13 +107,13 @@ var failoverRegressions = []failoverScenario{
 		name:    "owner with two NICs is partitioned for 5s",
 		cluster: twoNICCluster, setup: byAgents,
 		fault: "partition", hold: 5 * time.Second,
-		forbidsRelapse: true,
+		maxRelapse: maxTwoNICRelapse,
 	},
 	{
 		name:    "owner with two NICs is partitioned for 20s",
 		cluster: twoNICCluster, setup: byAgents,
 		fault: "partition", hold: 20 * time.Second,
-		forbidsRelapse: true,
+		maxRelapse: maxTwoNICRelapse,
 	},
 	{
 		name:    "owner with two NICs is partitioned for 70s",

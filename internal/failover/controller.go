@@ -22,7 +22,7 @@ const (
 	// millisecond.
 	failureThreshold = 200 * time.Millisecond
 	// notServingThreshold is how long a kube-apiserver may be slow, hung or unready. A move would break the
-	// connections that it still has. A kube-apiserver that refuses connections has none, and gets failureThreshold.
+	// connections that it still has. A kube-apiserver that refuses connections is terminating, and gets failureThreshold.
 	notServingThreshold = 10 * time.Second
 	// apiServerRecoveryTimeout is how long a kube-apiserver may take to serve again after its etcd member has
 	// recovered. The agent evaluates a kube-apiserver by its endpoint entry in etcd, which is renewed every
@@ -45,10 +45,6 @@ const (
 	maxPartitionedOwnership = 62 * time.Second
 	// staleOwnerWindow is how long after losing the VIP a former owner can still attract its traffic.
 	staleOwnerWindow = 90 * time.Second
-	// moveCooldown is the minimum time between two moves of a VIP away from the same node for not serving the
-	// Kubernetes API. It keeps crash-looping nodes from passing the VIP in circles. It ends early once the node
-	// has served for stablePeriod, and does not apply while a standby node has.
-	moveCooldown, stablePeriod = 10 * time.Minute, 30 * time.Second
 	// maxObservationGap is the longest gap between two reads of the election across which a change of owner
 	// is still attributed to the previous owner being unreachable.
 	maxObservationGap = 10 * time.Second
@@ -179,6 +175,8 @@ type Controller struct {
 	observedAt time.Time               // when the election was last read
 	history    map[string]*nodeHistory // by hostname
 	eviction   eviction                // the latest decision against an unreachable owner
+	// wasOwnerFailing is true if the owner was not ready at the last read. An overloaded node recovers as soon as the VIP leaves.
+	wasOwnerFailing bool
 }
 
 // eviction is a decision to revoke the lease of an unreachable owner. The revocation itself may fail.
@@ -194,7 +192,7 @@ type nodeHistory struct {
 	// earlier monitor process moved the VIP, and is reset once the node can no longer have the address.
 	unreachableAt  time.Duration
 	reconnectedAt  time.Duration // when the node became reachable again, or 0 while it is unreachable
-	notServingAt   time.Duration // when the node lost the VIP while it was reachable but not serving
+	moves          moveHistory
 	etcdHungAt     time.Duration // when the node last owned the VIP with etcd unresponsive for several seconds
 	restartedLease string        // the VIP owner's lease at the time of the node's last kubelet restart
 	restartedAt    time.Duration // when the kubelet was last restarted
@@ -239,11 +237,10 @@ func (ctl *Controller) Decide(s Observation) Decision {
 	}
 	ctl.trackOwner(s)
 	for _, c := range s.Queue {
-		if p := ctl.historyOf(c.Hostname); s.isStable(c) && s.Now-p.notServingAt >= stablePeriod {
-			p.notServingAt = 0
-		}
+		ctl.historyOf(c.Hostname).moves.update(s, c)
 	}
 	owner := s.node(s.Queue[0].Hostname)
+	ctl.wasOwnerFailing = owner != nil && owner.Ready.FailingSince > 0
 	if isHealthy || (owner != nil && owner.TCP.IsUp()) { // a former owner can also make the VIP unreachable
 		if decision := ctl.handleFormerOwner(s); isHealthy || decision.Fault != "" {
 			return decision
@@ -296,8 +293,8 @@ func (ctl *Controller) trackOwner(s Observation) {
 		ctl.RecordLostOwner(last.Name, last.TCP.FailingSince)
 	case wasEvicted && !missedUpdates: // the node reconnected between the revocation and this read
 		ctl.RecordLostOwner(last.Name, ctl.eviction.unreachableAt)
-	case last.Ready.FailingSince > 0, wasRefusing:
-		ctl.historyOf(last.Name).notServingAt = s.Now
+	case last.Ready.FailingSince > 0, wasRefusing, ctl.wasOwnerFailing:
+		ctl.historyOf(last.Name).moves.record(s.Now)
 	default:
 		ctl.forgetReconnectedOwners(s)
 	}
@@ -352,8 +349,8 @@ func (ctl *Controller) decideForNotServingOwner(s Observation, owner *Node, isDo
 	switch {
 	case owner.Ready.FailingFor() < notServingThreshold && !ctl.hasAPIServerStopped(s, owner):
 		return noAction("kube-apiserver on %s recently responded on the node's own IP address", owner.Name)
-	case p.notServingAt > 0 && s.Now-p.notServingAt < moveCooldown && !slices.ContainsFunc(standbyCandidates(s.Queue), s.isStable):
-		return noAction("the VIP was moved away from %s in the last 10m, and no standby node has been serving for 30s", owner.Name)
+	case !p.moves.allowsMove(s, ctl.hasAPIServerStopped(s, owner)):
+		return noAction("the VIP was already moved away from %s in the last 10m", owner.Name)
 	case hasJustRecovered && p.restartedLease != lease:
 		return noAction("etcd on %s has just recovered, and kube-apiserver may need a few more seconds", owner.Name)
 	case owner.Etcd.IsUp(), p.restartedLease == lease && hasReleased:
@@ -483,12 +480,6 @@ func (s *Observation) isAnyReady(waiting []cluster.Candidate) bool {
 		n := s.node(c.Hostname)
 		return n != nil && n.TCP.IsUp() && n.Ready.LastSuccess > 0 && s.Now-n.Ready.LastSuccess <= readyMaxAge
 	})
-}
-
-// isStable reports whether a candidate has passed all readiness probes of the last stablePeriod.
-func (s *Observation) isStable(c cluster.Candidate) bool {
-	n := s.node(c.Hostname)
-	return n != nil && n.TCP.IsUp() && n.Ready.IsUp() && s.Now-n.Ready.LastFailure >= stablePeriod
 }
 
 // revocationDecision returns a decision to revoke the owner's lease.

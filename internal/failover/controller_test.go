@@ -590,7 +590,8 @@ func TestDecideOverTime(t *testing.T) {
 				},
 				want: wait,
 			},
-			{after: 90 * time.Second, want: revoke("cp-1", "a2")}, // cp-2 has become stable
+			{after: 90 * time.Second, want: wait}, // cp-2 has become stable, but may fail again as the owner
+			{after: 601 * time.Second, want: revoke("cp-1", "a2")},
 		},
 		"owner hangs and cannot release the VIP": {
 			{

@@ -137,7 +137,7 @@ func TestCooldownAfterAnotherControllerMovedTheVIP(t *testing.T) {
 	ctl.Decide(s)
 	s.Listening, s.Queue = failing, newQueue("cp-2/b1 cp-3/c1 cp-1/a2") // no readiness probe has failed yet
 	ctl.Decide(s)
-	if got := ctl.historyOf("cp-1").notServingAt; got != now {
+	if got := ctl.historyOf("cp-1").moves.times; !slices.Equal(got, []time.Duration{now}) {
 		t.Errorf("the cooldown of cp-1 began at %v; want %v", got, now)
 	}
 }

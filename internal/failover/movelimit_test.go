@@ -1,0 +1,137 @@
+package failover
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// serverState is the state of a kube-apiserver.
+type serverState int
+
+const (
+	serverReady serverState = iota
+	serverUnready
+	serverStopped
+)
+
+// simulatedMove is a move of the VIP away from a running node.
+type simulatedMove struct {
+	from  string
+	at    time.Duration
+	state serverState
+}
+
+// simulateMoves probes a cluster for half an hour. One controller runs on each node, and the controller that acts changes
+// every minute, like the etcd leader. stateOf receives the time for which the node has owned the VIP, or 0.
+func simulateMoves(size int, stateOf func(node int, elapsed, ownedFor time.Duration) serverState) (moves []simulatedMove) {
+	const tick = 500 * time.Millisecond
+	s, controllers := newHealthyObservation(), make([]Controller, size)
+	s.Queue = newQueue("cp-1/a1 cp-2/b1 cp-3/c1 cp-4/d1 cp-5/e1")[:size]
+	for _, c := range s.Queue[len(s.Nodes):] {
+		s.Nodes = append(s.Nodes, Node{Name: c.Hostname, TCP: succeeding, Etcd: succeeding})
+	}
+	var ownedFor time.Duration
+	for elapsed := time.Duration(0); elapsed < 30*time.Minute; elapsed += tick {
+		s.Now, s.Time, ownedFor = s.Now+tick, s.Time.Add(tick), ownedFor+tick
+		var ofOwner serverState
+		for i := range s.Nodes {
+			n, state := &s.Nodes[i], stateOf(i, elapsed, 0)
+			if n.Name == s.Queue[0].Hostname {
+				state = stateOf(i, elapsed, ownedFor)
+				ofOwner = state
+			}
+			n.Ready.Add(s.Now, state == serverReady)
+			if state == serverStopped {
+				n.APIServerRefusedAt = s.Now
+			}
+		}
+		s.Ready.Add(s.Now, ofOwner == serverReady)
+		s.Listening.Add(s.Now, ofOwner != serverStopped)
+		var decisions []Decision
+		for i := range controllers {
+			decisions = append(decisions, controllers[i].Decide(s))
+		}
+		if leader := int(elapsed/time.Minute) % size; decisions[leader].Lease != "" {
+			moves = append(moves, simulatedMove{from: s.Queue[0].Hostname, at: elapsed, state: ofOwner})
+			s.Queue, ownedFor = slices.Concat(s.Queue[1:], []cluster.Candidate{s.Queue[0]}), 0
+		}
+	}
+	return moves
+}
+
+// Within 10 minutes, the VIP leaves a running node at most three times, and more than once only if kube-apiserver has stopped.
+func TestMovesAreBounded(t *testing.T) {
+	for seed := range uint64(60) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		size := 3 + 2*random.IntN(2)
+		// Clients overload each owner after a while. Servers also fail at random, for one period at a time.
+		overloadAfter, overloaded := time.Duration(1+random.IntN(60))*time.Second, serverState(1+random.IntN(2))
+		period, odds := time.Duration(1+random.IntN(40))*time.Second, 3+random.IntN(100)
+		moves := simulateMoves(size, func(node int, elapsed, ownedFor time.Duration) serverState {
+			if ownedFor > overloadAfter {
+				return overloaded
+			}
+			if state := serverState(rand.New(rand.NewPCG(seed<<8+uint64(node), uint64(elapsed/period))).IntN(odds)); state <= serverStopped {
+				return state
+			}
+			return serverReady
+		})
+		if len(moves) < size {
+			t.Errorf("seed %d: %d moves; want at least one for each node", seed, len(moves))
+		}
+		for i, move := range moves {
+			recent := slices.DeleteFunc(slices.Clone(moves[:i]), func(earlier simulatedMove) bool {
+				return earlier.from != move.from || move.at-earlier.at >= 10*time.Minute
+			})
+			if len(recent) >= 3 || (len(recent) > 0 && move.state != serverStopped) {
+				t.Fatalf("seed %d: %+v follows %+v", seed, move, recent)
+			}
+		}
+	}
+}
+
+// In the worst order, each restart affects the VIP owner.
+func TestThreeUpgradesInARowStayFast(t *testing.T) {
+	const start, turn, restart = time.Minute, 45 * time.Second, 42 * time.Second
+	for _, size := range []int{3, 5} {
+		moves := simulateMoves(size, func(node int, elapsed, _ time.Duration) serverState {
+			nth := int((elapsed - start) / turn)
+			if elapsed >= start && nth < 3*size && nth%size == node && (elapsed-start)%turn < restart {
+				return serverStopped
+			}
+			return serverReady
+		})
+		isSlow := func(m simulatedMove) bool { return (m.at-start)%turn > time.Second }
+		if len(moves) != 3*size || slices.ContainsFunc(moves, isSlow) {
+			t.Errorf("%d nodes: moves = %+v; want one within a second of each restart", size, moves)
+		}
+	}
+}
+
+func TestFastMoveRequiresRefusalsOfThisOwner(t *testing.T) {
+	for name, tt := range map[string]struct {
+		ownedFor  time.Duration
+		neverOpen bool
+		want      action
+	}{
+		"the owner's port has closed":            {ownedFor: time.Second, want: revoke("cp-1", "a1")},
+		"the port was never open":                {ownedFor: time.Second, neverOpen: true, want: wait},
+		"the refusals began before the handover": {ownedFor: 100 * time.Millisecond, want: wait},
+	} {
+		s, ctl := newHealthyObservation(), Controller{}
+		s.Now -= tt.ownedFor
+		ctl.Decide(s)
+		s.Now, s.Listening = now, failing
+		s.Nodes[0].Ready, s.Nodes[0].APIServerRefusedAt = failing, now
+		if tt.neverOpen {
+			s.Listening.LastSuccess = 0
+		}
+		if got := actionOf(ctl.Decide(s)); got != tt.want {
+			t.Errorf("%s: %+v; want %+v", name, got, tt.want)
+		}
+	}
+}
