@@ -36,12 +36,9 @@ type recoveryClaim struct {
 
 func (d decision) lastInvocation() invocation { return d.invocations[len(d.invocations)-1] }
 
-const exitRefused = 4
-
 var (
-	blockerPattern    = regexp.MustCompile(`([a-z-]+) \((?:not )?overridable\): `)
-	warningPattern    = regexp.MustCompile(`warning: ([a-z-]+): `)
-	suggestionPattern = regexp.MustCompile(`add --accept ([a-z,-]+)`)
+	blockerPattern = regexp.MustCompile(`([a-z-]+) \((?:not )?overridable\): `)
+	warningPattern = regexp.MustCompile(`warning: ([a-z-]+): `)
 )
 
 // predictedTiming provides the documented downtime for the commands that print no prediction.

@@ -3,8 +3,6 @@
 package main
 
 import (
-	"context"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,7 +11,6 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/lab"
-	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
@@ -43,8 +40,9 @@ type injection struct {
 // newHistoryLab starts a healthy lab with the etcd leader that the history requires.
 func newHistoryLab(t *testing.T, h history) *historyLab {
 	t.Helper()
+	spec := lab.Spec{LeaseTTL: historyLeaseTTL, BootTime: h.bootTime(), APIServerStartTime: h.apiServerStartTime}
 	l := &historyLab{
-		testLab:  startLabFor(t, h),
+		testLab:  newLabFromSpec(t, spec),
 		history:  h,
 		bin:      withTalosctl(t),
 		nodes:    map[role]string{},
@@ -72,26 +70,6 @@ func newHistoryLab(t *testing.T, h history) *historyLab {
 	l.moveEtcdLeader(l.nodes[h.leader])
 	l.healthySince = truth.Now()
 	return l
-}
-
-// startLabFor is like newLab, whose flags cannot set the kube-apiserver start time.
-func startLabFor(t *testing.T, h history) *testLab {
-	t.Helper()
-	labtest.RequireLab(t)
-	spec := lab.Spec{
-		Name:     fmt.Sprintf("test-%d-%d", os.Getpid(), labs.Add(1)),
-		LeaseTTL: historyLeaseTTL, BootTime: h.bootTime(), APIServerStartTime: h.apiServerStartTime,
-	}
-	started, err := lab.Up(t.Context(), spec.Default(), lab.Options{Bound: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := started.Down(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	return &testLab{t: t, Lab: started}
 }
 
 func (l *historyLab) pathVariable() string { return "PATH=" + l.bin + ":" + os.Getenv("PATH") }
