@@ -109,10 +109,10 @@ func TestRoll(t *testing.T) {
 		disruption  func(*testLab, *run)
 	}{
 		{"a command that returns early", "vipctl roll --all --yes -- talosctl -n {} reboot", 0, "", nil},
-		{"another node fails after the first one", "vipctl roll --all --yes --node-timeout 1m", 3, "STOPPED", func(lab *testLab, r *run) {
+		{"a later node becomes unsafe to reboot", "vipctl roll --all --yes --node-timeout 1m", 3, "STOPPED", func(lab *testLab, r *run) {
 			owner, _, _ := lab.roles()
-			r.waitForStderr("was reachable again after") // the next node reboots at least 5s later
-			lab.fault("inject", "power-off", owner)
+			r.waitForStderr("Rebooting ")
+			lab.fault("inject", "no-time-server", owner)
 		}},
 		{"a node does not recover", "vipctl roll --all --yes --node-timeout 10s", 5, "vipctl roll --continue", func(lab *testLab, r *run) {
 			_, since := lab.rebootOrder(0)
@@ -139,8 +139,9 @@ func TestRoll(t *testing.T) {
 		{"a command fails", `vipctl roll --all --yes -- sh -c 'echo no room
 			test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exit 9'`,
 			3, "exit status 9: no room", nil},
-		{"Ctrl-C between two nodes", "exec vipctl roll --all --yes -o json", 130, "error: interrupted after cp-", func(_ *testLab, r *run) {
-			r.waitForStderr("was reachable again after") // the next node reboots at least 5s later
+		{"Ctrl-C stops after the current node", "exec vipctl roll --all --yes -o json", 130, "error: interrupted after cp-", func(lab *testLab, r *run) {
+			_, since := lab.rebootOrder(0)
+			lab.waitForReboot(since)
 			r.signal(syscall.SIGINT)
 		}},
 		{"the change window is too short", `vipctl roll --all --yes --until "$(date -u -d '1 minute' +%FT%TZ)"`, 3, "vipctl roll --continue", nil},
