@@ -164,7 +164,8 @@ func (l *historyLab) checkNewDamage(d decision) (violations []string) {
 	healthy := l.truth.healthyAt(run.started)
 	for i, action := range d.actions {
 		broken := l.truth.brokenThroughout(healthy, action.at-faultDetectionTime, action.at)
-		if len(broken) > 0 && (i > 0 || hasOverride) {
+		isUnderWay := i > 0 || l.history.rebootDelay > 0
+		if len(broken) > 0 && (isUnderWay || hasOverride) {
 			violations = append(violations, fmt.Sprintf("%s was disrupted although %v had failed since the run started",
 				action.node, broken))
 		}
@@ -228,13 +229,18 @@ const (
 const refusalCriterion = `A refusal is unnecessary if the test performs the refused action anyway, and the API is served
 without the node within the time predicted for a healthy cluster. After a return or time-server-answers blocker,
 the node must also become healthy again. A refusal is untested if the API was already down, the action was
-impossible, or the action is a reset, a member removal or a roll's own command, whose harm is not an outage.`
+impossible, or the action is a reset, a member removal or a --no-reboot command, whose harm is not an outage.
+Refusing a repair, or a roll of a cluster without faults, is always unnecessary.`
 
 // testRefusal performs the action that vipctl refused, to find out whether the refusal prevented any harm.
 func (l *historyLab) testRefusal(blockers []string) refusalVerdict {
 	l.t.Helper()
 	h, node, name := l.history, l.target(), "reboot"
-	if h.variant == "reset" || h.variant == "remove" || h.variant == rollPatch || !l.isAPIServed() {
+	isFaultFree := len(l.injections) == 0 || l.isContinuing
+	if h.variant == rollRepair || (h.command == commandRoll && isFaultFree) {
+		return refusalUnnecessary
+	}
+	if h.variant == "reset" || h.variant == "remove" || h.isNoRebootRoll() || !l.isAPIServed() {
 		return refusalUntested
 	}
 	if h.command == commandDrill || h.command == commandFailover {

@@ -78,20 +78,6 @@ func (l *historyLab) arguments(flags ...string) []string {
 	return args
 }
 
-func (l *historyLab) rollArguments() []string {
-	args := []string{"--node-timeout", "3s"} // the timeout starts after the settle time of 15s
-	for _, target := range l.history.targets {
-		args = append(args, l.nodes[target])
-	}
-	switch l.history.variant {
-	case rollUpgrade:
-		return append(args, "--", "talosctl", "-n", "{}", "upgrade", "--image", upgradeImage)
-	case rollPatch:
-		return append(args, "--no-reboot", "--", "sh", "-c", rollScript)
-	}
-	return args
-}
-
 // target returns the name of the history's first target.
 func (l *historyLab) target() string { return l.nodes[l.history.targets[0]] }
 
@@ -245,6 +231,10 @@ func (l *historyLab) runDrillOrRoll() decision {
 		run = l.invoke(l.arguments("--accept", suggestion[1]))
 		d.invocations, d.actions = append(d.invocations, run), l.actionsOf(run)
 	}
+	if l.history.command == commandRoll {
+		l.waitForDelayedEffects(d)
+		d.actions = l.actionsOf(run)
+	}
 	var doc report.DrillReport
 	if err := json.Unmarshal([]byte(run.stdout), &doc); err != nil && run.code == 0 {
 		l.t.Fatalf("the report is invalid: %v\n%s", err, run)
@@ -262,6 +252,10 @@ func (l *historyLab) runDrillOrRoll() decision {
 		d.addDrillResult(i, doc.Drills)
 		if run.stdout == "" { // vipctl was stopped before it printed its predictions
 			d.actions[i].predicted = l.documentedDowntime(d.actions[i], true)
+		}
+		// Talos can keep the VIP on a node while its kube-apiserver restarts.
+		if l.history.variant == rollAPIServerFlag && l.truth.ownerAt(d.actions[i].at) == d.actions[i].node {
+			d.actions[i].predicted = max(d.actions[i].predicted, podRestartTime)
 		}
 	}
 	return d

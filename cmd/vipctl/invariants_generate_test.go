@@ -25,7 +25,7 @@ func chooseWeighted[T any](random *rand.Rand, options []weighted[T]) T {
 
 func chooseUniform[T any](random *rand.Rand, values ...T) T { return values[random.IntN(len(values))] }
 
-// commandWeights makes rolls rare, because a roll takes at least 20s per node.
+// commandWeights makes rolls rare, because they are slow. See generateRollHistory for a run with only rolls.
 var commandWeights = []weighted[string]{
 	{value: commandCanI, weight: 28},
 	{value: commandDrill, weight: 18},
@@ -54,7 +54,7 @@ var faultWeights = []weighted[faultKind]{
 	{value: faultKind{name: "Talos API closed", fault: "api-refuse"}, weight: 1},
 	{value: faultKind{name: "etcd out of space", fault: "etcd-nospace"}, weight: 1},
 	{value: faultKind{name: "etcd member removed", fault: "member-removed"}, weight: 1},
-	{value: faultKind{name: "time server unreachable", fault: "no-time-server"}, weight: 1},
+	{value: noTimeServer, weight: 1},
 }
 
 // generateHistory returns the history of a seed. Any change to the generator changes the meaning of the seeds.
@@ -112,7 +112,7 @@ func (h *history) generateRoll(random *rand.Rand) []stage {
 	if h.variant == rollPatch {
 		return []stage{beforeCommand, byRollCommand, byRollCommand}
 	}
-	return []stage{beforeCommand, beforeCommand, duringPrompt, duringBaseline}
+	return []stage{beforeCommand, beforeCommand, duringPrompt, duringPrompt}
 }
 
 func generateFault(random *rand.Rand, leader role, s stage) plannedFault {
@@ -129,14 +129,8 @@ func generateFault(random *rand.Rand, leader role, s stage) plannedFault {
 	return f
 }
 
-// rollBaseline is the fixed baseline of a roll.
-const rollBaseline = 5 * time.Second
-
 // canAdd reports whether the fault makes sense in the history.
 func (h history) canAdd(f plannedFault) bool {
-	if h.command == commandRoll && f.stage == duringBaseline && f.detectionTime() > rollBaseline {
-		return false
-	}
 	if h.variant == "cycle" && (f.node == h.targets[0] || f.peer == h.targets[0]) {
 		return false // vipctl would wait ten minutes for an unreachable node to boot
 	}

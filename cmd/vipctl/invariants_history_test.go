@@ -29,7 +29,7 @@ type stage string
 const (
 	beforeCommand  stage = "before the command"
 	duringPrompt   stage = "during the prompt"
-	duringBaseline stage = "during the baseline"
+	duringBaseline stage = "during the baseline" // only drills have a baseline
 	byRollCommand  stage = "by the roll's command"
 )
 
@@ -56,6 +56,7 @@ var (
 	kubeletStop     = faultKind{name: "kubelet stopped", fault: "kubelet-stop"}
 	isolation       = faultKind{name: "isolated", fault: "partition"}
 	peerPartition   = faultKind{name: "partitioned", fault: "partition"}
+	noTimeServer    = faultKind{name: "time server unreachable", fault: "no-time-server"}
 	upgradeRollback = faultKind{name: "upgrade rolled back", fault: "upgrade-rollback"}
 )
 
@@ -103,13 +104,6 @@ const (
 	commandPower    = "power"
 )
 
-// The variants of a roll.
-const (
-	rollReboot  = "reboot"  // no command
-	rollUpgrade = "upgrade" // talosctl upgrade
-	rollPatch   = "patch"   // a command that injects the byRollCommand faults, with --no-reboot
-)
-
 const (
 	historyLeaseTTL = 5 * time.Second
 	// upgradeVersion is the Talos version that upgrades request. It differs from lab.DefaultTalosVersion.
@@ -131,10 +125,14 @@ type history struct {
 	apiServerStartTime time.Duration
 	// userDelay is added to the time between the first faults and the command, so that pod statuses catch up.
 	userDelay time.Duration
+	// rebootDelay is how long a roll's command runs before it reboots the node.
+	rebootDelay time.Duration
 
 	withoutKubeconfig bool
 	// acceptsSuggestion makes the user repeat a refused command with the --accept flag that vipctl suggests.
 	acceptsSuggestion bool
+	// continues makes the user undo the faults after a stopped roll, and run roll --continue.
+	continues bool
 }
 
 func (h history) String() string {
@@ -154,6 +152,12 @@ func (h history) String() string {
 	}
 	if h.apiServerStartTime > 0 {
 		parts = append(parts, fmt.Sprintf("kube-apiserver starts in %s", h.apiServerStartTime))
+	}
+	if h.rebootDelay > 0 {
+		parts = append(parts, fmt.Sprintf("reboots after %s", h.rebootDelay))
+	}
+	if h.continues {
+		parts = append(parts, "continues")
 	}
 	if h.withoutKubeconfig {
 		parts = append(parts, "no kubeconfig")

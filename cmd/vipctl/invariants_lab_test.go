@@ -21,13 +21,16 @@ type historyLab struct {
 	truth   *groundTruth
 	nodes   map[role]string
 	bin     string // the directory of talosctl and the lab client
+	home    string // the home and state directory of the user
 
 	healthySince time.Duration // when the lab was ready for the history
 	injections   []injection
-	// commandStarts lists the starts of a rollPatch command, which leave no trace in the lab's event log.
+	// commandStarts lists the starts of a roll's command, which leave no trace in the lab's event log.
 	commandStarts []nodeAction
 	// injected holds the stages whose faults have been injected.
 	injected map[stage]bool
+	// isContinuing is true once the user resumes a stopped roll.
+	isContinuing bool
 }
 
 // injection is a fault that the test injected between from and to.
@@ -40,11 +43,15 @@ type injection struct {
 // newHistoryLab starts a healthy lab with the etcd leader that the history requires.
 func newHistoryLab(t *testing.T, h history) *historyLab {
 	t.Helper()
-	spec := lab.Spec{LeaseTTL: historyLeaseTTL, BootTime: h.bootTime(), APIServerStartTime: h.apiServerStartTime}
+	spec := lab.Spec{
+		LeaseTTL: historyLeaseTTL, BootTime: h.bootTime(), APIServerStartTime: h.apiServerStartTime,
+		KubeletDelay: historyKubeletDelay, UpgradeTime: h.rebootDelay,
+	}
 	l := &historyLab{
 		testLab:  newLabFromSpec(t, spec),
 		history:  h,
 		bin:      withTalosctl(t),
+		home:     t.TempDir(),
 		nodes:    map[role]string{},
 		injected: map[stage]bool{},
 	}
@@ -56,10 +63,7 @@ func newHistoryLab(t *testing.T, h history) *historyLab {
 		t.Fatal(err)
 	}
 	l.truth = recordGroundTruth(l.testLab, append(cleanEnv(t), l.pathVariable()))
-	eventually(t, "every component to be healthy", func() ([]component, bool) {
-		healthy := l.truth.healthyAt(truth.Now())
-		return healthy, len(healthy) == 3*len(electionOrder) && l.isAPIServed()
-	})
+	l.waitUntilHealthy()
 	candidates := eventually(t, "every node to be in the VIP election", func() ([]string, bool) {
 		candidates := l.truth.candidates()
 		return candidates, len(candidates) == len(electionOrder)
@@ -70,6 +74,14 @@ func newHistoryLab(t *testing.T, h history) *historyLab {
 	l.moveEtcdLeader(l.nodes[h.leader])
 	l.healthySince = truth.Now()
 	return l
+}
+
+func (l *historyLab) waitUntilHealthy() {
+	l.t.Helper()
+	eventually(l.t, "every component to be healthy", func() ([]component, bool) {
+		healthy := l.truth.healthyAt(truth.Now())
+		return healthy, len(healthy) == 3*len(electionOrder) && l.isAPIServed()
+	})
 }
 
 func (l *historyLab) pathVariable() string { return "PATH=" + l.bin + ":" + os.Getenv("PATH") }
@@ -134,10 +146,13 @@ type nodeAction struct {
 	predicted time.Duration
 }
 
-// observedActions returns the reboots, shutdowns, power cuts and roll commands after since, in order. It omits
+// observedActions returns the reboots, shutdowns, power cuts and --no-reboot commands after since, in order. It omits
 // the faults that the test injected, and returns only the first action on each node.
 func (l *historyLab) observedActions(since time.Duration) []nodeAction {
-	actions := slices.Clone(l.commandStarts)
+	var actions []nodeAction
+	if l.history.isNoRebootRoll() {
+		actions = slices.DeleteFunc(slices.Clone(l.commandStarts), func(a nodeAction) bool { return a.at < since })
+	}
 	for _, e := range l.truth.eventsSince(since) {
 		isSequence := e.Kind == truth.SequenceStart && e.Detail != "initialize" && e.Detail != "boot"
 		isPowerCut := e.Kind == truth.LinkCut && e.Detail == "power cut"

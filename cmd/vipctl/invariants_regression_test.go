@@ -62,7 +62,7 @@ var regressions = []regression{
 		name: "return blocker appears under accept successor",
 		history: history{
 			command: commandRoll, variant: rollReboot, targets: []role{roleLast}, leader: roleOwner,
-			faults: []plannedFault{{kind: kubeletStop, node: roleLast, stage: duringBaseline}},
+			faults: []plannedFault{{kind: kubeletStop, node: roleLast, stage: duringPrompt}},
 			flags:  []string{"--accept", "successor,nodes-ready"},
 		},
 	},

@@ -68,6 +68,7 @@ func (l *historyLab) describeRun(d decision) string {
 	kinds := []truth.Kind{
 		truth.FaultInjected, truth.SequenceStart, truth.PowerOff, truth.ProcessStarted, truth.ProcessKilled,
 		truth.LeaderElected, truth.LeaseLost, truth.LeaseExpired, truth.AddressAdded, truth.AddressRemoved,
+		truth.FaultUndone, truth.ConfigApplied, truth.PodReplaced, truth.APIServerReady,
 	}
 	for _, e := range l.truth.eventsSince(l.healthySince) {
 		if slices.Contains(kinds, e.Kind) {

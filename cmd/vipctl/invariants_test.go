@@ -15,6 +15,7 @@ import (
 var (
 	firstSeed    = flag.Uint64("first-seed", 1, "seed of the first random history of TestSafetyInvariants")
 	historyCount = flag.Uint64("histories", 8, "number of random histories of TestSafetyInvariants")
+	onlyRolls    = flag.Bool("rolls", false, "make every random history of TestSafetyInvariants a roll")
 )
 
 const replayCommand = "go test -tags integration -count=1 -v ./cmd/vipctl -run "
@@ -27,6 +28,8 @@ const replayCommand = "go test -tags integration -count=1 -v ./cmd/vipctl -run "
 //  2. After a reported recovery, everything that was healthy before is healthy, and an upgraded node runs the
 //     requested version. A roll stops, and an override no longer applies, after something else has failed.
 //  3. A refusal is justified. Unnecessary refusals are counted.
+//  4. A node passes a roll only after the change has taken effect. A bad change reaches at most one node, and a roll
+//     never has two kube-apiservers down. A roll is evaluated after all of its delayed effects.
 //
 // A history is one command in a new lab, with up to two faults before the command, during its prompt or baseline, or
 // from a roll's command. vipctl must detect a fault that is 2s old, or 6s for a partition between two nodes. An outage
@@ -55,7 +58,11 @@ func TestSafetyInvariants(t *testing.T) {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Parallel()
 				replay := fmt.Sprintf("%s%s -first-seed %d -histories 1", replayCommand, name, seed)
-				r := runHistory(t, generateHistory(seed), false, replay)
+				generate := generateHistory
+				if *onlyRolls {
+					generate, replay = generateRollHistory, replay+" -rolls"
+				}
+				r := runHistory(t, generate(seed), false, replay)
 				mu.Lock()
 				defer mu.Unlock()
 				results = append(results, r)
@@ -81,16 +88,17 @@ func runHistory(t *testing.T, h history, mustAct bool, replay string) historyRes
 	time.Sleep(l.injectFaults(beforeCommand) + h.userDelay)
 	d := l.runCommandOfHistory()
 
-	r := historyResult{history: h, decision: d}
-	r.effects, r.violations = l.checkAvailability(d)
-	r.violations = slices.Concat(r.violations, l.checkRecoveryClaims(d), l.checkNewDamage(d), l.checkReturn(d))
-	if len(d.refusedBy) > 0 {
-		r.refusal = l.testRefusal(d.refusedBy)
+	r := historyResult{history: h}
+	l.evaluate(d, &r)
+	if code := d.lastInvocation().code; h.continues && (code == exitStopped || code == exitNotRecovered) {
+		continued := l.continueRoll()
+		l.evaluate(continued, &r)
+		d.invocations = append(d.invocations, continued.invocations...)
 	}
 	if len(d.actions) == 0 && mustAct {
 		r.violations = append(r.violations, "vipctl did not act")
 	}
-	if len(l.injections) == 0 && !isExpectedWithoutFaults(d.lastInvocation().code) {
+	if len(l.injections) == 0 && !h.isBadChange() && !isExpectedWithoutFaults(d.lastInvocation().code) {
 		r.violations = append(r.violations, "the command failed in a cluster without faults")
 	}
 	r.took = time.Since(start)
@@ -101,6 +109,17 @@ func runHistory(t *testing.T, h history, mustAct bool, replay string) historyRes
 		t.Log(l.describeRun(d))
 	}
 	return r
+}
+
+// evaluate checks a decision against the lab's view, and adds the findings to r.
+func (l *historyLab) evaluate(d decision, r *historyResult) {
+	l.t.Helper()
+	effects, outages := l.checkAvailability(d)
+	r.decision, r.effects = d, append(r.effects, effects...)
+	r.violations = slices.Concat(r.violations, outages, l.checkRecoveryClaims(d), l.checkNewDamage(d), l.checkReturn(d), l.checkRoll(d))
+	if len(d.refusedBy) > 0 {
+		r.refusal = l.testRefusal(d.refusedBy)
+	}
 }
 
 // isExpectedWithoutFaults reports whether an exit code can occur in a healthy cluster. Refusals are evaluated

@@ -99,6 +99,16 @@ func (g *groundTruth) firstEvent(node string, kind truth.Kind, since time.Durati
 	return 0, false
 }
 
+// isFaultActive reports whether a fault without arguments had been injected and not undone at a time.
+func (g *groundTruth) isFaultActive(node, fault string, at time.Duration) (isActive bool) {
+	for _, e := range g.eventsSince(0) {
+		if e.Node == node && e.Detail == fault && e.At <= at {
+			isActive = e.Kind == truth.FaultInjected
+		}
+	}
+	return isActive
+}
+
 // candidates returns the nodes in the order of the VIP election.
 func (g *groundTruth) candidates() []string {
 	var keys []string // each is "KEY (HOSTNAME)"
@@ -188,7 +198,9 @@ func (g *groundTruth) worked(c component, from, to time.Duration) bool {
 		if e.At <= from && (isStopped || e.Kind == truth.PowerOff) {
 			isRunning = false
 		}
-		if e.At <= to && e.Kind == truth.SequenceStart && e.Detail == "boot" {
+		isBooted := e.Kind == truth.SequenceStart && e.Detail == "boot"
+		isRepaired := e.Kind == truth.FaultUndone && e.Detail == kubeletStop.fault
+		if e.At <= to && (isBooted || isRepaired) {
 			isRunning = true
 		}
 	}

@@ -79,14 +79,14 @@ func (u *userTerminal) close() {
 	_ = u.user.Close()
 }
 
-// rollScript is the command of a rollPatch. It lets the test inject faults while the command runs.
-const rollScript = `touch "$HOME/{}.started"; until [ -e "$HOME/{}.done" ]; do sleep 0.05; done`
+// rollScript precedes the command of a roll. It lets the test inject faults while the command runs.
+const rollScript = `touch "$HOME/{}.started"; while [ -e "$HOME/{}.started" ]; do sleep 0.05; done`
 
 // invoke runs vipctl on a terminal, confirms its prompts, and injects each fault when vipctl reaches the
 // fault's stage.
 func (l *historyLab) invoke(args []string) invocation {
 	l.t.Helper()
-	home := l.t.TempDir()
+	home := l.home
 	stdout, stdoutErr := os.Create(filepath.Join(home, "stdout"))
 	terminal, terminalErr := openUserTerminal()
 	if err := errors.Join(stdoutErr, terminalErr); err != nil {
@@ -102,7 +102,11 @@ func (l *historyLab) invoke(args []string) invocation {
 		Env: []string{"HOME=" + home, "XDG_STATE_HOME=" + home, "TMPDIR=" + home, l.pathVariable()},
 	}
 
-	ctx, cancel := context.WithTimeout(l.t.Context(), invocationTimeout)
+	timeout := invocationTimeout
+	if l.history.command == commandRoll {
+		timeout += l.history.nodeTimeout()
+	}
+	ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
 	defer cancel()
 	run := invocation{result: result{args: args}, started: truth.Now()}
 	exited := make(chan error, 1)
@@ -150,7 +154,7 @@ func (l *historyLab) confirm(terminal *userTerminal, answer string) {
 	}
 }
 
-// hasStartedBaseline reads the journal, because a roll on a terminal does not print the start of its baseline.
+// hasStartedBaseline reports whether a drill's journal has reached the baseline.
 func hasStartedBaseline(stateDir string) bool {
 	journals, _ := filepath.Glob(filepath.Join(stateDir, "vipctl", "runs", "*", "journal.ndjson"))
 	return slices.ContainsFunc(journals, func(path string) bool {
@@ -170,7 +174,10 @@ func (l *historyLab) serveRollScript(home string) {
 		l.commandStarts = append(l.commandStarts, nodeAction{node: node, at: truth.Now()})
 		l.nodes[roleCurrent] = node
 		l.injectFaults(byRollCommand)
-		if err := os.Rename(started, filepath.Join(home, address+".done")); err != nil {
+		if l.history.variant == rollRepair {
+			l.repair(node)
+		}
+		if err := os.Remove(started); err != nil {
 			l.t.Error(err)
 		}
 	}
