@@ -86,7 +86,7 @@ var degradedClusterRolls = []rollScenario{
 		name:   "reports that etcd is still down on the last node",
 		faults: []string{"etcd-kill $A --hold"},
 		args:   "$A --node-timeout 15s --no-reboot -- true {}", acceptsSuggestion: true,
-		wantCodes: []int{0}, wantStarted: "$A", wantCaveat: "still",
+		wantCodes: []int{exitStopped}, wantStarted: "$A", wantError: "still",
 		check: checkNoRecoveryClaim,
 	},
 	{

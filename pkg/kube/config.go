@@ -37,7 +37,8 @@ type Config struct {
 	full         *rest.Config   // nil if no kubeconfig is used
 
 	candidates   []*Config // the contexts of the default kubeconfig that a Client can adopt, best first
-	isDiscovered bool      // this Config is such a candidate
+	current      *Config   // the current context of the default kubeconfig, even if it is no candidate
+	isDiscovered bool      // this Config is from the default kubeconfig
 }
 
 // ConfigError is returned when a kubeconfig is unreadable or invalid.

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -38,23 +39,30 @@ func LoadDefault() *Config {
 	if i := slices.Index(names, file.CurrentContext); i > 0 {
 		names[0], names[i] = names[i], names[0]
 	}
+	var current *Config
 	var withCertificate, withToken []*Config
 	for _, name := range names {
 		if checkCredentialFiles(file, name) != nil {
 			continue
 		}
 		candidate, err := loadContext(path, clientcmd.NewNonInteractiveClientConfig(*file, name, &clientcmd.ConfigOverrides{}, nil))
-		if err != nil || !candidate.isAdoptable() {
+		if err != nil {
 			continue
 		}
 		candidate.context, candidate.isDiscovered = name, true
+		if name == file.CurrentContext {
+			current = candidate
+		}
+		if !candidate.isAdoptable() {
+			continue
+		}
 		if candidate.usesToken() {
 			withToken = append(withToken, candidate)
 		} else {
 			withCertificate = append(withCertificate, candidate)
 		}
 	}
-	return &Config{context: file.CurrentContext, candidates: append(withCertificate, withToken...)}
+	return &Config{current: current, candidates: append(withCertificate, withToken...)}
 }
 
 // isAdoptable reports whether a context has a CA, and credentials that work without a plugin.
@@ -72,10 +80,7 @@ func (c *Config) isAdoptable() bool {
 // default kubeconfig, Context returns the current context of that file, or "" if the client cannot verify that context.
 // isForeign is true if the CA of the context did not sign the kube-apiserver certificates of the nodes.
 func (c *Client) Context(ctx context.Context, nodes []netip.Addr) (path, name string, isForeign bool) {
-	cfg := c.config()
-	if i := slices.IndexFunc(cfg.candidates, func(candidate *Config) bool { return candidate.context == cfg.context }); i >= 0 {
-		cfg = cfg.candidates[i]
-	}
+	cfg := cmp.Or(c.config().current, c.config())
 	if cfg.full == nil {
 		return "", "", false
 	}
@@ -90,6 +95,9 @@ func (c *Client) Context(ctx context.Context, nodes []netip.Addr) (path, name st
 			return cfg.Path, cfg.context, false
 		}
 		isForeign = isForeign || errors.As(err, &x509.UnknownAuthorityError{})
+	}
+	if !isForeign && cfg == c.config().current {
+		return "", "", false
 	}
 	return cfg.Path, cfg.context, isForeign
 }

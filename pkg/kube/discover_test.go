@@ -259,11 +259,12 @@ func TestContext(t *testing.T) {
 		wantName    string
 		wantForeign bool
 	}{
-		"adopted":                  {contexts: map[string]testContext{"current": theirs, "ours": ours}, wantName: "ours"},
-		"only another cluster":     {contexts: map[string]testContext{"current": theirs}, wantName: "current", wantForeign: true},
-		"no CA":                    {contexts: map[string]testContext{"current": {user: user}}},
-		"specified":                {contexts: map[string]testContext{"current": ours}, isSpecified: true, wantName: "current"},
-		"specified, other cluster": {contexts: map[string]testContext{"current": theirs}, isSpecified: true, wantName: "current", wantForeign: true},
+		"adopted":                         {contexts: map[string]testContext{"current": theirs, "ours": ours}, wantName: "ours"},
+		"only another cluster":            {contexts: map[string]testContext{"current": theirs}, wantName: "current", wantForeign: true},
+		"another cluster, no credentials": {contexts: map[string]testContext{"current": {ca: theirCA}}, wantName: "current", wantForeign: true},
+		"no CA":                           {contexts: map[string]testContext{"current": {user: user}}},
+		"specified":                       {contexts: map[string]testContext{"current": ours}, isSpecified: true, wantName: "current"},
+		"specified, other cluster":        {contexts: map[string]testContext{"current": theirs}, isSpecified: true, wantName: "current", wantForeign: true},
 	} {
 		path := writeDefaultKubeconfig(t, tt.contexts)
 		cfg := LoadDefault()

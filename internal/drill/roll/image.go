@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,6 +21,8 @@ import (
 var (
 	// upgradePattern matches "talosctl upgrade", also if that is one command of a shell script.
 	upgradePattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\supgrade([\s;&|]|$)`)
+	// rebootPattern matches the other talosctl commands that explain a reboot.
+	rebootPattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\s(reboot|reset|patch|apply-config)\b`)
 	// schematicPattern matches the ID of an Image Factory schematic.
 	schematicPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 	// upgradeImagePattern captures the image of "talosctl upgrade".
@@ -79,6 +82,15 @@ func (want image) verify(n *cluster.Node) error {
 
 func (r *Roll) isUpgrade() bool { return upgradePattern.MatchString(scriptOf(r.Command)) }
 
+// RunsOnlyTalosctl reports whether the command is a single call of talosctl.
+func (r *Roll) RunsOnlyTalosctl() bool {
+	return len(r.Command) > 0 && filepath.Base(r.Command[0]) == "talosctl"
+}
+
+func hasImageChanged(before, after *cluster.Node) bool {
+	return before.Version != after.Version || (before.Schematic.Known() && before.Schematic != after.Schematic)
+}
+
 // action returns what the roll does to a node, which may be nil. A downgrade counts as a reboot, because the policy would
 // mistake each downgraded node for a failed upgrade.
 func (r *Roll) action(n *cluster.Node) checks.Action {
@@ -93,22 +105,22 @@ func (r *Roll) action(n *cluster.Node) checks.Action {
 }
 
 // ReinstallWarning applies if MayReinstall is true. Since Talos 1.13, talosctl installs the image before it drains the node.
-const ReinstallWarning = "The new image may already be installed. Installing it again before a reboot can overwrite the image for a rollback."
+const ReinstallWarning = "The new image may already be installed. Installing it again can overwrite the image for a rollback."
 
-// MayReinstall reports whether an upgrade ended before its node rebooted.
+// MayReinstall reports whether an unfinished upgrade may have installed its image.
 func (r *Roll) MayReinstall() bool {
 	if r.Attempt == nil || !r.isUpgrade() {
 		return false
 	}
 	n := r.latest.find(r.Attempt.Node)
-	return n != nil && !n.BootedSince(r.Attempt.Node)
+	return n != nil && (!n.BootedSince(r.Attempt.Node) || hasImageChanged(r.Attempt.Node, n))
 }
 
 // describeUnverifiedImage reports a command that may be an upgrade, if nothing proves that the upgrade took effect.
 func (r *Roll) describeUnverifiedImage(before, after *cluster.Node) []string {
 	want := requestedImage(r.Command)
-	isOpaque := !strings.Contains(scriptOf(r.Command), "talosctl")
-	isUnchanged := before.Version == after.Version && before.Schematic == after.Schematic
+	isOpaque := !rebootPattern.MatchString(scriptOf(r.Command))
+	isUnchanged := !hasImageChanged(before, after)
 	switch {
 	case want.schematic != "" && !after.Schematic.Known():
 		return []string{"Image not verified: the node does not report its schematic."}

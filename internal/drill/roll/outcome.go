@@ -10,6 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -62,7 +63,7 @@ func (s *step) finish(unmet *condition) {
 	case s.failure != nil:
 		s.end(chaos.Recovered, chaos.ResultStopped, s.failure)
 	default:
-		s.caveats = slices.Concat(s.describeUnverified(n), s.caveats, s.describeRemainingFailures())
+		s.caveats = slices.Concat(s.describeUnverified(n), s.caveats, s.describeRemainingProblems(n))
 		s.end(chaos.Recovered, chaos.ResultPass, nil)
 	}
 }
@@ -118,13 +119,11 @@ func (s *step) describeUnverified(n *cluster.Node) []string {
 	return nil
 }
 
-// describeRemainingFailures lists the root causes of the failures that the roll tolerated and will not get to repair.
-func (s *step) describeRemainingFailures() (caveats []string) {
-	if len(s.Left) > 1 {
-		return nil
-	}
-	for _, b := range s.latest.policy.Failures(s.Env.VIPs) {
-		if b.Restates() == "" {
+// describeRemainingProblems lists the tolerated problems of a node, and after the last node those of the whole cluster.
+func (s *step) describeRemainingProblems(n *cluster.Node) (caveats []string) {
+	causes := slices.DeleteFunc(s.latest.policy.Failures(s.Env.VIPs), func(b checks.Blocker) bool { return b.Restates() != "" })
+	for _, b := range append(causes, s.latest.policy.Risks(n.Name, s.Env.VIPs)...) {
+		if len(s.Left) == 1 || slices.Contains(b.Nodes(), n.Name) {
 			caveats = text.AppendUnique(caveats, "Still not resolved: "+b.Reason+".")
 		}
 	}

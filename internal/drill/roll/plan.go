@@ -68,8 +68,10 @@ func (r *Roll) awaitRestarts(ctx context.Context) error {
 func (r *Roll) blockers(node string) []checks.Blocker {
 	action := r.action(r.latest.Snapshot.Node(node))
 	blockers := r.latest.policy.Blockers(checks.Request{Action: action, Procedure: checks.Roll, Node: node, VIPs: r.Env.VIPs})
-	hasBegun := r.Continue || len(r.Done) > 0 // the roll's own restarts are no sign of instability
-	return slices.DeleteFunc(blockers, func(b checks.Blocker) bool { return hasBegun && b.ID == checks.BlockerStability })
+	isDone := func(name string) bool { return slices.Contains(r.Done, name) }
+	return slices.DeleteFunc(blockers, func(b checks.Blocker) bool { // the roll's own restarts are no sign of instability
+		return b.ID == checks.BlockerStability && len(slices.DeleteFunc(b.Nodes(), isDone)) == 0
+	})
 }
 
 // expectedBlockers returns the blockers of a node, except those that may be resolved before the roll reaches the node.
@@ -83,7 +85,7 @@ func (r *Roll) expectedBlockers(node string, broken []string) []checks.Blocker {
 		return r.blockers(node)
 	}
 	return slices.DeleteFunc(r.blockers(node), func(b checks.Blocker) bool {
-		return b.ID != checks.BlockerStability && len(slices.DeleteFunc(b.Nodes(), isRepaired)) == 0
+		return len(slices.DeleteFunc(b.Nodes(), isRepaired)) == 0
 	})
 }
 

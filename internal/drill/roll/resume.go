@@ -1,10 +1,12 @@
 package roll
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
@@ -21,40 +23,59 @@ var ErrNotRecovered = errors.New("the interrupted node has not recovered")
 // resume waits for the node at which an earlier run stopped. The node is done if its action succeeded, and it has since
 // rebooted and passes verification. Otherwise the roll repeats the node, which lets a corrected command repair it.
 func (r *Roll) resume(ctx context.Context) error {
-	if r.Attempt == nil && r.Current != nil { // an earlier release saved the roll
-		r.Attempt = &runstate.Attempt{Node: r.Current, Problems: r.Overrides.Scope}
-	}
-	if r.Attempt == nil {
+	if r.Attempt == nil && r.Current == nil {
 		return nil
+	}
+	if err := r.refresh(ctx); err != nil {
+		return err
+	}
+	if r.Attempt == nil { // an earlier release saved the roll, without the problems that it ignored
+		risks := r.latest.policy.Risks(r.Current.Name, r.Env.VIPs)
+		r.Attempt = &runstate.Attempt{Node: r.Current, Problems: r.Overrides.Scope.With(risks...)}
 	}
 	s := r.newStep(r.Attempt.Node.Name, 0)
 	s.node = r.Attempt.Node
-	for deadline := time.Now().Add(r.NodeTimeout); ; {
-		if err := r.refresh(ctx); err != nil {
-			return err
-		}
-		n := r.latest.find(s.node)
-		if n == nil || s.isUndisrupted(n) {
+	return s.awaitInterrupted(ctx)
+}
+
+func (s *step) awaitInterrupted(ctx context.Context) error {
+	for deadline := time.Now().Add(s.NodeTimeout); ; {
+		n := s.latest.find(s.node)
+		if n == nil {
+			s.showStage("warning: skipping " + s.node.Name + ", which is no longer in the cluster")
 			return nil
 		}
-		unmet := s.evaluateInterrupted(n)
-		switch {
-		case unmet == nil && r.Current != nil && !r.NoReboot:
-			r.recordVersions(s.node, n)
-			r.Left = slices.DeleteFunc(r.Left, func(name string) bool { return name == s.node.Name })
-			r.Done, r.Attempt, r.Current = append(r.Done, s.node.Name), nil, nil
+		if s.isUndisrupted(n) {
 			return nil
-		case unmet == nil || r.DryRun || s.hasExpired(unmet):
+		}
+		switch unmet := s.evaluateInterrupted(n); {
+		case unmet == nil:
+			s.completeInterrupted(n)
+			return nil
+		case s.DryRun || s.hasExpired(unmet):
 			return nil
 		case time.Now().After(deadline) && analysis.TalosAPIResponds(n):
 			return nil
 		case time.Now().After(deadline):
-			return fmt.Errorf("%w: %w", ErrNotRecovered, unmet.cause(r.latest))
+			return fmt.Errorf("%w: %w", ErrNotRecovered, unmet.cause(s.latest))
 		}
-		if err := pause.For(ctx, pollInterval); err != nil {
+		if err := cmp.Or(pause.For(ctx, pollInterval), s.refresh(ctx)); err != nil {
 			return err
 		}
 	}
+}
+
+// completeInterrupted marks a verified node as done if its action succeeded. A new image proves that for a plain
+// talosctl upgrade, whose repetition would overwrite the image for a rollback.
+func (s *step) completeInterrupted(n *cluster.Node) {
+	hasUpgraded := s.isUpgrade() && s.RunsOnlyTalosctl() && hasImageChanged(s.node, n)
+	if s.NoReboot || (s.Current == nil && !hasUpgraded) {
+		return
+	}
+	s.showStage(strings.Join(slices.Concat([]string{s.node.Name + " is done."}, s.describeUnverified(n), s.describeSideEffects(n)), " "))
+	s.recordVersions(s.node, n)
+	s.Left = slices.DeleteFunc(s.Left, func(name string) bool { return name == s.node.Name })
+	s.Done, s.Attempt, s.Current = append(s.Done, s.node.Name), nil, nil
 }
 
 // evaluateInterrupted is like evaluate, but ignores the other nodes. They may have changed since, and Plan checks them.
@@ -73,17 +94,22 @@ func (r *Roll) isInterrupted(n *cluster.Node) bool {
 	return r.Attempt != nil && r.latest.find(r.Attempt.Node) == n
 }
 
-// knownProblems returns the problems that do not count against a node: those that the cluster has now, except for the
-// problems of the node that an earlier attempt caused.
+// knownProblems returns the problems that do not count against a node: those that the cluster has now, unless an earlier
+// attempt caused them.
 func (s *step) knownProblems(n *cluster.Node) checks.Scope {
-	policy := s.latest.policy
-	known := checks.Scope{}.With(policy.Failures(s.Env.VIPs)...).With(policy.Risks(n.Name, s.Env.VIPs)...)
+	risks := s.latest.policy.Risks(n.Name, s.Env.VIPs)
+	if s.NoReboot && !slices.Contains(s.Accept, checks.BlockerReturn) { // the check allowed these only as a repair
+		risks = slices.DeleteFunc(risks, func(b checks.Blocker) bool { return b.Restates() == checks.BlockerReturn })
+	}
+	known := checks.Scope{}.With(s.latest.policy.Failures(s.Env.VIPs)...).With(risks...)
 	if !s.isInterrupted(n) {
 		return known
 	}
 	return slices.DeleteFunc(known, func(e checks.ScopeEntry) bool {
-		isOfNode := e.Node == n.Name
-		e.Node = s.Attempt.Node.Name
-		return isOfNode && !slices.Contains(s.Attempt.Problems, e)
+		isOfOtherNode := e.Node != "" && e.Node != n.Name
+		if e.Node == n.Name {
+			e.Node = s.Attempt.Node.Name
+		}
+		return !isOfOtherNode && !slices.Contains(s.Attempt.Problems, e)
 	})
 }

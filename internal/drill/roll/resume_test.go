@@ -44,6 +44,18 @@ func TestContinuedRoll(t *testing.T) {
 			},
 			want: chaos.ResultPass, wantActed: repeated,
 		},
+		"upgraded by a command that failed": {
+			command: upgrade + ":v1.14.1", second: rebootsInto(release("v1.14.1")),
+			first: func(c *simulation, i int) error {
+				c.reboot(i, release("v1.14.1")(i))
+				return errors.New("exit status 1")
+			},
+			want: chaos.ResultPass, wantActed: allNodes,
+		},
+		"VIP still unreachable": {
+			command: patch, first: causes(func(int) snap.Change { return snap.VIPUnreachable }), second: causes(noChange),
+			want: chaos.ResultNotRecovered, wantActed: "cp-2 cp-2",
+		},
 		"rolled back": {
 			command: upgrade + ":v1.14.1", first: rebootsInto(noChange), second: rebootsInto(release("v1.14.1")),
 			want: chaos.ResultPass, wantActed: repeated,

@@ -141,14 +141,14 @@ func TestRollVerifiesTheImage(t *testing.T) {
 		},
 		"schematic query fails": {
 			command: toNewSchematic, effect: rebootsInto(unreadableSchematic(cluster.Silent)),
-			want: stopped, wantActed: "cp-2", wantErr: "cannot read the image", wantTimeout: true,
+			want: stopped, wantActed: "cp-2", wantErr: "cannot read the image", wantCaveat: ReinstallWarning, wantTimeout: true,
 		},
 		"default image rolled back": {
 			command: "talosctl -n {} upgrade", effect: rebootsInto(noChange),
 			want: pass, wantActed: allNodes, wantCaveat: "image did not change",
 		},
 		"script rolled back": {
-			command: "./script {}", effect: rebootsInto(noChange),
+			command: "./talosctl-upgrade.sh {}", effect: rebootsInto(noChange),
 			want: pass, wantActed: allNodes, wantCaveat: "image did not change",
 		},
 		"script upgrades": {
@@ -196,6 +196,14 @@ func TestRollStopsAtTheFirstBrokenNode(t *testing.T) {
 		"misspelled etcd flag": {
 			command: patch, effect: causes(misspelledEtcdFlag),
 			want: stopped, wantActed: "cp-2", wantErr: "electoin-timeout",
+		},
+		"misspelled etcd flag from an earlier roll": {
+			setUp: from(0, misspelledEtcdFlag(2)), command: patch, effect: causes(misspelledEtcdFlag),
+			want: stopped, wantActed: "cp-2", wantErr: "electoin-timeout",
+		},
+		"misspelled etcd flag accepted": {
+			setUp: from(0, misspelledEtcdFlag(2)), accept: []string{"return"}, command: patch, effect: causes(noChange),
+			want: chaos.ResultPass, wantActed: allNodes, wantCaveat: "electoin-timeout",
 		},
 		"node leaves the election": {
 			command: reboot, effect: rebootsInto(func(i int) snap.Change { return snap.SetCampaigningLinks(i) }),
@@ -295,6 +303,10 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 		"restart before the roll": {
 			setUp: func(c *simulation) { c.patchAPIServer(3, 0) },
 			want:  chaos.ResultPass, wantActed: allNodes,
+		},
+		"node becomes unstable": {
+			setUp: from(time.Minute, snap.EtcdExits(1, 2*time.Minute, time.Minute)),
+			want:  chaos.ResultStopped, wantActed: "cp-2", wantErr: "cp-1",
 		},
 		"unstable node": {
 			setUp: from(0, snap.EtcdExits(3, 2*time.Minute, time.Minute)),

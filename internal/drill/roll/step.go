@@ -23,14 +23,18 @@ type step struct {
 	node   *cluster.Node // the target in before
 	known  checks.Scope  // the problems in before
 
-	probes      chaos.Observation
-	exited      <-chan error // receives the command's result; nil unless the command is running
-	exitedAt    time.Time
-	terminate   func()
-	hadHazard   bool                 // the previous query showed a failure of another node
-	failure     error                // why the node cannot pass, even if the cluster recovers
-	stageStarts map[string]time.Time // when each progress message was first shown
+	probes     chaos.Observation
+	exited     <-chan error // receives the command's result; nil unless the command is running
+	exitedAt   time.Time
+	terminate  func()
+	hadHazard  bool              // the previous query showed a failure of another node
+	failure    error             // why the node cannot pass, even if the cluster recovers
+	stages     map[string]period // by progress message
+	wasOverdue bool              // the roll has shown why it is still waiting
 }
+
+// period is when a stage was first and last observed.
+type period struct{ first, last time.Time }
 
 var errAbandoned = errors.New("vipctl exited before the cluster recovered")
 
@@ -40,7 +44,7 @@ func (r *Roll) newStep(node string, round int) *step {
 		mode.Name = "command"
 	}
 	out := chaos.Outcome{Mode: mode, Round: round, Target: node, Phase: chaos.Planned, Resolution: r.Interval + r.Timeout}
-	return &step{Roll: r, out: out, stageStarts: map[string]time.Time{}}
+	return &step{Roll: r, out: out, stages: map[string]period{}}
 }
 
 // run processes the node, and stores the result in s.out.
@@ -221,19 +225,25 @@ func (s *step) hasExpired(unmet *condition) bool {
 		return true
 	}
 	waited := s.showStage(unmet.stage)
-	if unmet.limit == 0 && unmet.isOutage && waited > chaos.RebootLimit {
-		s.showStage(`This takes longer than usual. Run "vipctl doctor" to find out why`)
+	if unmet.limit == 0 && unmet.isOutage && waited > chaos.RebootLimit && !s.wasOverdue {
+		s.wasOverdue = true
+		s.showStage("Still waiting for recovery: " + unmet.cause(s.latest).Error())
 	}
 	return unmet.limit > 0 && waited >= unmet.limit
 }
 
-// showStage shows a progress message once, and returns the time since then.
+// showStage shows a progress message once, and returns how long the stage has lasted. A crash loop interrupts its stage at
+// each restart, so only a long gap starts a new period.
 func (s *step) showStage(stage string) time.Duration {
-	if _, wasShown := s.stageStarts[stage]; !wasShown {
-		s.stageStarts[stage] = time.Now()
+	seen, wasShown := s.stages[stage]
+	if !wasShown {
 		_ = s.record(chaos.KindWaiting, stage)
 	}
-	return time.Since(s.stageStarts[stage])
+	if time.Since(seen.last) > statusDelay {
+		seen.first = time.Now()
+	}
+	s.stages[stage] = period{first: seen.first, last: time.Now()}
+	return time.Since(seen.first)
 }
 
 // record writes an event to the journal. Once the node is disrupted, callers ignore the error and keep watching the node.

@@ -76,8 +76,11 @@ func (p *Policy) Risks(node string, addrs []netip.Addr) []Blocker {
 		if isInFailures || isOfOtherVIP || s.Severity == diagnosis.Note || !slices.Contains(s.Nodes, node) {
 			continue
 		}
-		if s.Severity == diagnosis.Fail || s.Prevents(Reboot.Name) || s.Breaks&diagnosis.Candidacy != 0 {
-			risks = append(risks, certainBlocker(s.Check, "%s", s.Describe()).causedBy(node))
+		risk := certainBlocker(s.Check, "%s", s.Describe()).causedBy(node)
+		if s.Prevents(Reboot.Name) && slices.Contains(s.BlockedNodes, node) {
+			risks = append(risks, risk.Restating(BlockerReturn))
+		} else if s.Severity == diagnosis.Fail || s.Breaks&diagnosis.Candidacy != 0 {
+			risks = append(risks, risk)
 		}
 	}
 	return risks

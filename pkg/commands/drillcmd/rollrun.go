@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -77,7 +76,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []strin
 		OnOutcome:    func(out chaos.Outcome, caveats []string) { o.recordNode(d, out, caveats) },
 		Abandon:      d.abandon,
 	}
-	if len(o.Command) == 0 || filepath.Base(o.Command[0]) == "talosctl" {
+	if len(o.Command) == 0 || o.RunsOnlyTalosctl() {
 		return nil
 	}
 	var isForeign bool
