@@ -1,4 +1,4 @@
-//go:build linux && (integration || slow)
+//go:build linux && integration
 
 package main
 

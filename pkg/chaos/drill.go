@@ -81,6 +81,7 @@ type run struct {
 	fault    Fault
 	power    *TrackedSwitch // the target's power controller; nil if the mode does not need one
 	isManual bool           // the operator cuts and restores the power
+	prompted []string       // the nodes that the operator was prompted to power on
 
 	observation Observation
 	vipProber   Prober // the prober in observation that measures the downtime

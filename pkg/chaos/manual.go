@@ -17,7 +17,7 @@ import (
 // result with the probes of the node addresses.
 
 // manualCheckInterval is how often the preflight checks run while the operator has yet to cut the power.
-const manualCheckInterval = time.Second
+const manualCheckInterval = 500 * time.Millisecond
 
 // poweredOffError names the nodes that the operator has not powered on again.
 type poweredOffError struct{ nodes []string }
@@ -54,34 +54,34 @@ func (r *run) awaitManualCut(ctx context.Context) bool {
 	requestedAt := r.elapsed()
 	detectionTime := outage.Apart + r.Timeout + minOutageProbes*Pace("", r.target.Name, r.target.Name, r.Interval)
 	var (
-		objection  error
-		objectedAt time.Duration
+		blocker   error
+		blockedAt time.Duration
 	)
 	for {
 		isShuttingDown := false
 		select {
 		case query := <-queries:
 			isShuttingDown = r.isTargetShuttingDown(query.now)
-			if objection == nil {
-				objection = r.recheckTarget(query)
-			}
+			blocker = r.recheckTarget(query)
 		case <-time.After(samplePollInterval):
 		}
 		if len(r.poweredOffNodes()) > 0 || isShuttingDown {
 			time.Sleep(detectionTime - outage.Apart) // nodes that share a power strip are not detected at the same instant
 			return r.recordManualFault(requestedAt, isShuttingDown)
 		}
-		if objection == nil && r.elapsed()-requestedAt > r.Outage {
-			objection = &RefusedError{Reason: "no node lost power within " + text.ExactDuration(r.Outage), Remedy: "for more time, increase --drill-timeout"}
+		if blocker == nil && r.elapsed()-requestedAt > r.Outage {
+			blocker = &RefusedError{Reason: "no node lost power within " + text.ExactDuration(r.Outage), Remedy: "for more time, increase --drill-timeout"}
 		}
-		if objection = cmp.Or(objection, ctx.Err()); objection == nil {
+		if blocker = cmp.Or(blocker, ctx.Err()); blocker == nil {
+			blockedAt = 0
 			continue
 		}
-		// The cut itself can be the reason for the objection, so the probes get the time to show that.
-		objectedAt = cmp.Or(objectedAt, r.elapsed())
-		if r.elapsed()-objectedAt > detectionTime {
+		// The cut itself can be the reason for the blocker, so the probes get the time to show that. A lost packet can be
+		// the reason too, which the next query shows.
+		blockedAt = cmp.Or(blockedAt, r.elapsed())
+		if r.elapsed()-blockedAt > detectionTime {
 			r.withdrawRequest()
-			r.endBeforeFault(ctx, objection)
+			r.endBeforeFault(ctx, blocker)
 			return false
 		}
 	}
@@ -122,7 +122,7 @@ func (r *run) isTargetShuttingDown(now State) bool {
 }
 
 func (r *run) withdrawRequest() {
-	_ = r.record(KindFailed, "Do NOT cut the power of "+r.target.Name+". The request is withdrawn")
+	_ = r.record(KindFailed, "Do NOT cut the power of "+r.target.Name+". The request is withdrawn. If you already cut the power, restore it")
 }
 
 // recordManualFault records what the operator did, and reports whether the target went down.
@@ -143,7 +143,8 @@ func (r *run) recordManualFault(requestedAt time.Duration, isShuttingDown bool) 
 		r.recordFailure(errors.New("a node was unreachable for only a moment"))
 		return false
 	case len(others) > 0:
-		r.recordFailure(fmt.Errorf("%s became unreachable together with %s", text.List(others), r.target.Name))
+		r.withdrawRequest()
+		r.recordFailure(fmt.Errorf("%s became unreachable together with %s. They lost power too, or this host lost its network", text.List(others), r.target.Name))
 		return false
 	case isShuttingDown || hasReleased || last.Result == outage.Refused:
 		r.recordFailure(fmt.Errorf("%s shut down gracefully, so this is not a hard failover", r.target.Name))
@@ -158,15 +159,8 @@ func (r *run) recordManualFault(requestedAt time.Duration, isShuttingDown bool) 
 // awaitManualPowerOn tells the operator to restore power, and waits until every node responds. A node that is still shutting
 // down responds too, so the target must also have booted.
 func (r *run) awaitManualPowerOn(ctx context.Context) error {
-	var requested []string
 	for {
-		off := r.poweredOffNodes()
-		for _, node := range off {
-			if !slices.Contains(requested, node) {
-				requested = append(requested, node)
-				_ = r.record(KindWaiting, "Restore power to "+node+" now")
-			}
-		}
+		off := r.requestPowerOn()
 		if ctx.Err() != nil && len(off) > 0 {
 			return &poweredOffError{nodes: off}
 		}
@@ -176,6 +170,18 @@ func (r *run) awaitManualPowerOn(ctx context.Context) error {
 		r.observation.Compact(r.out, r.Limits, r.elapsed())
 		r.pause(ctx, recoveryPollInterval)
 	}
+}
+
+// requestPowerOn prompts once for each node that has gone off, and returns the nodes that are off.
+func (r *run) requestPowerOn() []string {
+	off := r.poweredOffNodes()
+	for _, node := range off {
+		if !slices.Contains(r.prompted, node) {
+			r.prompted = append(r.prompted, node)
+			_ = r.record(KindWaiting, "Restore power to "+node+" now")
+		}
+	}
+	return off
 }
 
 // hasTargetReturned reports whether the target is running again. It records a failure if the target never lost power.

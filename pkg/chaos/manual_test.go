@@ -105,7 +105,7 @@ func TestManualDrill(t *testing.T) {
 		"power cut":         {operator: operator{unplugs: target}, want: ResultPass, wantErr: "<nil>"},
 		"graceful shutdown": {operator: operator{unplugs: target, isGraceful: true}, want: ResultInconclusive, wantErr: "gracefully"},
 		"network cable":     {operator: operator{unplugs: target, pullsCable: true}, want: ResultInconclusive, wantErr: "not its power"},
-		"power strip":       {operator: operator{unplugs: []string{"cp-1", "cp-2"}}, want: ResultInconclusive, wantErr: "together with"},
+		"power strip":       {operator: operator{unplugs: []string{"cp-1", "cp-2"}}, want: ResultInconclusive, wantErr: "together with", wantWithdrawn: true},
 		"wrong node":        {operator: operator{unplugs: []string{"cp-2"}}, want: ResultInconclusive, wantErr: "cp-2 went down", wantWithdrawn: true},
 		"nothing happens":   {want: ResultRefused, wantErr: "no node lost power", wantWithdrawn: true},
 		"unsafe":            {operator: operator{becomesUnsafe: true}, want: ResultRefused, wantErr: errGuard.Error(), wantWithdrawn: true},

@@ -200,9 +200,9 @@ func (r *run) requireUnchanged(now State) error {
 	case err != nil:
 		return err
 	case now.Owner != r.before.Owner:
-		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s during the preflight checks", r.before.Owner, now.Owner), Remedy: "run the command again"}
+		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s before the fault", r.before.Owner, now.Owner), Remedy: "run the command again"}
 	case r.Leader != "" && now.Leader != r.before.Leader:
-		return &RefusedError{Guard: "leader", Reason: "the etcd leader changed during the preflight checks", Remedy: "run the command again"}
+		return &RefusedError{Guard: "leader", Reason: "the etcd leader changed before the fault", Remedy: "run the command again"}
 	}
 	r.before = now
 	return nil

@@ -131,6 +131,9 @@ func (r *run) stopRestorer() {
 // ensurePoweredOn powers on the target if it is off. A power-off request may have taken effect late, or a
 // power-on request may have had no effect.
 func (r *run) ensurePoweredOn(ctx context.Context) {
+	if r.isManual { // the operator may have missed a withdrawal
+		r.requestPowerOn()
+	}
 	if r.power == nil || r.elapsed()-r.powerCheckedAt < powerCheckInterval {
 		return
 	}

@@ -177,7 +177,7 @@ func (d Drill) explainDowntime() string {
 func (d Drill) describeAPIOutages() []string {
 	lines := describeOutages("The Kubernetes API was down", d.apiOutages())
 	if len(lines) > 0 {
-		lines[0] += " Downtime of its port: " + d.Outage.formatShort() + "."
+		lines[0] += " TCP downtime: " + d.Outage.formatShort() + "."
 	}
 	return lines
 }

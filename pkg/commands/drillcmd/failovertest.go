@@ -246,7 +246,7 @@ func (d *session) confirmDrills(ctx context.Context, drills []chaos.Drill) error
 	plan := report.Plan(d.doc.VIP, d.initial, drills)
 	cutsPower := slices.ContainsFunc(drills, func(drill chaos.Drill) bool { return drill.Mode.CutsPower })
 	if cutsPower && slices.ContainsFunc(d.initial.Snapshot.Nodes, d.IsManual) {
-		plan = append(plan, "You cut and restore the power of a node that has no power controller. Wait until vipctl tells you to.")
+		plan = append(plan, "You cut and restore the power of a node that has no power controller. Wait for the prompt.")
 	}
 	return d.confirmPlan(ctx, target.Name, plan, accepted)
 }
