@@ -66,8 +66,8 @@ func readDiskUsage(ctx context.Context, c *connection) (cluster.DiskUsage, error
 // blocks another thread of machined. The state is global because the monitor creates a Client for each poll.
 var mountsBackoff = nodeBackoff{nodes: map[string]timeouts{}}
 
-// maxBackoff is the longest delay after a timeout.
-const maxBackoff = 6 * time.Hour
+// The limits of the delay after a timeout. A roll polls every second, and one call can keep machined busy for minutes.
+const minBackoff, maxBackoff = 10 * time.Minute, 6 * time.Hour
 
 // nodeBackoff delays a request for as long as the request has been timing out, which doubles the delay each time.
 type nodeBackoff struct {
@@ -82,7 +82,7 @@ func (b *nodeBackoff) isBackingOff(nodeID string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	series := b.nodes[nodeID]
-	delay := min(series.last.Sub(series.first), maxBackoff)
+	delay := min(max(series.last.Sub(series.first), minBackoff), maxBackoff)
 	return time.Since(series.last).Abs() < delay
 }
 
