@@ -157,7 +157,8 @@ func (s *step) findHazard() error {
 	vital := []string{nodes.ReachableID, nodes.UpID, etcd.VotersID, etcd.PeersID, kubernetes.APIServerID}
 	for _, b := range s.withoutKnown(n, s.latest.policy.Failures(s.Env.VIPs)) {
 		isNewOnOtherNode := func(name string) bool {
-			return name != n.Name && !slices.Contains(s.known, checks.ScopeEntry{ID: b.ID, Node: name, Certain: true})
+			isFailure := b.ID == etcd.PeersID || s.latest.hasFailed(name) // a drain can make the other nodes slow
+			return name != n.Name && isFailure && !slices.Contains(s.known, checks.ScopeEntry{ID: b.ID, Node: name, Certain: true})
 		}
 		if b.Certain && slices.Contains(vital, b.ID) && slices.ContainsFunc(b.Nodes(), isNewOnOtherNode) {
 			return s.latest.explain(b)

@@ -280,6 +280,10 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 			setUp: whileCommandRuns(10*time.Second, snap.EtcdStopped(3)), command: reboot, effect: rebootsInto(noChange),
 			want: chaos.ResultStopped, wantErr: "cp-3",
 		},
+		"slow disk": {
+			setUp: whileCommandRuns(10*time.Second, snap.SetEtcdResponseTime(3, 2)), command: reboot, effect: rebootsInto(noChange),
+			want: chaos.ResultPass, wantActed: allNodes,
+		},
 		"one failed query": {
 			setUp: whileCommandRuns(time.Second, snap.PoweredOff(3)), command: reboot, effect: rebootsInto(noChange),
 			want: chaos.ResultPass, wantActed: allNodes,
