@@ -199,22 +199,3 @@ func monitoredSecondsBefore(events []Event, i int) float64 {
 	}
 	return 1 + max(0, seconds)
 }
-
-// RetentionCutoff returns the time since which the monitored time up to now adds up to period. Gaps and clock
-// jumps do not count. The events must have been corrected by CorrectClockJumps.
-func RetentionCutoff(events []Event, now time.Time, period time.Duration) time.Time {
-	var gaps []*Event
-	for i, e := range events {
-		if e.isGlobalGap() {
-			gaps = append(gaps, &events[i])
-		}
-	}
-	for _, g := range slices.Backward(mergeGaps(gaps, now)) {
-		watched := max(0, now.Sub(g.to))
-		if watched >= period {
-			break
-		}
-		period, now = period-watched, g.from
-	}
-	return now.Add(-period)
-}

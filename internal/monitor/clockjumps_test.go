@@ -245,25 +245,3 @@ func TestNowWithUnsetClock(t *testing.T) {
 		}
 	}
 }
-
-func TestRetentionCutoffExcludesGaps(t *testing.T) {
-	gap := func(from, duration float64) Event {
-		e := newTimedEvent(Gap, "", from, duration)
-		e.VIP = ""
-		return e
-	}
-	for _, tt := range []struct {
-		name   string
-		events []Event
-		want   float64
-	}{
-		{name: "no gap", want: 30},
-		{name: "gap before the retention period", events: []Event{gap(0, 20)}, want: 30},
-		{name: "two gaps in the retention period", events: []Event{gap(35, 5), gap(50, 5)}, want: 20},
-		{name: "ongoing gap", events: []Event{gap(50, 100)}, want: 20},
-	} {
-		if got := RetentionCutoff(tt.events, at(60), 30*time.Minute); !got.Equal(at(tt.want)) {
-			t.Errorf("%s: RetentionCutoff() = %v; want %v", tt.name, got, at(tt.want))
-		}
-	}
-}

@@ -31,6 +31,9 @@ const (
 // maxMarkSize limits the mark file, which holds one timestamp.
 const maxMarkSize = 1 << 20
 
+// Prune writes at most pruneBufferSize bytes at a time.
+const pruneBufferSize = 1 << 20
+
 // markLayout has a fixed length, so that a mark can be overwritten in place even on a full disk.
 const markLayout = "2006-01-02T15:04:05.000Z"
 
@@ -113,7 +116,10 @@ func (j *Journal[E]) open() (err error) {
 		return err
 	}
 	isTerminated := true
-	if j.size, err = scan(j.file, j.header, func(line statefile.Line) { isTerminated = line.IsTerminated }); err != nil {
+	if j.size, err = scan(j.file, j.header, func(line statefile.Line) bool {
+		isTerminated = line.IsTerminated
+		return true
+	}); err != nil {
 		return err
 	}
 	if err := j.file.Truncate(j.size); err != nil { // a partial line was never reported as stored
@@ -188,6 +194,16 @@ func (j *Journal[E]) RecordAliveAt(now time.Time) error {
 	return errors.Join(err, flushErr)
 }
 
+// Queued returns the entries that could not be written yet.
+func (j *Journal[E]) Queued() (entries []E) {
+	for _, line := range j.pending {
+		if e, ok := decode[E](statefile.Line{Text: line}); ok {
+			entries = append(entries, e)
+		}
+	}
+	return entries
+}
+
 func (j *Journal[E]) flush() error {
 	if !j.areFilesIntact() {
 		if err := j.reopen(); err != nil {
@@ -219,58 +235,71 @@ func (j *Journal[E]) writeFrom(lines io.Reader) error {
 	return nil
 }
 
-// Prune deletes the entries for which keep returns false. All other lines are preserved unchanged, including
-// corrupted lines and lines that only a newer release can parse. Concurrent readers continue to read the old
-// file.
-func (j *Journal[E]) Prune(keep func(E) bool) error {
-	if err := j.flush(); err != nil {
+// Prune deletes the first count entries, except those for which keep returns true. All other lines are preserved
+// unchanged, including corrupted lines and lines that only a newer release can parse. Concurrent readers continue to
+// read the old file.
+func (j *Journal[E]) Prune(count int, keep func(E) bool) error {
+	if !j.areFilesIntact() { // count may refer to another file
+		return j.reopen()
+	}
+	write := func(to io.Writer, bufferSize int) (int64, error) {
+		return j.writePruned(bufio.NewWriterSize(to, bufferSize), count, keep)
+	}
+	size, err := write(io.Discard, pruneBufferSize)
+	if err != nil || size >= j.size {
 		return err
 	}
+	return j.replace(write)
+}
+
+// replace atomically replaces the entries file with a file that write fills.
+func (j *Journal[E]) replace(write func(to io.Writer, bufferSize int) (int64, error)) error {
 	path, pruned := filepath.Join(j.dir, entriesFile), filepath.Join(j.dir, prunedFile)
+	file, err := statefile.OpenFile(pruned, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
 	defer func() { _ = os.Remove(pruned) }()
-	size, err := j.writePruned(pruned, keep)
-	if err != nil || size == j.size {
+	if info, err := j.file.Stat(); err == nil {
+		_ = file.Chmod(info.Mode().Perm()) // some file systems have no permissions
+	}
+	size, err := write(file, pruneBufferSize)
+	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}
 	_ = j.file.Close() // Windows cannot replace an open file. After an error, the next write reopens the journal.
 	if err := os.Rename(pruned, path); err != nil {
 		return err
 	}
-	file, err := statefile.OpenFile(path, os.O_RDWR, 0o600)
-	if err != nil {
+	if file, err = statefile.OpenFile(path, os.O_RDWR, 0o600); err != nil {
 		return err
 	}
 	j.file, j.size = file, size
 	return nil
 }
 
-// writePruned durably writes the lines that Prune preserves to a file, and returns the size of that file.
-func (j *Journal[E]) writePruned(path string, keep func(E) bool) (size int64, err error) {
-	info, err := j.file.Stat()
-	if err != nil {
-		return 0, err
-	}
-	file, err := statefile.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return 0, err
-	}
-	_ = file.Chmod(info.Mode().Perm()) // some file systems have no permissions
-	out := bufio.NewWriter(file)       // Flush returns write errors
-	headerSize, _ := out.Write(j.header.marshalLine())
+// writePruned writes the lines that Prune preserves, and returns their size.
+func (j *Journal[E]) writePruned(out *bufio.Writer, count int, keep func(E) bool) (size int64, err error) {
+	headerSize, _ := out.Write(j.header.marshalLine()) // Flush returns write errors
 	size = int64(headerSize)
 	var copyErr error
-	_, err = scan(j.file, j.header, func(line statefile.Line) {
-		if e, ok := decode[E](line); ok && !keep(e) {
-			return
+	_, err = scan(j.file, j.header, func(line statefile.Line) bool {
+		if count > 0 {
+			if e, ok := decode[E](line); ok {
+				if count--; !keep(e) {
+					return true
+				}
+			}
 		}
 		size += line.Size
 		if line.Damage == nil {
 			_, _ = out.Write(line.Text)
-		} else if _, err := io.CopyN(out, io.NewSectionReader(j.file, line.Offset, line.Size), line.Size); err != nil {
-			copyErr = err
+		} else {
+			_, copyErr = io.CopyN(out, io.NewSectionReader(j.file, line.Offset, line.Size), line.Size)
 		}
+		return copyErr == nil
 	})
-	return size, errors.Join(err, copyErr, out.Flush(), file.Sync(), file.Close())
+	return size, errors.Join(err, copyErr, out.Flush())
 }
 
 // Close writes any queued entries and releases the lock.
@@ -278,9 +307,8 @@ func (j *Journal[E]) Close() error {
 	return errors.Join(j.flush(), j.closeAndUnlock())
 }
 
-// Contents is the result of reading a journal.
-type Contents[E any] struct {
-	Entries []E // in the order in which they were added
+// Status describes a journal that has been read.
+type Status struct {
 	// Broken counts the lines that cannot be parsed or whose entry has a Valid method that returns false.
 	Broken int
 	// Mark is the last time at which the writer was running, or zero if unknown.
@@ -289,25 +317,20 @@ type Contents[E any] struct {
 	MarkErr error
 }
 
-// Read returns the contents of the journal in a directory. It returns fs.ErrNotExist if there is no journal.
-func Read[E any](dir string, header Header) (Contents[E], error) {
-	return ReadFunc(dir, header, func(entries []E, e E) []E { return append(entries, e) })
-}
-
-// ReadFunc is like Read, but calls appendEntry in place of append. A caller that needs only some entries can discard the
-// others while the journal is read.
-func ReadFunc[E any](dir string, header Header, appendEntry func([]E, E) []E) (c Contents[E], err error) {
+// Read calls visit with each entry of the journal in a directory, oldest first, until visit returns false. It returns
+// fs.ErrNotExist if there is no journal.
+func Read[E any](dir string, header Header, visit func(E) bool) (c Status, err error) {
 	file, err := statefile.Open(filepath.Join(dir, entriesFile))
 	if err != nil {
 		return c, err
 	}
 	defer func() { _ = file.Close() }()
-	if _, err = scan(file, header, func(line statefile.Line) {
+	if _, err = scan(file, header, func(line statefile.Line) bool {
 		if e, ok := decode[E](line); ok {
-			c.Entries = appendEntry(c.Entries, e)
-		} else {
-			c.Broken++
+			return visit(e)
 		}
+		c.Broken++
+		return true
 	}); err != nil {
 		return c, err
 	}
@@ -319,9 +342,9 @@ func ReadFunc[E any](dir string, header Header, appendEntry func([]E, E) []E) (c
 	return c, nil
 }
 
-// scan checks the header and calls visit with each later line. It ignores a partial last line that an interrupted write
-// may have left, and returns the size of the file without that line.
-func scan(file *os.File, want Header, visit func(statefile.Line)) (size int64, err error) {
+// scan checks the header and calls visit with each later line, until visit returns false. It ignores a partial last
+// line that an interrupted write may have left, and returns the size of the file without that line.
+func scan(file *os.File, want Header, visit func(statefile.Line) bool) (size int64, err error) {
 	for line, err := range statefile.Lines(file.Name(), io.NewSectionReader(file, 0, math.MaxInt64)) {
 		if err != nil {
 			return 0, err
@@ -331,7 +354,9 @@ func scan(file *os.File, want Header, visit func(statefile.Line)) (size int64, e
 		}
 		size += line.Size
 		if line.Offset > 0 {
-			visit(line)
+			if !visit(line) {
+				break
+			}
 			continue
 		}
 		if line.Damage != nil {

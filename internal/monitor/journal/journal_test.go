@@ -25,9 +25,22 @@ func open(t *testing.T, dir string) *Journal[entry] {
 	return j
 }
 
+type contents[E any] struct {
+	Status
+	Entries []E
+}
+
+func readAll[E any](dir string, header Header) (c contents[E], err error) {
+	c.Status, err = Read(dir, header, func(e E) bool {
+		c.Entries = append(c.Entries, e)
+		return true
+	})
+	return c, err
+}
+
 func readNumbers(t *testing.T, dir string) (list []int) {
 	t.Helper()
-	contents, err := Read[entry](dir, header)
+	contents, err := readAll[entry](dir, header)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +61,7 @@ func add(t *testing.T, j *Journal[entry], list ...int) {
 
 func TestJournalContinuesAfterReopening(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
-	if _, err := Read[entry](dir, header); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := readAll[entry](dir, header); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("Read without a journal = %v; want fs.ErrNotExist", err)
 	}
 	j := open(t, dir)
@@ -68,7 +81,7 @@ func TestJournalContinuesAfterReopening(t *testing.T) {
 	}
 	j = open(t, dir)
 	add(t, j, 3)
-	if err := j.Prune(func(e entry) bool { return e.N > 1 }); err != nil {
+	if err := j.Prune(2, func(e entry) bool { return e.N > 1 }); err != nil {
 		t.Fatal(err)
 	}
 	add(t, j, 4)
@@ -78,7 +91,7 @@ func TestJournalContinuesAfterReopening(t *testing.T) {
 	if got := readNumbers(t, dir); !slices.Equal(got, []int{2, 3, 4}) {
 		t.Errorf("read %v; want 2, 3 and 4", got)
 	}
-	if contents, err := Read[entry](dir, header); err != nil || !contents.Mark.Equal(marked) {
+	if contents, err := readAll[entry](dir, header); err != nil || !contents.Mark.Equal(marked) {
 		t.Errorf("Mark = %v, %v; want %v", contents.Mark, err, marked)
 	}
 }
@@ -120,7 +133,7 @@ func TestJournalWithCorruptedLine(t *testing.T) {
 	if _, err := j.file.WriteAt([]byte{0, 0, 0}, j.size-12); err != nil { // inside the line of entry 2
 		t.Fatal(err)
 	}
-	contents, err := Read[entry](dir, header)
+	contents, err := readAll[entry](dir, header)
 	if err != nil || len(contents.Entries) != 2 || contents.Broken != 1 {
 		t.Errorf("Read = %+v, %v; want two entries, and one broken line", contents, err)
 	}
@@ -135,7 +148,7 @@ func TestJournalFromNewerRelease(t *testing.T) {
 	if _, err := Open[entry](dir, newer); err == nil {
 		t.Error("a journal of another version was opened for writing")
 	}
-	if _, err := Read[entry](dir, newer); err == nil {
+	if _, err := readAll[entry](dir, newer); err == nil {
 		t.Error("a journal of another version was read")
 	}
 }
@@ -202,7 +215,7 @@ func TestJournalRestoresDeletedFiles(t *testing.T) {
 			if got := readNumbers(t, dir); !slices.Equal(got, tt.want) {
 				t.Errorf("read %v; want %v", got, tt.want)
 			}
-			if contents, err := Read[entry](dir, header); err != nil || !contents.Mark.Equal(marked) {
+			if contents, err := readAll[entry](dir, header); err != nil || !contents.Mark.Equal(marked) {
 				t.Errorf("Mark = %v, %v; want %v", contents.Mark, err, marked)
 			}
 			if _, err := Open[entry](dir, header); !errors.Is(err, ErrInUse) {
@@ -248,7 +261,7 @@ func TestPruneKeepsUnparsableLines(t *testing.T) {
 	if err := j.write([]byte(lines)); err != nil {
 		t.Fatal(err)
 	}
-	if err := j.Prune(func(e entry) bool { return e.N > 1 }); err != nil {
+	if err := j.Prune(2, func(e entry) bool { return e.N > 1 }); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(filepath.Join(dir, entriesFile))

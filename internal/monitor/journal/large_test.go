@@ -40,11 +40,11 @@ func TestDamagedLineLosesNothing(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := writeLines(t, tt.lines)
-			if got, err := Read[entry](dir, header); err != nil || len(got.Entries) != 2 || got.Broken != 1 {
+			if got, err := readAll[entry](dir, header); err != nil || len(got.Entries) != 2 || got.Broken != 1 {
 				t.Errorf("Read = %+v, %v; want two entries and one broken line", got, err)
 			}
 			j := open(t, dir)
-			if err := errors.Join(j.Prune(func(e entry) bool { return e.N > 1 }), j.Add(entry{3}), j.Close()); err != nil {
+			if err := errors.Join(j.Prune(2, func(e entry) bool { return e.N > 1 }), j.Add(entry{3}), j.Close()); err != nil {
 				t.Fatal(err)
 			}
 			got, err := os.ReadFile(filepath.Join(dir, entriesFile))
@@ -67,7 +67,7 @@ func TestJournalRejectsOversizedEntry(t *testing.T) {
 	if err := errors.Join(j.Add("next"), j.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Read[string](dir, header); err != nil || !slices.Equal(got.Entries, []string{"next"}) {
+	if got, err := readAll[string](dir, header); err != nil || !slices.Equal(got.Entries, []string{"next"}) {
 		t.Errorf("Read = %d entries, %v; want only the short entry", len(got.Entries), err)
 	}
 }

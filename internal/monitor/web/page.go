@@ -25,17 +25,10 @@ var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
 	"contains": slices.Contains[[]string],
 }).Parse(pageText))
 
-// shownDays is the number of days in the availability bar, and shownOutages is the number of recent outages
-// listed per VIP.
-const (
-	shownDays    = 90
-	shownOutages = 5
-)
-
 // servePage serves the status page at /. The page uses no JavaScript and loads no other resources.
 func (s *Site) servePage(w http.ResponseWriter, _ *http.Request) {
 	var out bytes.Buffer
-	if err := pageTemplate.Execute(&out, newView(s.clusters(), s.events(), time.Now())); err != nil {
+	if err := pageTemplate.Execute(&out, s.newView(time.Now())); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -84,14 +77,16 @@ type day struct{ Status, Title string }
 
 type outageView struct{ When, Length, Owners, Reason string }
 
-func newView(clusters []watch.State, events []monitor.Event, now time.Time) *view {
+func (s *Site) newView(now time.Time) *view {
+	s.rendering.Lock()
+	defer s.rendering.Unlock()
 	v := &view{At: now.Format(time.DateTime + " MST")}
-	now = monitor.NowOrLatestEventTime(events, now)
-	records := monitor.BuildRecords(events, now.AddDate(0, 0, -shownDays), now)
+	clusters := s.clusters()
+	summaries, now := s.summarize(now)
 	var rows []report.ClusterStatus
 	for _, c := range clusters {
 		rows = append(rows, c.Status())
-		v.Clusters = append(v.Clusters, newClusterView(c, records, now))
+		v.Clusters = append(v.Clusters, newClusterView(c, summaries, now))
 	}
 	if len(clusters) == 1 {
 		v.Status, v.Headline = clusterHeadline(v.Clusters[0])
@@ -120,7 +115,7 @@ func overviewHeadline(all *report.StatusReport) (status, text string) {
 }
 
 // newClusterView returns the template data for one cluster.
-func newClusterView(c watch.State, records []monitor.Record, now time.Time) clusterView {
+func newClusterView(c watch.State, summaries []monitor.Summary, now time.Time) clusterView {
 	view := clusterView{Name: c.Context}
 	if c.Error != nil {
 		view.Error = strings.TrimSpace(c.Error.Error())
@@ -135,11 +130,13 @@ func newClusterView(c watch.State, records []monitor.Record, now time.Time) clus
 		view.PolledAt = c.PolledAt.Format(time.DateTime)
 	}
 	for _, seen := range c.VIPs {
-		record := monitor.Record{}
-		if i := slices.IndexFunc(records, func(r monitor.Record) bool { return r.Context == c.Context && r.VIP == seen.Address }); i >= 0 {
-			record = records[i]
+		var summary monitor.Summary
+		for _, s := range summaries {
+			if s.Total.Context == c.Context && s.Total.VIP == seen.Address {
+				summary = s
+			}
 		}
-		view.VIPs = append(view.VIPs, newVIPView(seen, record, now))
+		view.VIPs = append(view.VIPs, newVIPView(seen, summary, now))
 	}
 	if c.Assessment != nil && c.IsOutOfDate() {
 		view.OutOfDate = c.RecheckMessage()
@@ -199,7 +196,7 @@ func clusterHeadline(c clusterView) (status, text string) {
 	}
 }
 
-func newVIPView(seen watch.VIP, r monitor.Record, now time.Time) vipView {
+func newVIPView(seen watch.VIP, s monitor.Summary, now time.Time) vipView {
 	v := vipView{Address: seen.Address, Status: statusGood, State: "is up"}
 	switch {
 	case seen.IsDown():
@@ -223,33 +220,28 @@ func newVIPView(seen watch.VIP, r monitor.Record, now time.Time) vipView {
 			v.Status = statusWarn
 		}
 	}
-	if _, isKnown := r.Availability(); isKnown {
-		v.Availability = r.Answered()
+	if _, isKnown := s.Total.Availability(); isKnown {
+		v.Availability = s.Total.Answered()
 	}
-	for _, o := range slices.Backward(r.Outages) {
-		if len(v.Outages) == shownOutages {
-			break
-		}
+	for _, o := range slices.Backward(s.Recent) {
 		owners := cmp.Or(o.OldOwner, "unknown owner")
 		if o.Moved() {
 			owners += " → " + o.NewOwner
 		}
 		v.Outages = append(v.Outages, outageView{
-			When: o.StartedAt.Local().Format(time.DateTime), Length: o.LengthBy(r.To), Owners: owners, Reason: o.Explanation(),
+			When: o.StartedAt.Local().Format(time.DateTime), Length: o.LengthBy(now), Owners: owners, Reason: o.Explanation(),
 		})
 	}
-	for n := shownDays - 1; n >= 0; n-- {
-		v.Days = append(v.Days, summarizeDay(r, now.AddDate(0, 0, -n)))
+	for n := monitor.SummaryDays - 1; n >= 0; n-- {
+		date := now.Local().AddDate(0, 0, -n).Format(time.DateOnly)
+		v.Days = append(v.Days, summarizeDay(s.Days[date], date))
 	}
 	return v
 }
 
-// summarizeDay returns the status of a VIP on the local calendar day that contains at.
-func summarizeDay(r monitor.Record, at time.Time) day {
-	at = at.Local()
-	from := time.Date(at.Year(), at.Month(), at.Day(), 0, 0, 0, 0, time.Local)
-	part := r.Between(from, from.AddDate(0, 0, 1))
-	title := from.Format(time.DateOnly) + ": "
+// summarizeDay returns the status of a VIP from its record of one day.
+func summarizeDay(part monitor.Record, date string) day {
+	title := date + ": "
 	longest, hasOutage := part.Longest()
 	_, isProbed := part.Availability()
 	switch {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,13 +26,14 @@ import (
 type Site struct {
 	*http.ServeMux
 	*metrics
-	events func() []monitor.Event
+	summarize func(now time.Time) ([]monitor.Summary, time.Time)
+	rendering sync.Mutex // keeps concurrent requests from multiplying the memory
 }
 
-// New returns a site that calls clusters for the current state, and events for all stored events, whenever a
+// New returns a site that calls clusters for the current state, and summarize for the history, whenever a
 // request needs them.
-func New(clusters func() []watch.State, events func() []monitor.Event) *Site {
-	s := &Site{http.NewServeMux(), newMetrics(clusters), events}
+func New(clusters func() []watch.State, summarize func(now time.Time) ([]monitor.Summary, time.Time)) *Site {
+	s := &Site{ServeMux: http.NewServeMux(), metrics: newMetrics(clusters), summarize: summarize}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(s.metrics, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))

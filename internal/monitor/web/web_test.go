@@ -55,7 +55,7 @@ func newCrashEvent(context string, ago time.Duration, seconds float64) monitor.E
 }
 
 func newTestSite(states []watch.State, events ...monitor.Event) *Site {
-	return New(func() []watch.State { return states }, func() []monitor.Event { return events })
+	return New(func() []watch.State { return states }, (&monitor.Digest{Events: events}).Summarize)
 }
 
 func get(t *testing.T, s *Site, path string) string {
@@ -247,7 +247,7 @@ func TestPage(t *testing.T) {
 	}
 	var headlines strings.Builder
 	for _, tt := range tests {
-		fmt.Fprintf(&headlines, "%s\n  %s\n", tt.name, newView(tt.states, tt.events, time.Now()).Headline)
+		fmt.Fprintf(&headlines, "%s\n  %s\n", tt.name, newTestSite(tt.states, tt.events...).newView(time.Now()).Headline)
 		t.Run(tt.name, func(t *testing.T) {
 			page := get(t, newTestSite(tt.states, tt.events...), "/")
 			for _, want := range tt.want {
@@ -334,15 +334,15 @@ func TestDayIsGoodOnlyIfVIPWasUp(t *testing.T) {
 			wantTitle:  "at least 52s",
 		},
 	} {
-		record := monitor.BuildRecords(tt.events, noon, noon.Add(2*time.Hour))[0]
-		got := summarizeDay(record, noon)
+		summaries, _ := (&monitor.Digest{Events: tt.events}).Summarize(noon.Add(2 * time.Hour))
+		got := summarizeDay(summaries[0].Days["2026-03-03"], "2026-03-03")
 		if got.Status != tt.wantStatus {
 			t.Errorf("%s: status = %s; want %s", tt.name, got.Status, tt.wantStatus)
 		}
 		if !strings.HasPrefix(got.Title, "2026-03-03") || !strings.HasSuffix(got.Title, tt.wantTitle) {
 			t.Errorf("%s: title = %q; want the date and %q", tt.name, got.Title, tt.wantTitle)
 		}
-		if v := newVIPView(watch.VIP{}, record, noon); v.Availability == "unknown" {
+		if v := newVIPView(watch.VIP{}, summaries[0], noon); v.Availability == "unknown" {
 			t.Error("the page shows the availability as unknown")
 		}
 	}

@@ -102,8 +102,8 @@ func runDashboard(ctx context.Context, f *factory.Factory) error {
 		watches []*watch.Watch
 	)
 	// Start with the records of a monitor on this machine, if there are any.
-	if contents, err := readJournal(f, (&monitorOptions{}).stateDir()); err == nil {
-		events, ongoing = selectRecentEvents(contents.Entries, contents.Mark, time.Now())
+	if contents, err := readJournal(f, (&monitorOptions{}).stateDir(), time.Now().Add(-time.Hour)); err == nil {
+		events, ongoing = selectRecentEvents(contents.Events, contents.Mark, time.Now())
 	}
 	watching, end := context.WithCancel(ctx)
 	defer running.Wait()

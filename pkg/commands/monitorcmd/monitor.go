@@ -123,25 +123,29 @@ Credentials are reloaded when their file changes.`,
 // journalHeader is the first line of a monitor's journal.
 var journalHeader = journal.Header{APIVersion: report.APIVersion, Kind: "MonitorJournal"}
 
-// readJournal reads the journal in a directory. The returned mark is the last time at which a monitor was
-// running. A later event advances the mark, because the stored mark may be missing or may predate a clock
-// correction.
-func readJournal(f *factory.Factory, dir string) (journal.Contents[monitor.Event], error) {
-	return readJournalSince(f, dir, time.Time{})
+// journalContents is the result of readJournal.
+type journalContents struct {
+	journal.Status
+	monitor.Digest
 }
 
-// readJournalSince is like readJournal, but may omit the events that do not affect a report on the period since from.
-func readJournalSince(f *factory.Factory, dir string, from time.Time) (journal.Contents[monitor.Event], error) {
-	recent := monitor.RecentFilter{From: from, Now: time.Now()}
-	contents, err := journal.ReadFunc(dir, journalHeader, recent.Append)
+// readJournal reads the journal in a directory. The returned mark is the last time at which a monitor was
+// running. A later event advances the mark, because the stored mark may be missing or may predate a clock
+// correction. For from, see monitor.Digest.
+func readJournal(f *factory.Factory, dir string, from time.Time) (contents journalContents, err error) {
+	contents.From = from
+	contents.Status, err = journal.Read(dir, journalHeader, func(e monitor.Event) bool {
+		contents.Add(e, time.Now())
+		return true
+	})
 	if contents.MarkErr != nil {
 		f.Streams.Errorf("warning: cannot determine when the monitor last ran: %v", contents.MarkErr)
 	}
 	if contents.Broken > 0 {
 		f.Streams.Errorf("warning: skipped %s in %s", text.Count(contents.Broken, "unreadable record", "unreadable records"), dir)
 	}
-	now := monitor.NowOrLatestEventTime(contents.Entries, time.Now())
-	for _, e := range contents.Entries {
+	now := monitor.NowOrLatestEventTime(contents.Events, time.Now())
+	for _, e := range contents.Events {
 		if e.At.After(contents.Mark) && !e.At.After(now) {
 			contents.Mark = e.At
 		}

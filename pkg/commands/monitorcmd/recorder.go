@@ -3,7 +3,6 @@ package monitorcmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net"
 	"path/filepath"
@@ -38,7 +37,7 @@ func watchClusters(ctx context.Context, clusters []watch.Cluster, rec *recorder,
 		running sync.WaitGroup
 		watches []*watch.Watch
 	)
-	site := web.New(func() []watch.State { return watch.States(watches) }, rec.events)
+	site := web.New(func() []watch.State { return watch.States(watches) }, rec.summarize)
 	for _, c := range clusters {
 		c.Unfinished, c.Revoked, c.Warn = rec.ongoing[c.Context], rec.recentRevocations(c.Context), rec.streams.Errorf
 		c.Store, c.Publish = rec.store, func(e monitor.Event) {
@@ -91,6 +90,7 @@ func watchClusters(ctx context.Context, clusters []watch.Cluster, rec *recorder,
 type recorder struct {
 	streams     *cli.Streams
 	showContext bool // whether each printed event includes the cluster name
+	dir         string
 	// retention is how long events are kept.
 	retention time.Duration
 	// subscribers receive each published event. They are stdout and the --exec command.
@@ -101,15 +101,15 @@ type recorder struct {
 
 	mu      sync.Mutex // guards the fields below
 	journal *journal.Journal[monitor.Event]
-	failed  bool            // the last write failed
-	stored  []monitor.Event // a copy of all events in the journal
-	ranAt   time.Time       // when the monitor was last known to be running
+	failed  bool // the last write failed
+	digest  monitor.Digest
+	ranAt   time.Time // when the monitor was last known to be running
 }
 
 // openRecorder opens the journal and closes the events that the previous monitor left open.
 func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep time.Duration) (*recorder, error) {
 	dir := opts.stateDir()
-	contents, err := readJournal(f, dir)
+	contents, err := readJournal(f, dir, time.Time{})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 	}
 	r := &recorder{
 		streams: f.Streams, showContext: f.Flags.HasMultipleContexts() || opts.ClusterName != "", retention: keep,
-		ongoing: map[string][]monitor.Event{}, journal: opened, stored: contents.Entries, ranAt: time.Now(),
+		ongoing: map[string][]monitor.Event{}, journal: opened, dir: dir, digest: contents.Digest, ranAt: time.Now(),
 	}
 	r.subscribers = append(r.subscribers, newSubscriber("stdout", f.Streams, func(e report.MonitorEvent) {
 		_ = f.WriteStreamDocument(format, e) // a full disk is not a reason to stop watching
@@ -135,7 +135,7 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 			Services: opts.Notify.services, File: filepath.Join(dir, "messages.json"), After: opts.Notify.After, Contexts: f.Flags.HasMultipleContexts(), Warn: f.Streams.Errorf,
 		})
 	}
-	ongoing, closing := monitor.EventsLeftOpen(contents.Entries, contents.Mark, time.Now().Round(time.Millisecond))
+	ongoing, closing := monitor.EventsLeftOpen(contents.Events, contents.Mark, time.Now().Round(time.Millisecond))
 	isWatched := func(e monitor.Event) bool { return opts.clusters == nil || slices.Contains(opts.clusters, e.Context) }
 	for _, e := range ongoing {
 		if isWatched(e) {
@@ -170,15 +170,17 @@ func (r *recorder) store(e monitor.Event) {
 
 // storeLocked appends an event to the journal. The caller must hold mu.
 func (r *recorder) storeLocked(e monitor.Event) {
-	r.stored = append(r.stored, e)
+	r.digest.Add(e, time.Now())
 	r.reportWriteResult(r.journal.Add(e))
 }
 
 // recentRevocations returns the outages of the last 10 minutes that fast failover ended because the owner was
 // unreachable. Such an owner may reconnect at any time.
 func (r *recorder) recentRevocations(context string) (recent []monitor.Event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	last := map[string]monitor.Event{} // by ID: only a later event has the cause
-	for _, e := range r.events() {
+	for _, e := range r.digest.Events {
 		if e.Context == context && e.RevokedAfterSeconds != nil && time.Since(*e.StartedAt).Abs() < 10*time.Minute {
 			last[e.ID] = e
 		}
@@ -191,11 +193,10 @@ func (r *recorder) recentRevocations(context string) (recent []monitor.Event) {
 	return recent
 }
 
-// events returns all stored events.
-func (r *recorder) events() []monitor.Event {
+func (r *recorder) summarize(now time.Time) ([]monitor.Summary, time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clip(r.stored)
+	return r.digest.Summarize(now)
 }
 
 // reportWriteResult prints a warning when journal writes start to fail, and a notice when they succeed again.
@@ -229,21 +230,23 @@ func (r *recorder) recordLiveness() {
 // prune deletes the events that are older than the retention period. Only monitored time counts, so a clock
 // that jumps ahead does not cause deletions. Watching events are always kept.
 func (r *recorder) prune(now time.Time) {
+	var err error
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	keyOf := func(e monitor.Event) string { return fmt.Sprint(e.ID, e.Type, e.At.UnixNano(), e.Context, e.VIP) }
-	corrected, old := monitor.CorrectClockJumps(r.stored, now), map[string]bool{}
-	oldest := monitor.RetentionCutoff(corrected, now, r.retention)
-	for i, e := range corrected {
-		if e.Type != monitor.Watching && e.At.Before(oldest) {
-			old[keyOf(r.stored[i])] = true
+	queued := r.journal.Queued() // on a full volume, the latest gap may not be in the file
+	r.mu.Unlock()
+	expired := monitor.CountExpired(func(yield func(monitor.Event) bool) {
+		if err == nil {
+			_, err = journal.Read(r.dir, journalHeader, yield)
 		}
+	}, queued, now, r.retention)
+	if err == nil && expired > 0 {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		err = r.journal.Prune(expired, func(e monitor.Event) bool { return e.Type == monitor.Watching })
 	}
-	if len(old) == 0 {
-		return
+	if err != nil {
+		r.streams.Errorf("warning: failed to delete old monitor records (will retry in a day): %v", err)
 	}
-	r.stored = slices.DeleteFunc(slices.Clone(r.stored), func(e monitor.Event) bool { return old[keyOf(e)] })
-	r.reportWriteResult(r.journal.Prune(func(e monitor.Event) bool { return !old[keyOf(e)] }))
 }
 
 // runMaintenance periodically writes the liveness mark and prunes the journal once a day, until ctx is

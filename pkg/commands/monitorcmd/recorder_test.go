@@ -39,11 +39,11 @@ func TestClockJumpAheadPrunesNothing(t *testing.T) {
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}
-	stored, err := readJournal(h.F, dir)
+	stored, err := readJournal(h.F, dir, time.Time{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	records := monitor.BuildRecords(stored.Entries, now.Add(-30*day), correctTime.Add(time.Hour))
+	records := monitor.BuildRecords(stored.Events, now.Add(-30*day), correctTime.Add(time.Hour))
 	if len(records) != 1 || len(records[0].Outages) != 3 {
 		t.Fatalf("records = %+v; want one, with the outages young, meanwhile and later", records)
 	}
@@ -222,11 +222,11 @@ func TestMonitorWithClockYearsBehind(t *testing.T) {
 	recordOutages(correctTime, 20, time.Minute)
 	recordOutages(correctTime.AddDate(-3, 0, 0), 2, time.Hour)
 	recordOutages(correctTime.Add(3*time.Hour), 1, time.Minute)
-	stored, err := readJournal(h.F, dir)
+	stored, err := readJournal(h.F, dir, time.Time{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	records := monitor.BuildRecords(stored.Entries, correctTime, correctTime.Add(4*time.Hour))
+	records := monitor.BuildRecords(stored.Events, correctTime, correctTime.Add(4*time.Hour))
 	if len(records) != 1 || len(records[0].Outages) != n {
 		t.Errorf("the records of these hours are %+v; want one with %d outages", records, n)
 	}
@@ -255,11 +255,11 @@ func TestSleepIsRecordedAsGapBeforeOutage(t *testing.T) {
 	if err := rec.close(); err != nil {
 		t.Fatal(err)
 	}
-	stored, err := readJournal(h.F, dir)
+	stored, err := readJournal(h.F, dir, time.Time{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if watched := monitor.BuildRecords(stored.Entries, began, now)[0].Watched.Round(time.Minute); watched != time.Hour {
+	if watched := monitor.BuildRecords(stored.Events, began, now)[0].Watched.Round(time.Minute); watched != time.Hour {
 		t.Errorf("monitored time = %v; want 1h, because the machine slept for 8", watched)
 	}
 }
@@ -305,7 +305,7 @@ func TestMonitorClosesEventsOfOtherClusters(t *testing.T) {
 	if !strings.Contains(output, "berlin") || strings.Contains(output, "10.5.0.51") || strings.Contains(output, "paris") {
 		t.Errorf("the monitor of berlin printed %q; want its own gap only", output)
 	}
-	if last := rec.events()[len(rec.events())-1]; last.ID != "down" || last.Type != monitor.Outage {
+	if last := rec.digest.Events[len(rec.digest.Events)-1]; last.ID != "down" || last.Type != monitor.Outage {
 		t.Errorf("the last event is %+v; want the end of the outage in paris", last)
 	}
 }

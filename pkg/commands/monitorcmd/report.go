@@ -44,7 +44,7 @@ Gaps in monitoring are excluded.`,
 
 // writeMonitorReport reports on the last age of the records in a directory.
 func writeMonitorReport(f *factory.Factory, dir string, age time.Duration) error {
-	contents, err := readJournalSince(f, dir, time.Now().Add(-age))
+	contents, err := readJournal(f, dir, time.Now().Add(-age))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return usererr.WithHint(usererr.Usagef("no monitor records found in %s", dir), `run "vipctl monitor" first, or specify its directory with --state`)
@@ -55,7 +55,7 @@ func writeMonitorReport(f *factory.Factory, dir string, age time.Duration) error
 		f.Streams.Errorf("warning: older records were archived. To show them:")
 		f.Streams.WriteLines([]string{"$ vipctl monitor report --state " + text.ShellQuote(archive)})
 	}
-	events, mark, now := contents.Entries, contents.Mark, monitor.NowOrLatestEventTime(contents.Entries, time.Now())
+	events, mark, now := contents.Events, contents.Mark, monitor.NowOrLatestEventTime(contents.Events, time.Now())
 	to := now
 	if !mark.IsZero() && to.Sub(mark) > 2*markInterval {
 		f.Streams.Errorf("warning: no monitor has been running since %s", mark.Local().Format(time.DateTime))
