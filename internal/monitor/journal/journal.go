@@ -13,6 +13,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -31,8 +32,12 @@ const (
 // maxMarkSize limits the mark file, which holds one timestamp.
 const maxMarkSize = 1 << 20
 
-// Prune writes at most pruneBufferSize bytes at a time.
-const pruneBufferSize = 1 << 20
+// Prune writes at most pruneBufferSize bytes at a time. On a full volume, each write waits for the disk, so Prune
+// requires enough expired entries for writes of minPruneStep bytes.
+const (
+	pruneBufferSize = 1 << 20
+	minPruneStep    = 16 << 10
+)
 
 // markLayout has a fixed length, so that a mark can be overwritten in place even on a full disk.
 const markLayout = "2006-01-02T15:04:05.000Z"
@@ -106,6 +111,7 @@ func lockDir(dir string) (*flock.Flock, error) {
 }
 
 func (j *Journal[E]) open() (err error) {
+	_ = os.Remove(filepath.Join(j.dir, prunedFile)) // a killed writer's copy may fill the volume
 	if j.mark, err = statefile.OpenFile(filepath.Join(j.dir, markFile), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		return err
 	}
@@ -237,7 +243,7 @@ func (j *Journal[E]) writeFrom(lines io.Reader) error {
 
 // Prune deletes the first count entries, except those for which keep returns true. All other lines are preserved
 // unchanged, including corrupted lines and lines that only a newer release can parse. Concurrent readers continue to
-// read the old file.
+// read the old file, unless the volume has no space for a copy.
 func (j *Journal[E]) Prune(count int, keep func(E) bool) error {
 	if !j.areFilesIntact() { // count may refer to another file
 		return j.reopen()
@@ -249,7 +255,26 @@ func (j *Journal[E]) Prune(count int, keep func(E) bool) error {
 	if err != nil || size >= j.size {
 		return err
 	}
-	return j.replace(write)
+	err = j.replace(write)
+	// Without space for a copy, move the lines within the file. Each step is durable before a later step overwrites its
+	// source, so a crash can repeat lines, but loses none that follow the deleted entries.
+	isFull, step := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT), min((j.size-size)/2, pruneBufferSize)
+	if !isFull || step < minPruneStep {
+		return err
+	}
+	file, err := statefile.OpenFile(j.file.Name(), os.O_WRONLY|os.O_SYNC, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
+	if _, err := write(file, int(step)); err != nil {
+		return err
+	}
+	if err := file.Truncate(size); err != nil {
+		return err
+	}
+	j.size = size
+	return file.Sync()
 }
 
 // replace atomically replaces the entries file with a file that write fills.
