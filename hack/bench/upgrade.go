@@ -8,44 +8,57 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"net/netip"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
-	"sync"
 	"time"
+
+	"github.com/cosi-project/runtime/pkg/safe"
+	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
+	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
+	configres "github.com/siderolabs/talos/pkg/machinery/resources/config"
 
 	"github.com/vipctl/vipctl/hack/failover"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/lab"
-	"github.com/vipctl/vipctl/pkg/lab/truth"
-	"github.com/vipctl/vipctl/pkg/outage"
-	"github.com/vipctl/vipctl/pkg/probe"
 )
 
-const (
-	// goalUpgradeOutage is the goal for the longest outage of a sequence with agents, in seconds.
-	goalUpgradeOutage = 2
-	// upgradePause precedes each sequence. It is long enough for the agents to consider all nodes stable again.
-	upgradePause = 35 * time.Second
-)
+// goalUpgradeGap is the goal for the longest wait of a client during a sequence, in seconds.
+const goalUpgradeGap = 2
 
-// readyzPacer is the pace of the client that measures the outages.
-var readyzPacer = probe.Pacer{Interval: 50 * time.Millisecond, Timeout: 3 * time.Second}
+// upgradeOptions are the flags of bench upgrade that apply on the workstation.
+type upgradeOptions struct {
+	sequences, watches int
+	grace              time.Duration
+}
 
-// benchUpgrade restarts the kube-apiserver on each node in turn, as a Kubernetes upgrade does, and measures the
-// longest outage of the VIP in each sequence.
+// benchUpgrade changes the configuration of each kube-apiserver in turn, as a Kubernetes upgrade does. The kubelet sends
+// SIGTERM, and SIGKILL 30s later. It measures how long new connections and open watches wait in each sequence.
 func benchUpgrade(ctx context.Context, args []string, out io.Writer) error {
-	if len(args) > 1 && args[0] == workstationFlag {
-		return printOutages(ctx, args[1], out)
-	}
+	var (
+		opts upgradeOptions
+		spec lab.Spec
+	)
 	flags := flag.NewFlagSet("bench upgrade", flag.ContinueOnError)
-	withAgents := flags.Int("fast", 10, "number of sequences with agents")
-	withoutAgents := flags.Int("alone", 3, "number of sequences without agents")
-	apiServer := flags.String("kube-apiserver", "", "absolute path of the kube-apiserver binary to run (default: an emulated one)")
+	flags.IntVar(&opts.sequences, "sequences", 3, "number of times to restart all kube-apiservers")
+	flags.IntVar(&opts.watches, "watches", 200, "number of open watches")
+	flags.DurationVar(&opts.grace, "grace", 0, "shutdown-watch-termination-grace-period to set before the first sequence")
+	flags.StringVar(&spec.KubeAPIServer, "kube-apiserver", "", "absolute path of the kube-apiserver binary to run (default: an emulated one)")
+	flags.BoolVar(&spec.AgentResetConnections, "reset-connections", false, "run the agents with --reset-connections")
+	withAgents := flags.Bool("agents", true, "run the agents")
 	vipctl := flags.String("vipctl", "", "vipctl binary to measure (default: built from this tree)")
+	if len(args) > 0 && args[0] == workstationFlag {
+		_ = flags.Parse(args[1:]) // the parent process has validated the flags
+		return opts.measure(ctx, out)
+	}
 	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	if opts.sequences < 1 || opts.watches < 1 {
+		return errors.New("-sequences and -watches must be at least 1")
+	}
+	self, err := os.Executable()
+	if err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp("", "vipctl-bench-")
@@ -59,141 +72,88 @@ func benchUpgrade(ctx context.Context, args []string, out io.Writer) error {
 			return err
 		}
 	}
-	r := report{Bench: "restart of each kube-apiserver in turn", Machine: readMachineInfo()}
-	for _, setup := range []struct {
-		name, agent string
-		sequences   int
-		goal        float64
-	}{
-		{name: "with agents", agent: *vipctl, sequences: *withAgents, goal: goalUpgradeOutage},
-		{name: "without agents", sequences: *withoutAgents},
-	} {
-		if setup.sequences < 1 {
-			continue
-		}
-		var longest []float64
-		err := withLab(ctx, *vipctl, dir, lab.Spec{Agent: setup.agent, KubeAPIServer: *apiServer}, func(l *failover.Lab) error {
-			for i := range setup.sequences {
-				seconds, err := measureUpgrade(ctx, l)
-				if err != nil {
-					return fmt.Errorf("sequence %d %s: %w", i+1, setup.name, err)
-				}
-				longest = append(longest, seconds)
-				fmt.Fprintf(os.Stderr, "%s | %d of %d | %.2fs\n", setup.name, i+1, setup.sequences, seconds)
-			}
-			return nil
+	if *withAgents {
+		spec.Agent = *vipctl
+	}
+	return withLab(ctx, *vipctl, dir, spec, func(l *failover.Lab) error {
+		code, err := l.Exec(ctx, lab.Command{
+			Args: append([]string{self, "upgrade", workstationFlag}, args...), Env: os.Environ(), Dir: "/",
+			Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 		})
-		if err != nil {
+		if err == nil && code != 0 {
+			return fmt.Errorf("the measurement exited with code %d", code)
+		}
+		return err
+	})
+}
+
+// measure runs on the workstation. The endpoints in its talosconfig are the control plane nodes.
+func (o upgradeOptions) measure(ctx context.Context, out io.Writer) error {
+	talos, err := talosclient.New(ctx, talosclient.WithConfigFromFile(os.Getenv("TALOSCONFIG")))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = talos.Close() }()
+	nodes := talos.GetEndpoints()
+	clients, err := newUpgradeClients(nodes)
+	if err != nil {
+		return err
+	}
+	restartInTurn := func(argument string) error {
+		for _, node := range nodes {
+			if err := setAPIServerArgument(talosclient.WithNode(ctx, node), talos, argument); err != nil {
+				return err
+			}
+			if err := clients.awaitRestart(ctx, node); err != nil {
+				return fmt.Errorf("the kube-apiserver on %s did not restart: %w", node, err)
+			}
+		}
+		return nil
+	}
+	if o.grace > 0 {
+		if err := restartInTurn("shutdown-watch-termination-grace-period: " + o.grace.String()); err != nil {
 			return err
 		}
-		r.Figures = append(r.Figures, newFigure("longest outage "+setup.name, "s", setup.goal, longest...))
 	}
+	if err := clients.start(ctx, o.watches); err != nil {
+		return err
+	}
+	var ofConnections, ofWatches []float64
+	for i := range o.sequences {
+		_ = pause.For(ctx, 30*time.Second) // the agents must consider all nodes stable
+		clients.takeLongestGaps(ctx)
+		if err := restartInTurn(fmt.Sprintf("event-ttl: %dms", time.Now().Unix())); err != nil {
+			return err
+		}
+		connections, watches := clients.takeLongestGaps(ctx)
+		ofConnections, ofWatches = append(ofConnections, connections), append(ofWatches, watches)
+		fmt.Fprintf(os.Stderr, "%d of %d | new connections %.2fs | watches %.2fs\n", i+1, o.sequences, connections, watches)
+	}
+	r := report{Bench: "restart of each kube-apiserver in turn", Machine: readMachineInfo(), Figures: []figure{
+		newFigure("longest gap of new connections", "s", goalUpgradeGap, ofConnections...),
+		newFigure("longest gap of a watch", "s", goalUpgradeGap, ofWatches...),
+	}}
 	return r.write(out, "table")
 }
 
-// measureUpgrade runs one sequence of restarts, and returns the longest outage in seconds.
-func measureUpgrade(ctx context.Context, l *failover.Lab) (longest float64, err error) {
-	if err := pause.For(ctx, upgradePause); err != nil {
-		return 0, err
-	}
-	self, err := os.Executable()
-	if err != nil {
-		return 0, err
-	}
-	outages, err := os.Create(filepath.Join(l.Dir, "outages"))
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = outages.Close() }()
-	probing, stop := context.WithCancel(ctx)
-	var client sync.WaitGroup
-	client.Go(func() {
-		_, _ = l.Exec(probing, lab.Command{ // ends with an error when it is stopped
-			Args: []string{self, "upgrade", workstationFlag, lab.DefaultVIP.String()}, Env: os.Environ(), Dir: "/",
-			Stdin: os.Stdin, Stdout: outages, Stderr: os.Stderr,
-		})
-	})
-	err = restartAPIServersInTurn(ctx, l)
-	stop()
-	client.Wait()
-	if err != nil {
-		return 0, err
-	}
-	return readLongestOutage(outages.Name())
-}
-
-// readLongestOutage returns the longest outage in the output of printOutages.
-func readLongestOutage(path string) (longest float64, err error) {
-	output, err := os.ReadFile(path)
-	if err != nil {
-		return 0, err
-	}
-	for word := range strings.FieldsSeq(string(output)) {
-		seconds, err := strconv.ParseFloat(word, 64)
-		if err != nil {
-			return 0, err
-		}
-		longest = max(longest, seconds)
-	}
-	if longest == 0 {
-		return 0, errors.New("the client saw no outage, although the kube-apiserver of the VIP owner was restarted")
-	}
-	return longest, nil
-}
-
-// restartAPIServersInTurn restarts each kube-apiserver once the previous one is ready again.
-func restartAPIServersInTurn(ctx context.Context, l *failover.Lab) error {
-	const settleTime = 2 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
-	defer cancel()
-	status, err := l.Status(ctx)
+// setAPIServerArgument patches the machine configuration of a node. argument has the form "name: value".
+func setAPIServerArgument(ctx context.Context, talos *talosclient.Client, argument string) error {
+	patches, err := configpatcher.LoadPatches([]string{"cluster: {apiServer: {extraArgs: {" + argument + "}}}"})
 	if err != nil {
 		return err
 	}
-	errReady := errors.New("the kube-apiserver is ready")
-	for _, node := range status.Nodes {
-		if err := pause.For(ctx, settleTime); err != nil {
-			return err
-		}
-		began := truth.Now()
-		restart := lab.FaultRequest{Fault: "apiserver-kill", Node: node.Name, Args: map[string]string{"once": "true"}}
-		if err := l.Inject(ctx, restart); err != nil {
-			return err
-		}
-		if err := l.Undo(ctx, lab.FaultRequest{Fault: restart.Fault, Node: node.Name}); err != nil {
-			return err
-		}
-		err := l.Events(ctx, true, func(e truth.Event) error {
-			if e.At > began && e.Kind == truth.APIServerReady && e.Node == node.Name {
-				return errReady
-			}
-			return nil
-		})
-		if !errors.Is(err, errReady) {
-			return fmt.Errorf("the kube-apiserver on %s did not become ready: %w", node.Name, errors.Join(ctx.Err(), err))
-		}
-	}
-	return pause.For(ctx, settleTime)
-}
-
-// printOutages runs on the workstation and requests /readyz from the VIP until the process is killed. After each
-// failed request, it prints the seconds since the last successful one.
-func printOutages(ctx context.Context, vip string, out io.Writer) error {
-	addr, err := netip.ParseAddr(vip)
+	active, err := safe.StateGetByID[*configres.MachineConfig](ctx, talos.COSI, configres.ActiveID)
 	if err != nil {
 		return err
 	}
-	clock := probe.NewClock()
-	var mu sync.Mutex
-	var lastSuccess time.Duration
-	probe.Run(ctx, clock, readyzPacer, probe.API{Addr: netip.AddrPortFrom(addr, 6443)}, func(s outage.Sample) {
-		mu.Lock()
-		defer mu.Unlock()
-		if s.Result == outage.OK {
-			lastSuccess = max(lastSuccess, s.Sent)
-		} else if s.Sent > lastSuccess {
-			_, _ = fmt.Fprintln(out, (s.Sent - lastSuccess + readyzPacer.Interval).Seconds())
-		}
-	})
-	return nil
+	patched, err := configpatcher.Apply(configpatcher.WithConfig(active.Provider()), patches)
+	if err != nil {
+		return err
+	}
+	request := &machineapi.ApplyConfigurationRequest{Mode: machineapi.ApplyConfigurationRequest_NO_REBOOT}
+	if request.Data, err = patched.Bytes(); err != nil {
+		return err
+	}
+	_, err = talos.ApplyConfiguration(ctx, request)
+	return err
 }
