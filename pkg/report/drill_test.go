@@ -139,3 +139,21 @@ func TestPlan(t *testing.T) {
 	}
 	golden.Compare(t, "testdata/plan.txt", out.String())
 }
+
+func TestTableShowsAPIDowntime(t *testing.T) {
+	port := Window{FromAtSeconds: 8.5, ToAtSeconds: new(8.9), Lost: 19}
+	for want, readyz := range map[string]Window{
+		"22s (API)":  {FromAtSeconds: 8.5, ToAtSeconds: new(30.5), Lost: 190},
+		"1.3s (API)": {FromAtSeconds: 7.7, ToAtSeconds: new(9.0), Lost: 11},
+		"0.4s ±":     {FromAtSeconds: 8.4, ToAtSeconds: new(9.0), Lost: 5},
+	} {
+		r := &DrillReport{Drills: []Drill{{
+			FaultAt: &Instant{},
+			Outage:  &Outage{State: "closed", Seconds: new(0.4), UpperSeconds: new(0.42), Windows: []Window{port}},
+			Probes:  []Probe{{Name: chaos.HTTPS, Outage: &Outage{Windows: []Window{readyz}}}},
+		}}}
+		if got := render(t, Style{}, Table, r); !strings.Contains(got, want) {
+			t.Errorf("the table lacks %q:\n%s", want, got)
+		}
+	}
+}

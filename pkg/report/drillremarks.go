@@ -218,9 +218,14 @@ func (d Drill) apiOutages() []Window {
 	}
 	// A failed request can be sent up to its timeout before the outage. /readyz is probed less often than TCP, so the
 	// end of its window is less exact.
-	before, after := chaos.RequestTimeout.Seconds(), outage.Apart.Seconds()
+	const maxInFlight = 2
+	after := outage.Apart.Seconds()
 	isExplained := func(w Window) bool {
 		return slices.ContainsFunc(explained, func(down Window) bool {
+			before := chaos.RequestTimeout.Seconds()
+			if w.Lost > maxInFlight { // a terminating kube-apiserver fails /readyz before it closes its port
+				before = min(before, (w.end()-w.FromAtSeconds)/4)
+			}
 			return down.FromAtSeconds-before <= w.FromAtSeconds && w.end() <= down.end()+after
 		})
 	}
