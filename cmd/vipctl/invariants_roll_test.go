@@ -117,7 +117,7 @@ func (l *historyLab) continueRoll() decision {
 	l.waitUntilHealthy()
 	l.isContinuing = true
 	// Talos reports a recovery a few seconds after the probes succeed.
-	l.waitForExitCode(0, "roll", "--all", "--dry-run")
+	l.waitForExitCode(0, "roll", "--all", "--dry-run", "--accept", "stability") // this run has no record of the roll's reboots
 	return l.runDrillOrRoll()
 }
 

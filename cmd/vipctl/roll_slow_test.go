@@ -57,6 +57,8 @@ func (l *testLab) runRoll(shell string, nodes int, code int, want string, disrup
 	_, since := l.rebootOrder(0)
 	state, setPath := l.t.TempDir(), "PATH="+withTalosctl(l.t)+":$PATH; "
 	startShell := func(script string) *run {
+		// The lab has rebooted and crashed in earlier subtests, of which the state directory has no record.
+		script = strings.ReplaceAll(script, "vipctl roll ", "vipctl roll --accept stability ")
 		return start(l.t, state, "lab", "exec", "--name", l.Name, "--", "sh", "-c", setPath+script)
 	}
 	r := startShell(shell)
