@@ -7,8 +7,10 @@ import (
 	"log"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -132,5 +134,37 @@ func TestBare(t *testing.T) {
 	}
 	if config, err := image.ConfigFile(); err != nil || strings.Join(config.Config.Entrypoint, " ") != "/vipctl-agent" {
 		t.Errorf("the configuration is %+v, %v; want that it starts the program", config, err)
+	}
+}
+
+// TestPushImageScript installs the agent as documented, and runs the program in the image that the manifest refers to.
+func TestPushImageScript(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the image contains a Linux program")
+	}
+	t.Setenv("DOCKER_CONFIG", t.TempDir())
+	t.Setenv("ARCHITECTURES", runtime.GOARCH)
+	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
+	defer server.Close()
+	script := exec.Command("../push-image", "vipctl-agent", strings.TrimPrefix(server.URL, "http://")+"/vipctl-agent:dev")
+	script.Stderr = t.Output()
+	manifest, err := script.Output()
+	pinned := regexp.MustCompile(`image: (127\S+@sha256:\w+)`).FindSubmatch(manifest)
+	if err != nil || pinned == nil {
+		t.Fatalf("%v; want a manifest with the pushed image:\n%s", err, manifest)
+	}
+
+	ref, err := name.ParseReference(string(pinned[1]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	image, err := remote.Image(ref, remote.WithPlatform(v1.Platform{OS: "linux", Architecture: runtime.GOARCH}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	agent := exec.Command("sh", "-c", "tar -x && ./vipctl-agent --version")
+	agent.Dir, agent.Stdin = t.TempDir(), mutate.Extract(image)
+	if output, err := agent.CombinedOutput(); err != nil {
+		t.Errorf("the agent in the image failed: %v\n%s", err, output)
 	}
 }

@@ -31,9 +31,7 @@ which grants full access to etcd. No port is opened unless --listen is set.
 With --reset-connections, the new VIP owner also resets the connections to the
 former owner, so that idle watches reconnect immediately instead of after 30s.
 
-To install the agent, run:
-
-  $ kubectl apply -f https://github.com/vipctl/vipctl/releases/latest/download/agent.yaml`,
+To install the agent, see docs/failover.md.`,
 		Example: `  vipctl agent
   vipctl agent --listen :9634`,
 		Args: cobrautil.NoArgs,

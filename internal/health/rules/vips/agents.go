@@ -22,10 +22,7 @@ var AgentsCheck = diagnosis.Check{
 		"If the VIP owner crashes, the agent on the etcd leader's node moves the VIP. The failover usually takes " +
 			"less than 1s. If the VIP owner was also the etcd leader, it takes 1-2s, because etcd must first elect " +
 			"a new leader. `vipctl monitor --fast-failover` does the same without pods, but doctor cannot detect " +
-			"the monitor. To [install the agent](failover.md):",
-		"```\n" +
-			"kubectl apply -f https://github.com/vipctl/vipctl/releases/latest/download/agent.yaml\n" +
-			"```",
+			"the monitor. See [how to install the agent](failover.md#install-the-agent).",
 		"If an agent is running but cannot move the VIPs, doctor reports the reason. The agent's log shows when " +
 			"the problem started.",
 	},
