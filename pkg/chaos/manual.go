@@ -160,11 +160,11 @@ func (r *run) recordManualFault(requestedAt time.Duration, isShuttingDown bool) 
 // down responds too, so the target must also have booted.
 func (r *run) awaitManualPowerOn(ctx context.Context) error {
 	for {
-		off := r.requestPowerOn()
-		if ctx.Err() != nil && len(off) > 0 {
+		off, hasEnded := r.requestPowerOn(), ctx.Err() != nil
+		if hasEnded && len(off) > 0 {
 			return &poweredOffError{nodes: off}
 		}
-		if len(off) == 0 && (ctx.Err() != nil || r.out.AckAt == 0 || r.hasTargetReturned(ctx)) {
+		if len(off) == 0 && (hasEnded || r.out.AckAt == 0 || r.hasTargetReturned(ctx)) {
 			return nil
 		}
 		r.observation.Compact(r.out, r.Limits, r.elapsed())

@@ -185,17 +185,19 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 			if live != nil && slices.ContainsFunc(assessment.Snapshot.Nodes, requiresCredentials) {
 				doc.Hint = live.KubeconfigHint(assessment.Snapshot, "verify that the kube-apiservers are ready")
 			}
-			if live != nil && len(doc.Problems) > 0 {
-				deferToRunningDrill(doc, drillcmd.Running(ctx, live, assessment.Snapshot))
-			}
+			deferToRunningDrill(ctx, live, assessment.Snapshot, doc)
 			return doc, code, err // err is set if --save failed or every Talos node is unreachable
 		}
 	}
 }
 
 // deferToRunningDrill replaces the fixes while a drill or roll is running, because a repair would interfere with the run.
-// running identifies the run, and is nil if there is none.
-func deferToRunningDrill(doc *report.DoctorReport, running error) {
+// live is nil with --from.
+func deferToRunningDrill(ctx context.Context, live *observer.Observer, snapshot *cluster.Snapshot, doc *report.DoctorReport) {
+	if live == nil || doc.Verdict == checks.Pass {
+		return
+	}
+	running := drillcmd.Running(ctx, live, snapshot)
 	if running == nil {
 		return
 	}

@@ -40,7 +40,7 @@ var legacyProbing = Probing{IntervalSeconds: 0.02, TimeoutSeconds: 0.2, SettleSe
 func NewAnalysis(r *DrillReport, samples func(drill int, probe string) []outage.Sample) *Analysis {
 	a := &Analysis{Meta: newMeta(KindAnalysis), RunID: r.RunID, Version: r.Version, Differences: []Difference{}}
 	for i, d := range r.Drills {
-		if d.FaultAt == nil || d.Outage == nil {
+		if isUnmeasured := r.Roll != nil && d.Outage == nil; d.FaultAt == nil || isUnmeasured {
 			continue
 		}
 		cfg := r.outageConfig(d)

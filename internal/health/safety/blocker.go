@@ -65,7 +65,7 @@ const (
 	BlockerSuccessor = "successor"
 
 	// BlockerReturn means that etcd or kube-apiserver would not start again after a boot.
-	// Rules: checkServicesStartAfterBoot, checkSymptoms.
+	// Rules: checkServicesStartAfterBoot, checkSymptoms, Risks.
 	BlockerReturn = "return"
 
 	// BlockerStability means that other nodes failed recently. It does not apply to drills.

@@ -112,14 +112,19 @@ func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, er
 	failed = errors.Join(failed, f.WriteDocument(doc))
 	isOneScreen := forPeople && f.Streams.Width() != 0 // stdout and stderr share a terminal, which already shows the errors
 	if !isOneScreen {
-		for _, d := range doc.Drills {
-			mayBeOff := d.Result == chaos.ResultNotRecovered && doc.Roll == nil
-			if d.Error != "" && (!forPeople || mayBeOff) { // text output already includes the other errors
-				f.Streams.Report(usererr.WithHint(errors.New(d.Error), "%s", d.Hint))
-			}
-		}
+		reportDrillErrors(f.Streams, doc, forPeople)
 		failed = errors.Join(err, failed)
 	}
 	f.Streams.Report(failed)
 	return cli.Exit(worst.code)
+}
+
+// reportDrillErrors prints the errors of the drills to stderr.
+func reportDrillErrors(streams *cli.Streams, doc *report.DrillReport, forPeople bool) {
+	for _, d := range doc.Drills {
+		mayBeOff := d.Result == chaos.ResultNotRecovered && doc.Roll == nil
+		if d.Error != "" && (!forPeople || mayBeOff) { // text output already includes the other errors
+			streams.Report(usererr.WithHint(errors.New(d.Error), "%s", d.Hint))
+		}
+	}
 }

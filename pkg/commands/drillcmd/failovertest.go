@@ -93,27 +93,31 @@ requires a terminal and no --yes. See docs/drills.md for the other safeguards.`,
 			return runFailoverTest(cmd.Context(), f, opts)
 		},
 	}
+	opts.registerFlags(cmd, f)
+	return cmd
+}
+
+func (o *failoverOptions) registerFlags(cmd *cobra.Command, f *factory.Factory) {
 	fs := cmd.Flags()
-	fs.StringSliceVarP(&opts.ModeNames, "mode", "m", nil, "modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", ")+" (default: graceful, but required with --yes)")
-	fs.IntVar(&opts.Rounds, "rounds", 1, "number of times to run each mode")
-	fs.DurationVar(&opts.Interval, "interval", 20*time.Millisecond, "interval between probes")
-	fs.DurationVar(&opts.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each TCP probe")
-	fs.DurationVar(&opts.Baseline, "baseline", 5*time.Second, "how long the VIP must be reachable before the fault")
-	fs.DurationVar(&opts.Settle, "settle", 15*time.Second, "how long the VIP must stay reachable after the last outage. Use 50s to wait until idle watches recover")
-	fs.DurationVar(&opts.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again, and for a manual power cut")
-	fs.DurationVar(&opts.Recovery, "recovery-timeout", 30*time.Minute, "how long to wait for the cluster to recover")
-	fs.StringSliceVar(&opts.MaxOutages, "max-outage", nil, "maximum allowed downtime, as DURATION for all modes or MODE=DURATION for one mode (default: the objectives in the config file, if any)")
-	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks without injecting a fault")
-	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
-	fs.StringVar(&opts.Target, "target", "", "node to disrupt (default: the VIP owner)")
-	fs.StringVar(&opts.Leader, "leader", anyLeader, "move etcd leadership before the fault to the VIP owner (owner), to another node (other), or not at all (any). Moving requires the os:admin role")
-	fs.DurationVar(&opts.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the VIP owner's etcd lease)")
-	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
+	fs.StringSliceVarP(&o.ModeNames, "mode", "m", nil, "modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", ")+" (default: graceful, but required with --yes)")
+	fs.IntVar(&o.Rounds, "rounds", 1, "number of times to run each mode")
+	fs.DurationVar(&o.Interval, "interval", 20*time.Millisecond, "interval between probes")
+	fs.DurationVar(&o.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each TCP probe")
+	fs.DurationVar(&o.Baseline, "baseline", 5*time.Second, "how long the VIP must be reachable before the fault")
+	fs.DurationVar(&o.Settle, "settle", 15*time.Second, "how long the VIP must stay reachable after the last outage. Use 50s to wait until idle watches recover")
+	fs.DurationVar(&o.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again, and for a manual power cut")
+	fs.DurationVar(&o.Recovery, "recovery-timeout", 30*time.Minute, "how long to wait for the cluster to recover")
+	fs.StringSliceVar(&o.MaxOutages, "max-outage", nil, "maximum allowed downtime, as DURATION for all modes or MODE=DURATION for one mode (default: the objectives in the config file, if any)")
+	fs.BoolVar(&o.DryRun, "dry-run", false, "run the checks without injecting a fault")
+	fs.BoolVarP(&o.Yes, "yes", "y", false, "skip the confirmation prompt")
+	fs.StringVar(&o.Target, "target", "", "node to disrupt (default: the VIP owner)")
+	fs.StringVar(&o.Leader, "leader", anyLeader, "move etcd leadership before the fault to the VIP owner (owner), to another node (other), or not at all (any). Moving requires the os:admin role")
+	fs.DurationVar(&o.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the VIP owner's etcd lease)")
+	fs.StringSliceVar(&o.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
 	_ = cmd.RegisterFlagCompletionFunc("mode", cobrautil.CompleteList(modeCompletions))
 	_ = cmd.RegisterFlagCompletionFunc("target", cobrautil.CompleteList(f.CompleteNodeNames))
 	_ = cmd.RegisterFlagCompletionFunc("leader", cobrautil.CompleteWord(chaos.LeaderOwner, chaos.LeaderOther, anyLeader))
 	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return checks.Acceptable() }))
-	return cmd
 }
 
 // nonEmptyFlags are the flags that select what to disrupt and how much downtime to accept. Like talosctl,

@@ -2,7 +2,6 @@ package drillcmd
 
 import (
 	"cmp"
-	"os"
 	"os/exec"
 	"strings"
 	"time"
@@ -108,9 +107,6 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 	if hasCommand {
 		if _, err := exec.LookPath(o.Command[0]); err != nil {
 			return usererr.WithHint(usererr.Usagef("cannot run the command: %v", err), "to use shell syntax, write: -- sh -c '...'")
-		}
-		if o.Directory, err = os.Getwd(); err != nil {
-			return err
 		}
 	}
 	if o.Continue {

@@ -32,9 +32,12 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) (err error) {
 	}
 	var earlier *runs.Run
 	if o.Continue {
-		if earlier, err = o.loadProgress(ctx, f); err != nil {
-			return err
-		}
+		earlier, err = o.loadProgress(ctx, f)
+	} else if len(o.Command) > 0 {
+		o.Directory, err = os.Getwd()
+	}
+	if err != nil {
+		return err
 	}
 	if len(o.Command) > 0 {
 		o.LeaseDuration = o.NodeTimeout
