@@ -2,12 +2,15 @@ package observer
 
 import (
 	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
+	"github.com/vipctl/vipctl/pkg/talos"
+	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
 // Services are queried only if a foreign host claims the VIP.
@@ -29,6 +32,22 @@ func TestReachableAPIServersOmitsPoweredOffNodes(t *testing.T) {
 		if got := ReachableAPIServers(loadSnapshot(t, name)); len(got) != want {
 			t.Errorf("%s: ReachableAPIServers = %v; want %d", name, got, want)
 		}
+	}
+}
+
+// "talosctl kubeconfig" requires os:admin, and the test certificates have os:reader.
+func TestKubeconfigHintFitsTheRole(t *testing.T) {
+	client, err := kube.New(&kube.Config{}, time.Second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := talos.Load(talos.Options{Talosconfig: talostest.New(t).WriteTalosconfig(time.Hour, "10.5.0.2")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := (&Observer{Kube: client, Talosconfig: cfg}).KubeconfigHint(loadSnapshot(t, "healthy"), "verify readiness")
+	if want := []string{"hint: to verify readiness, pass --kubeconfig"}; !slices.Equal(got, want) {
+		t.Errorf("KubeconfigHint = %q; want %q", got, want)
 	}
 }
 

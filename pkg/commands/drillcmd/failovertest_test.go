@@ -53,6 +53,34 @@ func TestModesAreRepeatableOrCommaSeparated(t *testing.T) {
 	}
 }
 
+func TestModeHasADefaultOnlyIfThePlanIsShownFirst(t *testing.T) {
+	for _, tt := range []struct {
+		args          string
+		isInteractive bool
+		want          []string // nil for a usage error
+	}{
+		{args: "", isInteractive: true, want: []string{"graceful"}},
+		{args: "--dry-run", want: []string{"graceful"}},
+		{args: "--mode=", isInteractive: true},
+		{args: "--yes", isInteractive: true},
+		{args: ""},
+	} {
+		var got []string
+		h := newHarness(t)
+		h.F.Streams.Interactive = tt.isInteractive
+		cmd := newFailoverTestCommand(h.F, func(_ context.Context, o *failoverOptions) error {
+			got = o.ModeNames
+			return nil
+		})
+		root := h.F.ConfigureRoot(&cobra.Command{Use: "vipctl"}, h.F.WithClusterFlags(cmd))
+		root.SetArgs(append([]string{cmd.Name()}, strings.Fields(tt.args)...))
+		err := root.ExecuteContext(t.Context())
+		if !slices.Equal(got, tt.want) || (cli.CodeOf(err) == cli.ExitUsage) != (tt.want == nil) {
+			t.Errorf("failover-test %s, interactive = %t: modes = %q, error = %v; want %q", tt.args, tt.isInteractive, got, err, tt.want)
+		}
+	}
+}
+
 func TestObjectives(t *testing.T) {
 	for _, tt := range []struct {
 		args string
