@@ -32,7 +32,8 @@ func (l *testLab) startManualDrill(flags string) *manualDrill {
 	l.waitForExitCode(0, "failover-test", "--dry-run", "--baseline", "100ms")
 	terminal, err := openUserTerminal()
 	d := &manualDrill{testLab: l, terminal: terminal, home: l.t.TempDir(), exited: make(chan int, 1)}
-	if err := errors.Join(err, os.WriteFile(filepath.Join(d.home, "config.yaml"), []byte("apiVersion: vipctl.dev/v1alpha1\nleaseTTL: 5s\n"), 0o600)); err != nil {
+	config := []byte("apiVersion: vipctl.dev/v1alpha1\nleaseTTL: 5s\n")
+	if err := errors.Join(err, os.WriteFile(filepath.Join(d.home, "config.yaml"), config, 0o600)); err != nil {
 		l.t.Fatal(err)
 	}
 	l.t.Cleanup(terminal.close)
