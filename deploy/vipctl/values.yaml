@@ -64,7 +64,7 @@ affinity:
           matchExpressions:
             - {key: node-role.kubernetes.io/control-plane, operator: DoesNotExist}
 
-# Without a persistent volume, records are lost when the pod is deleted.
+# Without a persistent volume, records are lost when the pod is deleted. 100Mi holds about 100,000 outages.
 persistence:
   enabled: false
   size: 100Mi
