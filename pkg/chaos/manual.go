@@ -165,7 +165,7 @@ func (r *run) awaitManualPowerOn(ctx context.Context) error {
 			return &poweredOffError{nodes: off}
 		}
 		if len(off) == 0 && (hasEnded || r.out.AckAt == 0 || r.hasTargetReturned(ctx)) {
-			return nil
+			return nil //nolint:nilerr // every node has power, even if ctx has ended
 		}
 		r.observation.Compact(r.out, r.Limits, r.elapsed())
 		r.pause(ctx, recoveryPollInterval)
