@@ -172,7 +172,7 @@ func (r *run) awaitManualPowerOn(ctx context.Context) error {
 	}
 }
 
-// requestPowerOn prompts once for each node that has gone off, and returns the nodes that are off.
+// requestPowerOn prompts once for each node that has lost power, and returns those nodes.
 func (r *run) requestPowerOn() []string {
 	off := r.poweredOffNodes()
 	for _, node := range off {

@@ -41,8 +41,8 @@ func TestUpgradeAndConfigChangesAreSimulated(t *testing.T) {
 		}
 		return done.GetMessages()[0].GetModeDetails(), nil
 	}
-	if said, err := apply("version: v1alpha1\nmachine: {type: controlplane}\ncluster: {}\n"); err != nil || !strings.Contains(said, "only the extraArgs") {
-		t.Errorf("a configuration: %q, %v; want the settings that take effect", said, err)
+	if details, err := apply("version: v1alpha1\nmachine: {type: controlplane}\ncluster: {}\n"); err != nil || !strings.Contains(details, "only the extraArgs") {
+		t.Errorf("a configuration: %q, %v; want the settings that take effect", details, err)
 	}
 	if _, err := apply("version: v1alpha1\n"); client.StatusCode(err) != codes.InvalidArgument {
 		t.Errorf("an incomplete configuration: %v; want InvalidArgument", err)
