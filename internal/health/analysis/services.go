@@ -116,12 +116,10 @@ func StorageError(n *cluster.Node) (message string, failed bool) {
 }
 
 // bareStatus matches the Talos messages that state only that a service has exited or is waiting.
-var bareStatus = regexp.MustCompile(`^$|exit (code|status) \d+$|signal: \w+$|^Waiting for|^Running pre|^Service finished`)
+var bareStatus = regexp.MustCompile(`^(exit (code|status) \d+|signal: \w+|Waiting for.*|Runner .* exited without error.*)?$`)
 
-// NamesCause reports whether an error tells why a service is down, and not only that it is down.
-func NamesCause(message string) bool {
-	return CauseInError(message) != "" || !bareStatus.MatchString(message)
-}
+// IsError reports whether a message tells why a service is down, and not only that it is down.
+func IsError(message string) bool { return !bareStatus.MatchString(message) }
 
 // EtcdFailureCause returns the reason why the node's etcd is not running, from the service status or else the
 // etcd log.
@@ -142,9 +140,10 @@ func FailureMessage(s cluster.Service) string {
 	return ShortenError(restartPrefix.ReplaceAllString(s.Why, ""))
 }
 
-// errorNoise matches the unhelpful parts of an error: the service prefix, the log line header, the URL of an
-// image that is also named, long paths, and usage text.
+// errorNoise matches the unhelpful parts of an error: the steps of a normal start or stop, the service prefix, the log
+// line header, the URL of an image that is also named, long paths, and usage text.
 var errorNoise = regexp.MustCompile(strings.Join([]string{
+	`^(Running pre state|Creating service runner|Starting service|Sending SIG|Service finished).*`,
 	`^(Failed to run pre stage|task "[^"]*" failed): `,
 	`[IWEF]\d{4} [\d:.]+ +\d+ \S+\] ("command failed" err=)?`,
 	`(Head|Get) "[^"]*": `,

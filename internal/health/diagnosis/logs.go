@@ -14,7 +14,7 @@ var failedProbe = regexp.MustCompile(`(?i)health check|deadline exceeded|connect
 
 // selectLogLine returns the log message that explains the symptom, or nil. An error that names its cause needs none.
 func (s *Symptom) selectLogLine() *evidence.Group {
-	isOwnError := analysis.NamesCause(s.Error) && !failedProbe.MatchString(s.Error)
+	isOwnError := analysis.IsError(s.Error) && !failedProbe.MatchString(s.Error)
 	if s.Logs == nil || isOwnError {
 		return nil
 	}
@@ -25,35 +25,30 @@ func (s *Symptom) selectLogLine() *evidence.Group {
 	return line
 }
 
-// IsExplained reports whether the failing component's own error is known.
-func (s *Symptom) IsExplained() bool {
-	return s.LogLine != nil || analysis.NamesCause(s.Error) || HasFix(s.Cause)
+// isExplained reports whether the failing component's own error is known. A failed request to a dependency is not
+// such an error.
+func (s *Symptom) isExplained() bool {
+	return (s.LogLine != nil && !s.LogLine.Secondary) || analysis.IsError(s.Error) || HasFix(s.Cause)
 }
 
-// searchedLog returns the name of the log that was read without finding an explanation, or "" if there is none.
-func (s *Symptom) searchedLog() string {
-	if s.Logs == nil || s.IsExplained() || s.Severity == Note {
-		return ""
-	}
-	return s.d.Logs().Searched(s.Logs, s.Nodes)
-}
-
-// readLogSteps returns the step templates that read the log of an unexplained symptom, unless vipctl has read that log.
+// readLogSteps returns the step templates that read the symptom's log. vipctl may have read that log already, but its
+// filters can miss the decisive line.
 func (s *Symptom) readLogSteps() []string {
-	if s.Logs == nil || s.IsExplained() || s.searchedLog() != "" {
+	if s.Logs == nil || (len(s.Nodes) > 0 && !s.d.IsAnyReachable(s.Nodes[:1])) {
 		return nil
 	}
-	if len(s.Nodes) > 0 && !s.d.IsAnyReachable(s.Nodes[:1]) {
-		return nil
+	log := s.Logs.MainLog()
+	if s.LogLine != nil {
+		log = s.LogLine.Log
 	}
-	switch log := s.Logs.MainLog(); {
+	switch {
 	case strings.HasPrefix(log, "kube-"):
 		return []string{
 			"Find the ID of the " + log + " container, then read its log:",
 			"$ talosctl -n {address} containers -k",
 			"$ talosctl -n {address} logs -k ID",
 		}
-	case log == cluster.KernelLog && s.Logs != evidence.Boot && len(s.FixIfUnexplained)+len(s.Fix) > 0:
+	case log == cluster.KernelLog && s.Logs != evidence.Boot && len(s.FixIfUnexplained)+len(s.Fix) > 0 && !s.isExplained():
 		return nil
 	case log == cluster.KernelLog, len(s.Nodes) > 0 && !analysis.MayHaveLaunchedProcess(s.FirstNode(), log):
 		return []string{"Read the kernel log, which includes the errors of Talos:", "$ talosctl -n {addresses} dmesg"}

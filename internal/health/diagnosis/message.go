@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
@@ -33,24 +34,18 @@ func formatPeriods(periods []Period) string {
 
 // EvidenceText returns the observations behind the symptom, or "" if its summary has them all.
 func (s *Symptom) EvidenceText() string {
-	sentences := []string{s.observations()}
-	if log := s.searchedLog(); log != "" {
-		sentences = append(sentences, "vipctl found no cause in the "+log+" log.")
-	}
-	return joinSentences(sentences)
-}
-
-func (s *Symptom) observations() string {
 	sentences := []string{s.Expand(s.Evidence)}
-	if s.Error != "" {
+	if analysis.IsError(s.Error) {
 		sentences = append(sentences, `The error is "`+s.Error+`".`)
+	} else if s.Error != "" {
+		sentences = append(sentences, `The service status is "`+s.Error+`".`)
 	}
 	return joinSentences(sentences)
 }
 
 // Describe returns the summary and the evidence as one line.
 func (s *Symptom) Describe() string {
-	return strings.TrimSuffix(joinSentences([]string{s.SummaryText(), s.observations()}), ".")
+	return strings.TrimSuffix(joinSentences([]string{s.SummaryText(), s.EvidenceText()}), ".")
 }
 
 // BlockReasonText returns the reason why the symptom makes an action unsafe.
@@ -77,7 +72,7 @@ func (s *Symptom) ImpactText() string {
 // FixSteps returns the steps that fix the symptom, followed by the fallbacks of the symptom and its consequences.
 func (s *Symptom) FixSteps() []remedy.Step {
 	templates := slices.Concat(s.errorFix(), s.Fix)
-	if !s.IsExplained() {
+	if !s.isExplained() {
 		templates = slices.Concat(s.FixIfUnexplained, s.readLogSteps(), templates)
 	}
 	if len(templates)+len(s.Steps) == 0 && s.Severity != Note {
@@ -90,19 +85,15 @@ func (s *Symptom) FixSteps() []remedy.Step {
 	return dropRepeatedSteps(steps)
 }
 
-// generalFix returns the step templates for a symptom whose fix was withheld, whose error has no known fix, or whose log
-// has no error.
+// generalFix returns the step templates for a symptom whose fix was withheld, or whose error has no known fix.
 func (s *Symptom) generalFix() []string {
-	switch {
-	case s.isFixWithheld:
+	if s.isFixWithheld {
 		return []string{"The fix requires a healthy etcd quorum. Recover the other members first:", "$ vipctl etcd"}
-	case s.Logs == nil:
-		return nil
-	case s.IsExplained():
-		return []string{"Correct the cause of this error, then run vipctl doctor again."}
-	default:
-		return []string{"Review the latest changes to the machine configuration, the Talos release and the hardware."}
 	}
+	if len(s.Nodes) > 0 && !s.d.IsAnyReachable(s.Nodes[:1]) {
+		return []string{"Check the console of {nodes}."}
+	}
+	return append(s.readLogSteps(), "If the error began after a change to the machine configuration, revert that change:", EditConfig)
 }
 
 // FixText returns the text of each step of FixSteps.

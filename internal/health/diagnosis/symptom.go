@@ -75,7 +75,7 @@ type Symptom struct {
 	Obstacle *Symptom
 	// VIP is invalid unless the symptom concerns exactly one VIP.
 	VIP netip.Addr
-	// Error is the failing component's own error.
+	// Error is the failing component's own error, or else its service status.
 	Error string
 	// Cause selects a fix from errors.go. It defaults to the cause that Error or LogLine names.
 	Cause analysis.FailureCause

@@ -68,20 +68,6 @@ func (l *Logs) isCurrent(g Group) bool {
 	return g.Log == cluster.KernelLog && isLoggedOnce && !analysis.IsReady(n)
 }
 
-// Searched returns the most relevant log of the source that was read on one of the nodes, or on any node if none are
-// given. It returns "" if there is none.
-func (l *Logs) Searched(source *Source, nodes []string) string {
-	for _, log := range slices.Concat(source.logs, source.mentionedIn) {
-		wasRead := func(d cluster.LogDigest) bool { return d.Log == log && d.Error == "" }
-		for _, n := range l.snapshot.Each() {
-			if (len(nodes) == 0 || slices.Contains(nodes, n.Name)) && slices.ContainsFunc(n.Digests, wasRead) {
-				return log
-			}
-		}
-	}
-	return ""
-}
-
 // IsQuotedIn reports whether a text has the end of the message. Other text can shorten the start of a line and change
 // its quoting, and Talos copies the last line of a service's log to the service's events.
 func (g Group) IsQuotedIn(screen string) bool {

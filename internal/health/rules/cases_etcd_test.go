@@ -561,7 +561,7 @@ func TestEtcdFaults(t *testing.T) {
 				snap.VIPUnreachable,
 				snap.SetDiscoveredNodeCount(1),
 			),
-			problems: "fail etcd-voters-healthy [cp-1]",
+			problems: "fail etcd-bootstrapped []",
 		},
 		{
 			name:     "etcd has been preparing on all nodes for a minute",

@@ -33,8 +33,7 @@ var (
 	notBootstrapped = diagnosis.Type{
 		Check: BootstrappedID, Severity: diagnosis.Fail, Breaks: diagnosis.EtcdData,
 		Summary:  "etcd is waiting to be bootstrapped",
-		Evidence: "No node has etcd data.",
-		Fix:      bootstrapFix,
+		Evidence: "There is no etcd data on {queried}.",
 	}
 	notStarted = diagnosis.Type{
 		Check: BootstrappedID, Severity: diagnosis.Fail, Breaks: diagnosis.EtcdData,
@@ -50,9 +49,12 @@ var bootstrapFix = []string{
 	"$ talosctl -n {other} bootstrap --recover-from=FILE",
 }
 
+const otherNodesWarning = "If etcd already runs on another control plane node, do not bootstrap, because that creates a second cluster. " +
+	"Check the network path to that node instead."
+
 // checkBootstrapped reports a control plane on which every etcd service is waiting to be bootstrapped or to join a cluster.
 func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	if len(d.Snapshot.Nodes) == 0 || !analysis.HasAllControlPlaneNodes(d.Snapshot) {
+	if len(d.Snapshot.Nodes) == 0 {
 		return
 	}
 	booting := d.Nodes.Count(isBootingWithoutEtcd)
@@ -62,6 +64,10 @@ func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	// While Talos retries the pull of the etcd image, the service has the same state as one that is waiting to be bootstrapped.
 	hasPullFailed := d.Logs().Select(evidence.EtcdImage, nil) != nil ||
 		d.Nodes.Count(func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.NoImage }) > 0
+	bootstrap := bootstrapFix
+	if !analysis.HasAllControlPlaneNodes(d.Snapshot) {
+		bootstrap = slices.Concat([]string{otherNodesWarning}, bootstrapFix)
+	}
 	switch {
 	case d.Nodes.Count(func(n *cluster.Node) bool { return hasJustBegunPreparing(d, n) }) > 0:
 		found.Add(&notStarted)
@@ -72,11 +78,11 @@ func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			"Do not bootstrap yet. etcd cannot start without its image. Check whether a later pull succeeded:",
 			"$ talosctl -n {cluster} image list --namespace system",
 			"Continue only if every node has the etcd image and etcd still does not start.",
-		}, bootstrapFix)
+		}, bootstrap)
 	case booting > 0:
-		found.Add(&notStarted).AddFix(bootstrapFix...)
+		found.Add(&notStarted).AddFix(bootstrap...)
 	default:
-		found.Add(&notBootstrapped)
+		found.Add(&notBootstrapped).With("queried", d.Nodes.Names()).AddFix(bootstrap...)
 	}
 }
 

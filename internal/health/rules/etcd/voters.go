@@ -180,6 +180,9 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	}
 	s := found.Add(t, n.Name).With("condition", "unhealthy")
 	s.Error, s.Cause = lastError(n), cause
+	if s.Error == "exit code 137" {
+		s.FixIfUnexplained = []string{"That code means that etcd was killed. Check the kernel log for an OOM kill:", "$ talosctl -n {addresses} dmesg"}
+	}
 	switch cause {
 	case analysis.BadCertificate:
 		s.Needs |= diagnosis.CorrectTime
