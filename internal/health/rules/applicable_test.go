@@ -30,6 +30,7 @@ func resetService(n *cluster.Node, id string, state cluster.Service) {
 	if id == "etcd" {
 		n.Etcd, n.Members = snap.Missing[cluster.EtcdStatus](cluster.Absent), snap.Missing[[]cluster.Member](cluster.Absent)
 		n.EtcdLater, n.EtcdError = cluster.Fact[cluster.EtcdStatus]{Reason: cluster.NotAsked}, cluster.Fact[string]{Reason: cluster.NotAsked}
+		n.Digests, n.Logs = nil, nil // the logs show that etcd has run
 		n.Alarms = snap.Missing[[]cluster.Alarm](cluster.Absent)
 	}
 }
