@@ -98,7 +98,7 @@ func digestServiceLogs(ctx context.Context, c *connection) ([]cluster.LogDigest,
 		case s.ID == "etcd" || s.State == "Finished" || s.State == "Skipped":
 		case s.State != "Running":
 			sources = append(sources, logline.Source{Name: s.ID, HasExited: true})
-		case s.HealthKnown && !s.Healthy, s.ID == "kubelet" && isNodeOrAPIServerNotReady(ctx, c):
+		case s.HealthKnown && !s.Healthy, s.ID == "kubelet" && isNodeOrStaticPodNotReady(ctx, c):
 			sources = append(sources, logline.Source{Name: s.ID})
 		case len(exits) > 0:
 			sources = append(sources, logline.Source{Name: s.ID, RecoveredAt: exits[len(exits)-1].Add(time.Second)})
@@ -109,35 +109,29 @@ func digestServiceLogs(ctx context.Context, c *connection) ([]cluster.LogDigest,
 	}), err
 }
 
-// isNodeOrAPIServerNotReady reports whether the node or its kube-apiserver pod is not ready. The kubelet passes its health check
+// isNodeOrStaticPodNotReady reports whether the node or a control plane pod is not ready. The kubelet passes its health check
 // even if it cannot register the node or start a pod.
-func isNodeOrAPIServerNotReady(ctx context.Context, c *connection) bool {
-	pod, _ := readAPIServerPod(ctx, c) // a missing pod is not ready
-	if !pod.Ready {
-		return true
+func isNodeOrStaticPodNotReady(ctx context.Context, c *connection) bool {
+	statuses, _ := listPodStatuses(ctx, c)
+	for _, name := range controlPlanePods {
+		if pod, isReported := findPodStatus(statuses, name); !pod.Ready && (isReported || name == k8s.APIServerID) {
+			return true
+		}
 	}
 	isReady, err := newNodeStatusFlagReader(func(r *k8s.NodeStatus) bool { return r.TypedSpec().NodeReady })(ctx, c)
-	return err == nil && !isReady
+	return (err == nil && !isReady) || cluster.See(true, c.classifyError(err)).Reason == cluster.Absent
 }
 
 // digestStaticPodLogs digests the logs of the control plane pods that are not ready or have restarted since the boot.
 func digestStaticPodLogs(ctx context.Context, c *connection) ([]cluster.LogDigest, error) {
-	statuses, err := listResources(k8s.NamespaceName, k8s.StaticPodStatusType, func(r *k8s.StaticPodStatus) *k8s.StaticPodStatus { return r })(ctx, c)
+	statuses, err := listPodStatuses(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	var sources []logline.Source
-	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
-		i := slices.IndexFunc(statuses, func(r *k8s.StaticPodStatus) bool {
-			return strings.HasPrefix(r.Metadata().ID(), "kube-system/"+name+"-")
-		})
-		if i < 0 {
-			if len(statuses) == 0 { // Talos cannot query the kubelet, but the containers can exist
-				sources = append(sources, logline.Source{Name: name})
-			}
-			continue
-		}
-		switch pod := convertPodStatus(statuses[i].TypedSpec().PodStatus); {
+	for _, name := range controlPlanePods {
+		switch pod, isReported := findPodStatus(statuses, name); {
+		case !isReported && len(statuses) > 0: // without any status, Talos cannot query the kubelet, but the containers can exist
 		case !pod.Ready:
 			sources = append(sources, logline.Source{Name: name})
 		case pod.Ended.Reason != "" && pod.Ended.Reason != "Unknown": // a reboot leaves the reason Unknown

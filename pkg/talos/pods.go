@@ -10,6 +10,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+var controlPlanePods = []string{k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID}
+
 var (
 	listPodManifests = listResources(k8s.NamespaceName, k8s.StaticPodType, (*k8s.StaticPod).Metadata)
 	listPodStatuses  = listResources(k8s.NamespaceName, k8s.StaticPodStatusType, func(r *k8s.StaticPodStatus) *k8s.StaticPodStatus { return r })
@@ -35,7 +37,7 @@ func readStaticPods(ctx context.Context, c *connection) ([]cluster.StaticPod, er
 	pods := []cluster.StaticPod{}
 	for _, manifest := range manifests {
 		pod := cluster.StaticPod{Name: manifest.ID()}
-		if !slices.Contains([]string{k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID}, pod.Name) {
+		if !slices.Contains(controlPlanePods, pod.Name) {
 			continue
 		}
 		// Talos recreates an identical manifest after etcd was unhealthy, and the kubelet may keep the running pod.

@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -69,4 +70,24 @@ func (s *Nodes) IsRestarting(n *cluster.Node) bool {
 	isServerStarting := !isServing && (hasJustExited || s.APIServers.mayBeStarting(n)) && !IsLocalEtcdFailing(n)
 	isKubeletStarting := s.IsKubeletRestarting(n) && !IsKubeletHealthy(n)
 	return isServerStarting || isKubeletStarting || IsShuttingDown(n) || s.Boots.IsStarting(n)
+}
+
+// DescribePod returns a sentence with what the kubelet reports about a failed pod, or "" if that adds nothing.
+func (s *Nodes) DescribePod(n *cluster.Node, pod cluster.APIServerPod) string {
+	switch {
+	case pod.Phase == "Pending", pod.Phase == "Failed":
+		return "The pod is in the phase " + pod.Phase + "."
+	case s.HasPodCrashedRecently(n, pod):
+		return fmt.Sprintf("The container has restarted %d times, and last exited with code %d (%s).", pod.Restarts, pod.Ended.ExitCode, pod.Ended.Reason)
+	case pod != (cluster.APIServerPod{}) && !pod.Ready:
+		return "The pod is not ready."
+	default:
+		return ""
+	}
+}
+
+// HasPodCrashedRecently reports whether a pod has restarted repeatedly, and failed again recently.
+func (s *Nodes) HasPodCrashedRecently(n *cluster.Node, pod cluster.APIServerPod) bool {
+	hasFailed := slices.Contains([]string{"Error", "OOMKilled", "StartError"}, pod.Ended.Reason)
+	return hasFailed && pod.Restarts > 1 && s.Clocks.Since(n, pod.Ended.At) < CrashLoopWindow
 }

@@ -15,7 +15,7 @@ var failedProbe = regexp.MustCompile(`(?i)health check|deadline exceeded|connect
 // selectLogLine returns the log message that explains the symptom, or nil. An error that names its cause needs none.
 func (s *Symptom) selectLogLine() *evidence.Group {
 	isOwnError := analysis.IsError(s.Error) && !failedProbe.MatchString(s.Error)
-	if s.Logs == nil || isOwnError {
+	if s.Logs == nil || (isOwnError && s.Logs != evidence.Disk) { // only the kernel names the disk
 		return nil
 	}
 	line := s.d.Logs().Select(s.Logs, s.Nodes)
@@ -34,7 +34,7 @@ func (s *Symptom) isExplained() bool {
 // readLogSteps returns the step templates that read the symptom's log. vipctl may have read that log already, but its
 // filters can miss the decisive line.
 func (s *Symptom) readLogSteps() []string {
-	if s.Logs == nil || (len(s.Nodes) > 0 && !s.d.IsAnyReachable(s.Nodes[:1])) {
+	if s.Logs == nil || s.Severity == Note || (len(s.Nodes) > 0 && !s.d.IsAnyReachable(s.Nodes[:1])) {
 		return nil
 	}
 	log := s.Logs.MainLog()
@@ -42,6 +42,8 @@ func (s *Symptom) readLogSteps() []string {
 		log = s.LogLine.Log
 	}
 	switch {
+	case log == "kube-apiserver" && s.LogLine == nil && s.d.Nodes.APIServers.LacksPod(s.FirstNode()): // there is no container
+		return nil
 	case strings.HasPrefix(log, "kube-"):
 		return []string{
 			"Find the ID of the " + log + " container, then read its log:",

@@ -93,7 +93,7 @@ func (s *Symptom) generalFix() []string {
 	if len(s.Nodes) > 0 && !s.d.IsAnyReachable(s.Nodes[:1]) {
 		return []string{"Check the console of {nodes}."}
 	}
-	return append(s.readLogSteps(), "If the error began after a change to the machine configuration, revert that change:", EditConfig)
+	return append([]string{"If a change to the machine configuration caused the error, revert that change:", EditConfig}, s.readLogSteps()...)
 }
 
 // FixText returns the text of each step of FixSteps.

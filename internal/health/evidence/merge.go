@@ -6,6 +6,8 @@
 //   - It comes from the failing component, or from the kernel or Talos about that component.
 //   - It occurred in the last six minutes or just before the component exited. On a node that is not ready, older disk
 //     errors, OOM kills and errors of a stuck boot also count.
+//   - If the kubelet or a static pod logged it, it is fatal, repeats or ends the log. It does not predate the last
+//     change of the pod.
 //   - The nodes without the problem do not log it too. Fatal errors, disk errors, OOM kills and errors about the VIP are
 //     exempt.
 //
@@ -44,10 +46,10 @@ type Group struct {
 	Secondary bool
 
 	key string
-	// precedesExit is true if the message is among the last ones of a program that is not running.
-	precedesExit bool
-	// recentCount is the part of Count within RecentPeriod.
-	recentCount int
+	// isCurrent is true if the message still occurs, or may have been logged when the failure began.
+	isCurrent bool
+	// recentCount is the part of Count within RecentPeriod, and lastHourCount the part within the last hour.
+	recentCount, lastHourCount int
 }
 
 // Logs holds the log messages of a snapshot, without the noise.
@@ -75,25 +77,28 @@ func NewLogs(s *cluster.Snapshot) *Logs {
 }
 
 func (l *Logs) addDigest(n *cluster.Node, digest cluster.LogDigest) {
-	isDown := analysis.IsServiceStopped(n, digest.Log) || strings.HasPrefix(digest.Log, "kube-")
 	for _, g := range l.noise.Groups(n, digest) {
-		l.groups = append(l.groups, Group{
+		group := Group{
 			Log: digest.Log, Line: unquoteMessage(g.Line), Level: g.Level, Count: g.Count, Nodes: []string{n.Name}, Secondary: g.Secondary,
 			First: localTime(n, g.First), Last: localTime(n, g.Last), key: cmp.Or(g.Key, g.Line),
-			precedesExit: isDown && digest.To.Sub(g.Last) < time.Minute,
-			recentCount:  countSince(n, g, l.snapshot.TakenAt.Add(-RecentPeriod)),
-		})
+			recentCount:   countSince(n, g, l.snapshot.TakenAt.Add(-RecentPeriod)),
+			lastHourCount: countSince(n, g, l.snapshot.TakenAt.Add(-time.Hour)),
+		}
+		group.isCurrent = l.isCurrent(n, group, digest.To.Sub(g.Last))
+		l.groups = append(l.groups, group)
 	}
 }
 
-// addLine adds a line of an older snapshot, which has no digests. Its line for etcd summarizes the slow disk writes.
+// addLine adds a line of an older snapshot, which has no digests. Its line for etcd summarizes the slow disk writes,
+// and its Talos messages have no prefix.
 func (l *Logs) addLine(n *cluster.Node, line cluster.LogLine) {
-	if line.Of == "etcd" {
-		line.Line = "slow fdatasync: " + line.Line
+	g := Group{Log: line.Of, Line: line.Line, Level: cluster.LogError, Count: max(1, line.Times), Nodes: []string{n.Name}, key: line.Line, isCurrent: true}
+	if g.Log == "etcd" {
+		g.Line, g.lastHourCount = "slow fdatasync: "+g.Line, repeatedWarnings
+	} else if g.isRoutine() {
+		g.Line = "[talos] " + g.Line
 	}
-	l.groups = append(l.groups, Group{
-		Log: line.Of, Line: line.Line, Level: cluster.LogError, Count: max(1, line.Times), Nodes: []string{n.Name}, key: line.Line,
-	})
+	l.groups = append(l.groups, g)
 }
 
 // Since merges the groups with equal log and key across nodes, in the order of their first occurrence. Groups without

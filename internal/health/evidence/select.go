@@ -4,17 +4,11 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
-	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
-
-// ongoingWindow is the age up to which a message counts as still occurring. It covers the longest restart
-// backoff of a container, which is five minutes.
-const ongoingWindow = 6 * time.Minute
 
 // Select returns the current message that best explains the failure of a component on the given nodes, or on all nodes if
 // none are given. It returns nil if there is none. A message that the other nodes also log is background.
@@ -23,14 +17,16 @@ func (l *Logs) Select(source *Source, nodes []string) *Group {
 	isBackground := map[identity]bool{}
 	for _, g := range l.groups {
 		switch {
-		case source.rank(g) < 0, !l.isCurrent(g), l.isWarningOfStoppedService(g):
+		case source.rank(g) < 0, !g.isCurrent, l.isWarningOfStoppedService(g):
 		case len(nodes) == 0 || slices.Contains(nodes, g.Nodes[0]):
 			current = append(current, g)
 		case !g.isCritical() && !source.isAlwaysRelevant:
 			isBackground[g.identity()] = true
 		}
 	}
-	candidates := slices.DeleteFunc(merge(current), func(g Group) bool { return isBackground[g.identity()] || g.isRoutine() })
+	candidates := slices.DeleteFunc(merge(current), func(g Group) bool {
+		return isBackground[g.identity()] || (g.isRoutine() && !source.isAlwaysRelevant)
+	})
 	if len(candidates) == 0 {
 		return nil
 	}
@@ -55,17 +51,6 @@ func isTruncated(line string) bool { return strings.HasSuffix(line, "...") }
 func (l *Logs) isWarningOfStoppedService(g Group) bool {
 	namesCause := g.isCritical() || (!g.Secondary && analysis.CauseInError(g.Line) != "")
 	return g.Level == cluster.LogWarning && !namesCause && analysis.HasExitedUnexpectedly(analysis.Service(l.snapshot.Node(g.Nodes[0]), g.Log))
-}
-
-// isCurrent reports whether an unmerged group still repeats, or may have been logged when the failure began.
-func (l *Logs) isCurrent(g Group) bool {
-	if g.precedesExit || !g.endedBefore(l.snapshot.TakenAt.Add(-ongoingWindow)) {
-		return true
-	}
-	// A node that is not ready may have been stuck since a message that Talos or the kernel logs only once.
-	n := l.snapshot.Node(g.Nodes[0])
-	isLoggedOnce := g.isCritical() || (n.Stage.Value.Stage != "running" && logline.IsFromTalos(g.Line))
-	return g.Log == cluster.KernelLog && isLoggedOnce && !analysis.IsReady(n)
 }
 
 // IsQuotedIn reports whether a text has the end of the message. Other text can shorten the start of a line and change

@@ -27,30 +27,30 @@ var kernelLog = []string{cluster.KernelLog}
 
 // The sources.
 var (
-	Etcd      = &Source{logs: []string{"etcd"}, mentionedIn: kernelLog, mention: text.LazyRegexp(`\betcd\b`)}
+	Etcd      = &Source{logs: []string{"etcd"}, mentionedIn: kernelLog, mention: text.LazyRegexp(`\betcd|error adding member`)}
 	EtcdImage = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`failed to pull image \S*etcd`)}
 	SlowDisk  = &Source{mentionedIn: []string{"etcd"}, mention: text.LazyRegexp(logline.SlowDiskPattern)}
 	Kubelet   = &Source{
 		logs: []string{"kubelet", "cri"}, mentionedIn: kernelLog,
 		mention: text.LazyRegexp(`\(kubelet\)|/kubelet:|containerd|k8s\.(Kubelet(Service|Spec)|NodeIP|NodeApply)Controller|` + runtimeCrashPattern),
 	}
-	APIServer = &Source{
-		logs: []string{"kube-apiserver"}, mentionedIn: []string{"kubelet", cluster.KernelLog},
-		mention: text.LazyRegexp(`kube-apiserver|[sS]andbox|k8s\.(Render|ControlPlane)\w*Controller|secrets\.\w*Controller|` + runtimeCrashPattern),
-	}
-	Controllers = &Source{
-		logs: []string{"kube-controller-manager", "kube-scheduler"}, mentionedIn: []string{"kubelet", cluster.KernelLog},
-		mention: text.LazyRegexp(`kube-(controller|scheduler)|k8s\.(Render|ControlPlane|KubeletStaticPod)\w*Controller`),
-	}
+	APIServer    = StaticPod("kube-apiserver")
 	PodStatus    = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`KubeletStaticPodController`)}
 	Certificates = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`secrets\.\w*Controller`)}
 	VIP          = &Source{mentionedIn: kernelLog, isAlwaysRelevant: true, mention: text.LazyRegexp(`network\.Operator\w*Controller|shared IP`)}
 	Time         = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`time\.SyncController|time query`)}
 	Disk         = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(logline.DiskErrorPattern)}
+	Reset        = &Source{mentionedIn: kernelLog, isAlwaysRelevant: true, mention: text.LazyRegexp(logline.ResetReasonPattern)}
 	Network      = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(networkFaultPattern + `|network\.(Link|Address|Route)\w*Controller`)}
 	// Boot covers whatever keeps a node from starting or stopping its services.
 	Boot = &Source{isAnyService: true, mentionedIn: kernelLog, mention: text.LazyRegexp(`^\[talos\] |failed to pull image`)}
 )
+
+// StaticPod returns the source for a control plane pod, such as kube-scheduler.
+func StaticPod(name string) *Source {
+	const anyPod = `|[sS]andbox|read pods from URL|k8s\.(Render|ControlPlane)\w*Controller|secrets\.\w*Controller|` + runtimeCrashPattern
+	return &Source{logs: []string{name}, mentionedIn: []string{"kubelet", cluster.KernelLog}, mention: text.LazyRegexp(name + anyPod)}
+}
 
 // runtimeCrashPattern matches the Talos message about an exit of the container runtime, which stops all containers.
 const runtimeCrashPattern = `service\[cri\].*going to restart forever`

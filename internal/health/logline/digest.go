@@ -82,7 +82,7 @@ func classifyPlainText(entries []entry, hasExited bool) {
 var logLevels = map[severity]cluster.LogLevel{warning: cluster.LogWarning, failure: cluster.LogError, fatal: cluster.LogFatal}
 
 // unspecific matches the secondary errors that ExitReason accepts: other network errors, and failures without a reason.
-var unspecific = regexp.MustCompile(`connect: |EOF\)$|: timeout$|: failed$`)
+var unspecific = regexp.MustCompile(`connect: |EOF\)$|: timeout$|: failed$|nodes? "\S+" not found|unable to load configmap based|Leaderelection lost`)
 
 // groupEntries groups the warnings and errors, in the order of their first occurrence.
 func groupEntries(entries []entry, isKernelLog bool) (groups []cluster.LogGroup) {
@@ -119,7 +119,7 @@ func groupEntries(entries []entry, isKernelLog bool) (groups []cluster.LogGroup)
 		g.Line, g.Level = redactLine(Redact(e.message)+describeFields(e.fields)), logLevels[e.severity]
 		if !isKernelLog || (IsFromTalos(e.message) && e.severity < fatal) { // a hardware timeout or a failed boot task is primary
 			message := strings.Join(strings.Fields(e.message), " ")
-			g.Secondary = (consequences.MatchString(message) || unspecific.MatchString(message)) && !strings.Contains(message, "pull image")
+			g.Secondary = (consequences.MatchString(message) || unspecific.MatchString(message)) && !containsAny(message, "pull image", "failed to pull")
 		}
 	}
 	return groups

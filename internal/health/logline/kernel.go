@@ -28,6 +28,14 @@ var diskError = regexp.MustCompile(DiskErrorPattern)
 // IsDiskError reports whether a kernel message is an error of a disk that can be the system disk.
 func IsDiskError(message string) bool { return diskError.MatchString(message) }
 
+// ResetReasonPattern matches the messages in which a booting kernel reports why the hardware reset the machine.
+const ResetReasonPattern = `Previous system reset reason|\[Hardware Error\]: .*(fatal|Machine Check)`
+
+var resetReason = regexp.MustCompile(ResetReasonPattern)
+
+// IsResetReason reports whether a kernel message states why the machine was reset.
+func IsResetReason(message string) bool { return resetReason.MatchString(message) }
+
 // parseKernelLog parses the output of Dmesg, whose lines have the form "facility: level: [time]: message". It
 // joins the lines of a multi-line Talos message.
 func parseKernelLog(log string) (entries []entry) {
@@ -78,7 +86,7 @@ func kernelSeverity(level, message string) severity {
 		return failure
 	case level == "warning:" && IsDiskError(message):
 		return failure
-	case level == "warning:" && isProse(message), strings.Contains(strings.ToLower(message), " down"):
+	case level == "warning:" && isProse(message), IsResetReason(message), strings.Contains(strings.ToLower(message), " down"):
 		return warning
 	default:
 		return info

@@ -10,7 +10,7 @@
 //     or the kube-apiserver, except fatal errors and the messages of the kernel itself.
 //   - The messages of a program since its last restart, if the program is healthy now.
 //
-// Disk errors and slow etcd disk syncs are always kept. Only the last boot of each node is known, so messages about
+// Disk errors, reset reasons and slow etcd disk syncs are always kept. Only the last boot of each node is known, so messages about
 // earlier reboots can remain.
 package logline
 

@@ -36,7 +36,12 @@ var harmless = text.LazyRegexp(strings.Join([]string{
 	`^Skipping API .* no resources`,
 	`^Resetting endpoints for master service`,
 	`unable to encode watch object.*stream closed`,
-	`try to find container.*not found`, // the kubelet deletes a container twice
+	`try to find container.*not found`,  // the kubelet deletes a container twice
+	`processRPC failed to write status`, // a client of etcd exits
+	`^Terminating all watchers`,
+	`missing content for (CA bundle|serving cert)`, // Talos rewrites the certificates
+	`a mirror pod|Failed to get (status for pod|system container stats)`,
+	`initializing dynamic plugin prober`,
 	`may not have completed yet`,
 	`cleaning up after shim disconnected`,
 }, "|"))
@@ -116,7 +121,7 @@ func (f *NoiseFilter) Groups(n *cluster.Node, d cluster.LogDigest) (groups []clu
 		switch {
 		case harmless().MatchString(g.Line):
 			continue
-		case isFromKernel && IsDiskError(g.Line), slowDisk().MatchString(g.Line):
+		case isFromKernel && (IsDiskError(g.Line) || IsResetReason(g.Line)), slowDisk().MatchString(g.Line):
 			noisy = nil
 		case strings.Contains(g.Line, "no suitable node IP") && len(n.NodeIPs.Value) > 0: // Talos logs it until DHCP completes
 			noisy = append(noisy, period{to: n.Kernel.Value.BootedAt.Add(time.Minute)})

@@ -13,7 +13,7 @@ import (
 var (
 	runtimeHeader  = regexp.MustCompile(`^(\S+Z) std(?:out|err) ([FP]) `)
 	staticPodField = regexp.MustCompile(`"pod":(?:\{"name":"|"kube-system/)(kube-(?:apiserver|controller-manager|scheduler))-`)
-	klogHeader     = regexp.MustCompile(`^([IWEF])\d{4} [\d:.]+ +\d+ \S+\] `)
+	klogHeader     = regexp.MustCompile(`^([IWEF])(\d{4} [\d:.]+) +\d+ \S+\] `)
 	etcd34Header   = regexp.MustCompile(`^\d{4}-\d\d-\d\d [\d:.]+ ([A-Z]) \| `)
 	zapHeader      = regexp.MustCompile(`^(\d{4}-\S+)\s+(?i:(debug|info|warn|error|panic|fatal))\s+(\S+\.go:\d+\s+)?`)
 	logfmtStart    = regexp.MustCompile(`^(time|ts|level)=`)
@@ -48,13 +48,13 @@ func parseProgramLog(log string) (entries []entry) {
 		}
 		previous = e.at
 		switch {
-		case !e.isBare:
+		case !e.isBare, strings.HasPrefix(content, "Error: "): // the error can follow the usage text
 			isHelp = false
 		case isHelp:
 			continue
 		case strings.HasPrefix(e.message, usagePrefix): // the previous line has the error
 			isHelp, e.message = true, ""
-			if len(entries) > 0 {
+			if len(entries) > 0 && entries[len(entries)-1].severity != info {
 				entries[len(entries)-1].severity = fatal
 			}
 		case strings.HasPrefix(e.message, "panic: "):
@@ -141,8 +141,8 @@ var levels = map[string]severity{
 
 // parseText parses the formats of klog, etcd 3.4, zap's console encoder and Go's log package, and lines without a header.
 func parseText(line string) entry {
-	if m := klogHeader.FindStringSubmatch(line); m != nil { // its timestamp has no year
-		return entry{severity: levels[m[1]], message: line[len(m[0]):]}
+	if m := klogHeader.FindStringSubmatch(line); m != nil {
+		return entry{severity: levels[m[1]], message: line[len(m[0]):], at: parseKlogTime(m[2])}
 	}
 	if m := etcd34Header.FindStringSubmatch(line); m != nil {
 		return entry{severity: levels[m[1]], message: line[len(m[0]):], at: leadingTime(line)}
@@ -156,6 +156,19 @@ func parseText(line string) entry {
 		return entry{severity: plain, message: line[len(header):], at: leadingTime(line)}
 	}
 	return entry{severity: plain, message: line, isBare: true}
+}
+
+// parseKlogTime parses a timestamp without a year, and assumes that it is less than a year old.
+func parseKlogTime(value string) time.Time {
+	at, err := time.Parse("0102 15:04:05", value)
+	if err != nil {
+		return time.Time{}
+	}
+	tomorrow := time.Now().AddDate(0, 0, 1)
+	if at = at.AddDate(tomorrow.Year(), 0, 0); at.After(tomorrow) {
+		return at.AddDate(-1, 0, 0)
+	}
+	return at
 }
 
 func leadingTime(line string) time.Time { return parseTime(line[:min(len(line), len(time.DateTime))]) }

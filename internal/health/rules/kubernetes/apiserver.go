@@ -137,22 +137,24 @@ func Diagnose(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) 
 func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) *diagnosis.Symptom {
 	const statusUnauthorized = 401
 	probe, pod := n.APIServer.Value, n.StaticPod.Value
-	s := found.Add(&serverFailed, n.Name).With("condition", "responding").With("probe", describeProbe(n)).With("pod", describePod(d, n))
+	s := found.Add(&serverFailed, n.Name).With("condition", "responding").With("probe", describeProbe(n)).With("pod", d.Nodes.DescribePod(n, pod))
 	if d.Nodes.APIServers.State(n) == analysis.ServerNotReady {
 		s.With("condition", "ready")
 	}
 	if d.Nodes.APIServers.LacksPod(n) {
 		s.Breaks |= diagnosis.Candidacy
-		s.FixIfUnexplained = []string{"Check that Talos has created the static pods:", "$ talosctl -n {addresses} get staticpods"}
+		s.FixIfUnexplained = []string{"Find out why the kubelet has not started the pod:", "$ talosctl -n {address} logs kubelet"}
+	}
+	if n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n) {
+		s.With("pod", "Talos has not created the static pod.")
+		s.FixIfUnexplained = []string{"Find the Talos controller that is failing:", "$ talosctl -n {address} logs controller-runtime"}
+		s.AddFix("If the controller rejects a setting, remove the setting. If the problem began with an upgrade, roll back one node at a time, which reboots the node.")
 	}
 	if d.Nodes.Count(d.Nodes.APIServers.HasFailed) == len(d.Snapshot.Nodes) {
 		s.Needs |= diagnosis.Leases
 	}
-	if line := d.Logs().Select(evidence.APIServer, s.Nodes); line != nil && line.Level == cluster.LogFatal && !line.Secondary {
-		s.AddFix("If the error names a setting, correct it in the machine configuration:", diagnosis.EditConfig)
-	}
-	if !isCrashLooping(d, n) {
-		if analysis.KubeAPILayerReached(n.APIServer) == analysis.PortOpen {
+	if !d.Nodes.HasPodCrashedRecently(n, pod) {
+		if analysis.KubeAPILayerReached(n.APIServer) == analysis.PortOpen && pod.Phase != "Pending" {
 			s.AddFix("If the kube-apiserver stays hung, reboot the node. First check that the reboot is safe:", "$ vipctl can-i reboot {node}")
 		}
 		return s
@@ -175,26 +177,4 @@ func describeProbe(n *cluster.Node) string {
 	default:
 		return "/readyz was not queried"
 	}
-}
-
-// describePod returns a sentence with what the kubelet reports about a failed kube-apiserver, or "" if that adds nothing.
-func describePod(d *diagnosis.Diagnosis, n *cluster.Node) string {
-	switch pod := n.StaticPod.Value; {
-	case n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n):
-		return "Talos has not created the static pod."
-	case pod.Phase == "Pending", pod.Phase == "Failed":
-		return "The pod is in the phase " + pod.Phase + "."
-	case isCrashLooping(d, n):
-		return fmt.Sprintf("The container has restarted %d times, and last exited with code %d.", pod.Restarts, pod.Ended.ExitCode)
-	case analysis.IsAPIServerPodUnready(n):
-		return "The pod is not ready."
-	default:
-		return ""
-	}
-}
-
-// isCrashLooping reports whether a kube-apiserver has restarted repeatedly, and failed again recently.
-func isCrashLooping(d *diagnosis.Diagnosis, n *cluster.Node) bool {
-	pod := n.StaticPod.Value
-	return pod.Restarts >= analysis.CrashLoopRestarts && pod.Ended.Reason == "Error" && d.Nodes.Clocks.Since(n, pod.Ended.At) < analysis.CrashLoopWindow
 }

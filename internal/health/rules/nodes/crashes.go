@@ -16,11 +16,11 @@ import (
 // summary and evidence, so the evidence includes any warning.
 var (
 	crashedOnce = diagnosis.Type{
-		Check: UpID, Severity: diagnosis.Note,
+		Check: UpID, Severity: diagnosis.Note, Logs: evidence.Reset,
 		Summary: "{nodes} booted {ago} ago after a crash or power loss",
 	}
 	crashedRepeatedly = diagnosis.Type{
-		Check: UpID, Severity: diagnosis.Note, MayBlock: diagnosis.AllActions,
+		Check: UpID, Severity: diagnosis.Note, MayBlock: diagnosis.AllActions, Logs: evidence.Reset,
 		Summary:     "{nodes} crashed {timing} the previous boot",
 		Evidence:    "The last boot was {ago} ago. Keep the other nodes up until {nodes} {has|have} been up for {probation}.",
 		BlockReason: "{nodes} crashed {timing} the previous boot and booted {ago} ago; wait until {it has|they have} been up for {probation}",
@@ -31,7 +31,7 @@ var (
 		},
 	}
 	crashedAfterBoot = diagnosis.Type{
-		Check: UpID, Severity: diagnosis.Note, MayBlock: diagnosis.OnlyUpgrade,
+		Check: UpID, Severity: diagnosis.Note, MayBlock: diagnosis.OnlyUpgrade, Logs: evidence.Reset,
 		Summary:  "{nodes} crashed within {uptime} of the previous boot",
 		Evidence: "The last boot was {ago} ago. Find the cause of the crash before upgrading another node.",
 	}

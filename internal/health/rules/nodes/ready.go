@@ -20,7 +20,7 @@ var ReadyCheck = diagnosis.Check{
 	Title:    "every control plane node is running and ready",
 	Impact:   "talosctl health and upgrades wait until Talos reports the node as ready.",
 	Requires: []diagnosis.Requirement{requireStage},
-	Rules:    []diagnosis.Rule{checkReadiness},
+	Rules:    []diagnosis.Rule{checkReadiness, checkControllers},
 	RunsLast: true,
 	Details: []string{
 		"If no other check finds the cause, doctor quotes the unmet conditions that Talos reports.",
@@ -167,7 +167,7 @@ func explainUnmetConditions(unmet []string) (needs diagnosis.Components, logs *e
 		case "nodeReady":
 			needs, logs = needs|podNeeds, cmp.Or(logs, evidence.Kubelet)
 		case "staticPods":
-			needs, logs = needs|podNeeds, evidence.Controllers
+			needs, logs = needs|podNeeds, evidence.APIServer
 		}
 	}
 	return needs, logs

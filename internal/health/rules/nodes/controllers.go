@@ -1,0 +1,34 @@
+package nodes
+
+import (
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/evidence"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+var controllerNotReady = diagnosis.Type{
+	Check: ReadyID, Severity: diagnosis.Fail, Breaks: diagnosis.Readiness, Needs: diagnosis.Machine | podNeeds,
+	Supersedes: []*diagnosis.Type{&notReady, &notReadyInTalos},
+	Summary:    "the {pod} on {nodes} is not ready",
+	Impact:     "If this pod is down on every node, Kubernetes cannot schedule or replace pods.",
+}
+
+// checkControllers reports each controller manager and scheduler that Talos lists as not ready.
+func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	for _, name := range []string{"kube-controller-manager", "kube-scheduler"} {
+		failing := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return analysis.HasOnlyUnmetConditions(n, name) && !IsReady(d, n) })
+		for _, n := range d.Nodes.FilterByNames(failing) {
+			s := found.Add(&controllerNotReady, n.Name).With("pod", name)
+			s.Logs = evidence.StaticPod(name)
+			if len(failing) == len(d.Snapshot.Nodes) {
+				s.Impact = "Kubernetes cannot schedule or replace pods."
+			}
+			for _, pod := range n.StaticPods.Value {
+				if pod.Name == name && pod.Status.Phase != "" && !pod.Status.Ready {
+					s.With("status", d.Nodes.DescribePod(n, pod.Status)).Evidence = "Status on {node}: {status}"
+				}
+			}
+		}
+	}
+}
