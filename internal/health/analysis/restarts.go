@@ -26,12 +26,16 @@ func IsPodOutdated(pod cluster.StaticPod) bool {
 	return pod.Status.StartedAt.Before(changedAt) && pod.Status.Ended.StartedAt.Before(changedAt)
 }
 
+// KeepsExiting reports whether a service has exited repeatedly in the last minute, and has not become healthy since.
+func (s *Nodes) KeepsExiting(n *cluster.Node, service cluster.Service) bool {
+	exits := slices.DeleteFunc(service.EndedAt.List(), func(at time.Time) bool { return s.Clocks.Since(n, at) > time.Minute })
+	return len(exits) >= CrashLoopRestarts && (service.State != "Running" || !service.Healthy)
+}
+
 // CrashLoopingComponent returns a core service or static pod that is down after exiting repeatedly, or "" if there is none.
 func (s *Nodes) CrashLoopingComponent(n *cluster.Node) string {
 	for _, id := range []string{"etcd", "kubelet"} {
-		service := Service(n, id)
-		exits := slices.DeleteFunc(service.EndedAt.List(), func(at time.Time) bool { return s.Clocks.Since(n, at) > time.Minute })
-		if len(exits) >= CrashLoopRestarts && (service.State != "Running" || !service.Healthy) {
+		if s.KeepsExiting(n, Service(n, id)) {
 			return id
 		}
 	}

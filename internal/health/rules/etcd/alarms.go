@@ -47,7 +47,7 @@ var (
 	databaseNearlyFull = diagnosis.Type{
 		Check: AlarmsID, Severity: diagnosis.Warn,
 		Summary:  "the etcd database on {nodes} is over 80% full",
-		Evidence: "The quota is {quota} MiB.",
+		Evidence: "The quota is {quota} MiB, and {node} has {live} MiB of live data.",
 		Impact:   "When the database is full, etcd raises a NOSPACE alarm, and Kubernetes rejects writes.",
 		Fix: []string{
 			"Defragment the members one at a time:",
@@ -154,7 +154,7 @@ func adviseOnFullDatabase(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 func checkDatabaseSize(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
 		if d.Nodes.IsDatabaseNearQuota(n) {
-			found.Add(&databaseNearlyFull, n.Name).With("quota", analysis.QuotaOf(n)>>20)
+			found.Add(&databaseNearlyFull, n.Name).With("quota", analysis.QuotaOf(n)>>20).With("live", n.LatestEtcd().Value.DBInUse>>20)
 		}
 	}
 }

@@ -37,6 +37,11 @@ var (
 		BlockReason: "etcd would not restart until you correct {arguments} in cluster.etcd.extraArgs",
 		Fix:         []string{"Correct or remove the rejected setting in cluster.etcd.extraArgs on every node that has it:", diagnosis.EditConfig},
 	}
+	settingsPending = diagnosis.Type{
+		Check: ArgumentsID, Severity: diagnosis.Note,
+		Summary: "the etcd configuration of {nodes} was updated after etcd started",
+		Impact:  "Any changed setting takes effect at the next reboot.",
+	}
 	removedFlags = diagnosis.Type{
 		Check: ArgumentsID, Severity: diagnosis.Warn,
 		Summary:     "etcd on {nodes} has flags that Talos 1.{release} does not support",
@@ -55,6 +60,9 @@ func checkInvalidArguments(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
 		invalid := d.Nodes.RejectedEtcdArgs(n)
 		if len(invalid) == 0 {
+			if started := analysis.Service(n, "etcd").Since; !analysis.IsEtcdStopped(n) && !started.IsZero() && n.EtcdConfig.Value.ChangedAt.After(started) {
+				found.Add(&settingsPending, n.Name)
+			}
 			continue
 		}
 		s := found.Add(&invalidArguments, n.Name).With("arguments", invalid)

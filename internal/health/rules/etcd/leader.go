@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -21,7 +22,7 @@ var LeaderCheck = diagnosis.Check{
 	Title:    "all etcd members report the same leader and Raft term",
 	Impact:   "The VIP can fail over only while a quorum of etcd members agrees on the leader.",
 	Requires: []diagnosis.Requirement{requireStatus},
-	Rules:    []diagnosis.Rule{checkLeaderAgreement, checkElections},
+	Rules:    []diagnosis.Rule{checkLeaderAgreement, checkElections, checkPastElections},
 }
 
 var (
@@ -41,7 +42,7 @@ var (
 	}
 	severalLeaders = diagnosis.Type{
 		Check: LeaderID, Severity: diagnosis.Fail, Needs: diagnosis.QuorumNeeds,
-		Summary:  "the etcd members disagree on the leader",
+		Summary:  "the etcd members disagree on the leader or the Raft term",
 		Evidence: "The reported leaders are {leaders}.",
 		Fix:      []string{retryAfterElection, checkPeerNetwork},
 	}
@@ -50,6 +51,10 @@ var (
 		Breaks: diagnosis.Votes, Needs: diagnosis.MemberNeeds | diagnosis.LocalEtcd, Logs: evidence.Etcd,
 		Summary: "etcd held {count} during the check",
 		Impact:  "Each election takes at least a second and resets the TTL of every etcd lease.",
+	}
+	frequentElections = diagnosis.Type{
+		Check: LeaderID, Severity: diagnosis.Note,
+		Summary: "etcd {event}",
 	}
 )
 
@@ -116,5 +121,17 @@ func checkElections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	s := found.Add(&elections).With("count", text.Count(raft.MaxElections(), "leader election", "leader elections"))
 	if previous := d.Etcd.Member(raft.LeaderBefore); previous != nil && previous.Node != nil && raft.LeaderBefore != raft.LeaderAfter {
 		s.Nodes, s.Evidence = []string{previous.Name()}, "{nodes} is no longer the leader."
+	}
+}
+
+// checkPastElections reports repeated leader losses in the logs, or else a Raft term that reboots do not explain.
+func checkPastElections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	const manyLosses, highTerm = 5, 100
+	losses := slices.DeleteFunc(groupEventsIntoEpisodes(d), func(e episode) bool { return len(e.withoutRestartEvents(d).nodesLeaderlessFor(0)) == 0 })
+	if len(losses) >= manyLosses {
+		period := text.ApproximateDuration(d.Snapshot.TakenAt.Sub(losses[0].from))
+		found.Add(&frequentElections).With("event", fmt.Sprintf("lost its leader at least %d times in the last %s", len(losses), period))
+	} else if leader := d.Etcd.Leader; leader != nil && leader.Status().Term > highTerm {
+		found.Add(&frequentElections).With("event", fmt.Sprintf("has held many leader elections since the bootstrap (Raft term %d)", leader.Status().Term))
 	}
 }

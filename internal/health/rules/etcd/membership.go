@@ -59,6 +59,7 @@ var (
 		Logs:     evidence.Etcd,
 		Summary:  "{nodes} cannot join etcd",
 		Evidence: "{node} has been waiting for {waited}.",
+		Warning:  "{nodes} cannot join etcd until this is fixed.",
 		FixIfUnexplained: []string{
 			"A node finds the etcd members through discovery or the cluster endpoint. Check that it can reach them:",
 			"$ talosctl -n {addresses} get members",

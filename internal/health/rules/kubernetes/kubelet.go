@@ -97,7 +97,10 @@ func checkKubelets(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 func checkCoreServices(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
 	if analysis.IsServiceUnlisted(n, "etcd") && !analysis.HasServiceStarted(n, "kubelet") {
 		s := found.Add(&coreServicesDown, n.Name).With("evidence", "The boot has not reached the step that starts these services.")
-		s.AddFix("If the error points to the machine configuration, correct the setting. Do not reboot another node that has the same setting:", diagnosis.EditConfig)
+		if n.DiskUsage.Reason == cluster.Absent {
+			s.Evidence += " EPHEMERAL is not mounted."
+		}
+		s.AddFix("If the log points to the machine configuration, correct the setting. Do not reboot another node that has the same setting:", diagnosis.EditConfig)
 		return
 	}
 	etcd, kubelet := analysis.Service(n, "etcd"), analysis.Service(n, "kubelet")

@@ -35,6 +35,7 @@ var (
 		Check: APIServerID, Severity: diagnosis.Note,
 		Summary:  "the kube-apiserver on {nodes} {event}",
 		Evidence: "On {node}, the container has restarted {restarts} times, and last exited {ago} ago with code {exitCode}.",
+		Fix:      []string{"Check the kubelet log for failed liveness probes and evictions."},
 	}
 )
 

@@ -42,7 +42,7 @@ var (
 		Summary:          "{nodes} {is|are} NotReady in Kubernetes",
 		Evidence:         "All Talos services are running.",
 		Impact:           noNewPodsImpact,
-		FixIfUnexplained: []string{"Check the node's conditions:", "$ kubectl describe node {kubernetesName}"},
+		FixIfUnexplained: []string{"Check the node's conditions. A node is NotReady until a CNI plugin runs on it:", "$ kubectl describe node {kubernetesName}"},
 	}
 	notRegistered = diagnosis.Type{
 		Check: ReadyID, Severity: diagnosis.Fail, Breaks: diagnosis.Readiness,
@@ -69,6 +69,16 @@ var (
 	}
 )
 
+var (
+	cordoned       = diagnosis.Type{Check: ReadyID, Severity: diagnosis.Note, Summary: "{nodes} {is|are} cordoned"}
+	extensionExits = diagnosis.Type{
+		Check: ReadyID, Severity: diagnosis.Warn, IsLatent: true,
+		Summary: "{service} on {nodes} keeps exiting",
+		Impact:  "Anything that the extension provides, such as a VPN address, is unavailable.",
+		Fix:     []string{"Compare the extension's log with its ExtensionServiceConfig:", "$ talosctl -n {address} logs {service}"},
+	}
+)
+
 const (
 	unmetConditionsEvidence = `Talos reports "{conditions}".`
 	noNewPodsImpact         = "Kubernetes does not schedule new pods on {nodes}."
@@ -77,9 +87,17 @@ const (
 // checkReadiness reports the nodes that Talos reports as not ready, unless that status is stale.
 func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
+		if n.Cordoned.Value {
+			found.Add(&cordoned, n.Name)
+		}
 		services, untilReboot := d.Nodes.Boots.DescribeBlockingServices(n)
 		if services == "" && (!n.Stage.Known() || IsReady(d, n)) {
 			continue
+		}
+		for _, service := range n.Services.Value {
+			if services == "" && strings.HasPrefix(service.ID, "ext-") && d.Nodes.KeepsExiting(n, service) {
+				found.Add(&extensionExits, n.Name).With("service", service.ID).SetServiceError(service)
+			}
 		}
 		state := strings.Replace(n.Stage.Value.Stage, "running", "not ready", 1)
 		s := found.Add(classifyReadiness(d, n), n.Name).With("state", state).With("kubernetesName", n.InKubernetes()).

@@ -65,6 +65,7 @@ var LinkCheck = diagnosis.Check{
 		diagnosis.Fact("interfaces", func(n *cluster.Node) cluster.Fact[[]cluster.Link] { return n.Links }),
 		requireVIPInterfaces,
 	},
+	Rules: []diagnosis.Rule{checkBonds},
 }
 
 var (

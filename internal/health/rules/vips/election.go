@@ -85,6 +85,9 @@ func checkCandidate(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.
 	if len(up) == 0 {
 		s.Evidence = ""
 	}
+	if other := analysis.FindFirst(d.Nodes.Each(), func(n *cluster.Node) bool { return len(n.Campaigns.Value) > 0 }); other != nil {
+		s.With("candidate", other.Name).With("used", other.Campaigns.Value).Evidence += " {candidate} is in the election on {used}."
+	}
 	if analysis.IsInCloud(n) {
 		s.Evidence = "On this cloud, Talos calls the provider's API before it acquires the VIP."
 		s.FixIfUnexplained = nil
