@@ -50,9 +50,10 @@ var etcdRows = map[string][]row{
 	},
 	"etcd-voters-healthy": {
 		{
-			name:     "a member exits repeatedly",
-			snapshot: snap.Healthy(3, snap.EtcdExits(3, 5*time.Minute, 20*time.Second)),
-			want:     Pass,
+			name:      "a member exits repeatedly",
+			snapshot:  snap.Healthy(3, snap.EtcdExits(3, 5*time.Minute, 20*time.Second)),
+			want:      Warn,
+			wantNodes: []string{"cp-3"},
 		},
 		{
 			name:     "a learner is not a voter",

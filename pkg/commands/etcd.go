@@ -54,7 +54,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 			return runQuery(cmd.Context(), f, report.KindEtcd, func(ctx context.Context, f *factory.Factory) (*report.EtcdReport, cli.ExitCode, error) {
 				// Scripts read the raft field of the document, which compares two samples.
 				needsRaft := !f.IsTableOutput() || snapshot.Save != ""
-				query := observer.CollectOptions{Facts: talos.Agents, NodesOnly: true, EtcdResampleDelay: etcdResampleDelay, ResampleOnlyIfNeeded: !needsRaft}
+				query := observer.CollectOptions{Facts: talos.Past, NodesOnly: true, EtcdResampleDelay: etcdResampleDelay, ResampleOnlyIfNeeded: !needsRaft}
 				assessment, _, err := snapshot.collectOrLoad(ctx, f, query)
 				if assessment == nil {
 					return nil, 0, err

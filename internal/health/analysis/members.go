@@ -299,7 +299,7 @@ func (s *Etcd) findMembers() {
 		switch {
 		case m.ReplacedBy != nil:
 			m.State, m.Detail = Replaced, m.ReplacedBy.LatestEtcd().Value.MemberID
-		case m.Node == nil && m.Hostname == "": // etcd learns a member's name when the member starts
+		case m.Hostname == "" && (m.Node == nil || s.LacksData(m.Node)): // etcd learns a member's name when the member starts
 			m.State = NeverStarted
 		case m.Node == nil:
 			m.State = NoNode

@@ -63,7 +63,7 @@ func (s *Symptom) AddRejoin(proof remedy.Proof) bool {
 
 // AddMemberRemoval adds the step that permanently removes an etcd member, unless the member may still be running.
 func (s *Symptom) AddMemberRemoval(m *analysis.Member, proof remedy.Proof) {
-	hasNode := m.State != analysis.Replaced && m.Node != nil
+	hasNode := m.State != analysis.Replaced && m.State != analysis.NeverStarted && m.Node != nil
 	if hasNode && !s.d.Etcd.Liveness.IsDown(m.Node) && m.Node.Reachable.Reason != cluster.Maintenance {
 		return
 	}

@@ -163,7 +163,7 @@ func TestPastEvents(t *testing.T) {
 		{
 			name:     "etcd exited twice within ten minutes without logging an error",
 			snapshot: snap.Healthy(3, snap.EtcdExits(2, 9*time.Minute, time.Minute)),
-			problems: "note etcd-voters-healthy [cp-2]",
+			problems: "warn etcd-voters-healthy [cp-2]",
 		},
 		{
 			name: "the kernel killed the etcd leader",

@@ -32,7 +32,7 @@ func (p *Policy) checkSymptoms(action Action, node string, ofEtcd []Blocker) (cu
 		if symptom.Check == etcd.QuorumID && slices.ContainsFunc(ofEtcd, covers) {
 			continue
 		}
-		if symptom.Severity == diagnosis.Note {
+		if isPastFailure(symptom) {
 			recent = append(recent, b)
 		} else {
 			current = append(current, b)
@@ -46,7 +46,7 @@ func symptomBlockerID(symptom *diagnosis.Symptom, action Action, node string) st
 	switch {
 	case !symptom.Prevents(Reboot.Name):
 		return action.Name
-	case symptom.Severity == diagnosis.Note:
+	case isPastFailure(symptom):
 		return BlockerStability
 	case symptom.Check == etcd.AlarmsID, symptom.Check == nodes.TimeServersID:
 		return symptom.Check
@@ -56,3 +56,6 @@ func symptomBlockerID(symptom *diagnosis.Symptom, action Action, node string) st
 		return BlockerQuorum
 	}
 }
+
+// isPastFailure reports whether a symptom blocks actions only because a failure may recur.
+func isPastFailure(s *diagnosis.Symptom) bool { return s.Severity == diagnosis.Note || s.IsLatent }

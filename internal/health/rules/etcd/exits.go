@@ -11,16 +11,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Notes about past failures. The monitor shows only the summary, which must therefore be complete.
+// Symptoms of past failures. The monitor shows only the summary, which must therefore be complete.
 var (
 	exited = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Note,
 		Summary: "etcd on {nodes} {event}",
 	}
 	keepsExiting = diagnosis.Type{
-		Check: VotersID, Severity: diagnosis.Note, MayBlock: diagnosis.AllActions, Supersedes: []*diagnosis.Type{&exited},
+		Check: VotersID, Severity: diagnosis.Warn, IsLatent: true, Needs: diagnosis.EtcdStorage, Logs: evidence.Etcd,
+		MayBlock: diagnosis.AllActions, Supersedes: []*diagnosis.Type{&exited},
 		Summary:     "etcd on {nodes} keeps exiting",
-		Evidence:    "The last exit was {ago} ago. Keep the other nodes up until etcd on {nodes} has run for ten minutes.",
+		Evidence:    "The last exit was {ago} ago.",
+		Impact:      "Keep the other nodes up until etcd on {nodes} has run for ten minutes.",
 		BlockReason: "etcd on {nodes} keeps exiting, most recently {ago} ago; wait until it has run for ten minutes",
 	}
 )
@@ -34,8 +36,10 @@ func checkExits(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		for _, exit := range exitsOf(d, n) {
 			s := found.Add(&exited, n.Name).At(exit.To)
 			switch {
+			case d.Logs().WasEtcdOOMKilled(n.Name, exit.To):
+				s.With("event", "was OOM-killed and restarted")
 			case exit.Of == "":
-				s.With("event", "exited for an unknown reason and restarted")
+				s.With("event", "exited and restarted")
 			case analysis.CauseInError(exit.Of) == analysis.DiskFull:
 				s.With("event", "restarted because its disk was full")
 			default:

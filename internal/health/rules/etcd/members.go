@@ -133,7 +133,12 @@ func diagnoseMember(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis
 		s.Variant = m.ID
 		s.AddMemberRemoval(m, remedy.ConfirmedBySnapshot())
 	case m.State == analysis.NeverStarted:
-		addLearnerSymptom(d, found, &neverStarted, m).AddMemberRemoval(m, remedy.OnlyIf("no node is currently joining etcd"))
+		s := addLearnerSymptom(d, found, &neverStarted, m)
+		if m.Node != nil {
+			s.Breaks, s.Logs = s.Breaks|diagnosis.LocalEtcd, evidence.Etcd
+			s.Evidence = "The member has the peer URL of {nodes}, which is waiting to join etcd."
+		}
+		s.AddMemberRemoval(m, remedy.OnlyIf("the member has still not started after a minute"))
 	case m.State == analysis.Learning:
 		addLearnerSymptom(d, found, &stillLearning, m)
 	case m.State == analysis.Unknown && m.Learner:

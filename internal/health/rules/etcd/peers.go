@@ -62,12 +62,20 @@ var (
 			"$ talosctl -n {cluster} get nftableschains -o yaml",
 		},
 	}
+	newConnectionsDropped = diagnosis.Type{
+		Check: PeersID, Severity: diagnosis.Fail, Needs: peerConnectionNeeds, MayBlock: diagnosis.WithBoot,
+		Supersedes: []*diagnosis.Type{&inboundBlocked},
+		Summary:    "new connections to port 2380 on {nodes} get no response",
+		Evidence:   "The etcd members still have their established connections.",
+		Impact:     "A member that restarts may be unable to rejoin etcd. Do not reboot {nodes}.",
+		Fix:        inboundBlocked.Fix,
+	}
 	renumberedPeers = diagnosis.Type{
 		Check: PeersID, Severity: diagnosis.Fail, Breaks: diagnosis.Votes | diagnosis.PeerAddress,
-		Summary:  "etcd is dialing outdated peer addresses",
-		Evidence: "etcd dials {outdated}, which no node has.",
-		Impact:   "The etcd members cannot find each other at the nodes' new addresses.",
-		Fix:      []string{"Restore the nodes' old addresses. If DHCP assigns them, reserve them."},
+		Summary:  "etcd is dialing peer addresses that no node has",
+		Evidence: "etcd dials {outdated}.",
+		Impact:   "The etcd members cannot reach each other.",
+		Fix:      []string{"Restore these addresses. If a VPN provides them, repair the VPN. If DHCP assigns them, reserve them."},
 	}
 )
 
@@ -77,6 +85,11 @@ const checkPeerNetwork = "Check that port 2380 is open in both directions betwee
 func checkPeerConnections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, gap := range d.Etcd.Peers.Filtered {
 		found.Add(&inboundBlocked, gap.There...).With("clients", gap.Here)
+	}
+	if dropping := d.Etcd.Peers.NodesDroppingConnections(); len(dropping) > 1 {
+		found.Add(&newConnectionsDropped, dropping...)
+	} else if len(dropping) == 1 && len(d.Etcd.Peers.Filtered) == 0 {
+		found.Add(&inboundBlocked, dropping...).With("clients", "another node")
 	}
 	count := len(d.Snapshot.Nodes)
 	if pairs := count * (count - 1) / 2; count > 2 && len(d.Etcd.Peers.Partitioned) == pairs {

@@ -75,9 +75,10 @@ var (
 	slowDisk = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Warn,
 		Needs: diagnosis.MemberNeeds | diagnosis.LocalEtcd, Logs: evidence.SlowDisk,
-		Summary: "the {disk|disks} on {nodes} {is|are} slow",
-		Impact:  "Every Kubernetes write is delayed, and etcd can lose its leader.",
-		Fix:     []string{checkDiskLoad},
+		Summary:  "the {disk|disks} on {nodes} {is|are} slow",
+		Evidence: "In the last hour, etcd logged disk syncs that took more than a second.",
+		Impact:   "Every Kubernetes write is delayed, and etcd can lose its leader.",
+		Fix:      []string{checkDiskLoad},
 	}
 )
 
@@ -97,13 +98,14 @@ func checkRaftProgress(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
-// checkSlowDisks reports running members that respond slowly and log slow disk writes.
+// checkSlowDisks reports members that log slow disk writes repeatedly, or while they respond slowly.
 func checkSlowDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	isSlowNow := func(n *cluster.Node) bool {
+		return analysis.MayHaveSlowDisk(n) && d.Logs().Select(evidence.SlowDisk, []string{n.Name}) != nil
+	}
 	for _, n := range d.Nodes.Each() {
-		// Older snapshots lack the response time, and have a line for etcd only if it was slow.
-		hasLine := slices.ContainsFunc(n.Logs, func(line cluster.LogLine) bool { return line.Of == "etcd" && line.Line != "" })
-		if (hasLine || analysis.MayHaveSlowDisk(n)) && d.Logs().Select(evidence.SlowDisk, []string{n.Name}) != nil {
-			found.Add(&slowDisk, n.Name)
+		if isSlowNow(n) || d.Logs().HasRepeatedSlowSyncs(n.Name) {
+			found.Add(&slowDisk, n.Name).IsLatent = d.Nodes.Count(isSlowNow) == 0
 		}
 	}
 }

@@ -21,12 +21,12 @@ var KubeletCheck = diagnosis.Check{
 	ID:       KubeletID,
 	Category: diagnosis.CategoryKubernetes,
 	Title:    "the kubelet is running on every control plane node",
-	Impact:   "A node without a kubelet cannot own the VIP, and Kubernetes marks the node NotReady.",
+	Impact:   "Without a kubelet, the node's static pods cannot start, and Kubernetes marks the node NotReady.",
 	Requires: []diagnosis.Requirement{diagnosis.Fact("kubelet status", kubeletStatus)},
 	Rules:    []diagnosis.Rule{checkKubelets},
 	Details: []string{
-		"Talos releases the VIP on a node whose kubelet is not running. For the first 20s this is only a warning, " +
-			"because the kubelet may be restarting.",
+		"Talos releases the VIP when it stops the kubelet, but a node whose kubelet exits can still own the VIP. " +
+			"A restart is only a warning for the first 20s.",
 	},
 }
 
@@ -50,7 +50,8 @@ var (
 	kubeletDown = diagnosis.Type{
 		Check: KubeletID, Severity: diagnosis.Fail,
 		Breaks: diagnosis.LocalKubelet | diagnosis.Candidacy, Needs: diagnosis.Machine, Logs: evidence.Kubelet,
-		Summary: "the kubelet on {nodes} {condition}",
+		Summary:          "the kubelet on {nodes} {condition}",
+		FixIfUnexplained: []string{"Check the events of the service:", "$ talosctl -n {addresses} service kubelet"},
 	}
 	coreServicesDown = diagnosis.Type{
 		Check: KubeletID, AlsoFails: etcd.VotersID, Severity: diagnosis.Fail,
@@ -87,10 +88,17 @@ func checkKubelets(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if !d.Nodes.Boots.IsInTransition(n) {
 			checkCoreServices(d, found, n)
 		}
-		if kubelet := analysis.Service(n, "kubelet"); kubelet.State != "" && (kubelet.State != "Running" || analysis.IsUnhealthy(kubelet)) {
+		if kubelet := analysis.Service(n, "kubelet"); isFailing(d, n, kubelet) {
 			reportFailedKubelet(d, found, n, kubelet)
 		}
 	}
+}
+
+func isFailing(d *diagnosis.Diagnosis, n *cluster.Node, service cluster.Service) bool {
+	if service.State == "Running" {
+		return analysis.IsUnhealthy(service) || d.Nodes.KeepsExiting(n, service)
+	}
+	return service.State != ""
 }
 
 // checkCoreServices reports a node on which one cause stops both etcd and the kubelet.
@@ -142,16 +150,16 @@ func reportFailedKubelet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		s.Evidence = "The container runtime (cri) is unhealthy."
 		s.AddReboot(remedy.OnlyIf("the cri service is hung"), "Reboot the node to restart both services:")
 	case s.AddRebootIfItHelps():
-	case analysis.HasExitedUnexpectedly(kubelet) && !hasCause:
+	case !hasCause && (analysis.HasExitedUnexpectedly(kubelet) || d.Nodes.KeepsExiting(n, kubelet)):
 		s.With("condition", "keeps exiting")
-		s.AddFix("If a recent change to {kubeletSetting} caused this, revert it:", diagnosis.EditConfig)
+		s.FixIfUnexplained = []string{"If a recent change to {kubeletSetting} caused this, revert it:", diagnosis.EditConfig}
 	case d.Nodes.IsKubeletRestarting(n) && !hasCause:
 		s.Severity, s.Breaks, s.Logs = diagnosis.Warn, diagnosis.LocalKubelet, nil
-		s.AddFix("Retry in 30s. The kubelet may only be restarting.")
+		s.FixIfUnexplained = []string{"Retry in 30s. The kubelet may only be restarting."}
 	case kubelet.State == "Running", s.Cause == analysis.BrokenImage: // Talos does not start a running service
 		s.AddFix("After the fix, restart the kubelet:", "$ talosctl -n {addresses} service kubelet restart")
 	case kubelet.State == "Failed", kubelet.State == "Finished", kubelet.Why == "":
-		s.AddFix("Remove any cause that the error names, then start the kubelet:", "$ talosctl -n {addresses} service kubelet start")
+		s.AddFix("After the fix, start the kubelet:", "$ talosctl -n {addresses} service kubelet start")
 	}
 }
 

@@ -42,9 +42,9 @@ var DiskSpaceCheck = diagnosis.Check{
 
 var diskNearlyFull = diagnosis.Type{
 	Check: DiskSpaceID, Severity: diagnosis.Fail, MayBlock: diagnosis.WithBoot,
-	Summary:     "the {volume} partition on {nodes} is nearly full",
+	Summary:     "the {volume} partition on {nodes} is {full}",
 	Evidence:    "{node} has {available} of {total} available ({percent}%).",
-	BlockReason: "the node's {volume} partition is nearly full, so its services may not start again",
+	BlockReason: "the node's {volume} partition is {full}, so its services may not start again",
 	Fix: []string{
 		"Find what uses the space, then remove that data or enlarge the partition. Do not delete /var/lib/etcd:",
 		"$ talosctl -n {addresses} usage -H -d 2 /var",
@@ -86,8 +86,11 @@ func checkPartition(found *diagnosis.Report, n *cluster.Node, p partition) {
 	if !isTooFullForEtcd && !evictsPods {
 		return
 	}
-	s := found.Add(&diskNearlyFull, n.Name).With("volume", p.volume).With("percent", percent).
+	s := found.Add(&diskNearlyFull, n.Name).With("volume", p.volume).With("percent", percent).With("full", "nearly full").
 		With("available", text.ByteSize(p.Available)).With("total", text.ByteSize(p.Total))
+	if p.Available < 1<<20 {
+		s.With("full", "full")
+	}
 	if evictsPods {
 		s.Impact = "With its default thresholds, the kubelet evicts pods. "
 	}

@@ -38,11 +38,14 @@ func checkDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if !hasServiceError && len(services) < 2 {
 			s.Severity, s.Breaks = diagnosis.Warn, 0
 		}
-		if d.Etcd.Quorum.SurvivesWithout(n.Name) == quorum.Won {
+		rest := d.Etcd.Quorum.SurvivesWithout(n.Name)
+		if rest == quorum.Won {
 			s.AddFix("If it does, replace the disk, its cable or its controller, and reinstall the node. The node then rejoins etcd.")
 		} else { // the disk may hold the latest or the only copy of the data
-			s.AddFix("If it does, replace the disk, its cable or its controller. Keep the old disk, because etcd may need its data. "+
-				"Copy the etcd database first:", "$ talosctl -n {address} cp /var/lib/etcd/member/snap/db .")
+			s.AddFix("If it does, replace the disk, its cable or its controller. Keep the old disk, because etcd may need its data.")
+		}
+		if rest == quorum.Lost {
+			s.AddFix("Copy the etcd database first:", "$ talosctl -n {address} cp /var/lib/etcd/member/snap/db .")
 		}
 		if hasServiceError {
 			s.AddDisruptiveSteps(remedy.OnlyIf("the disk has no errors and only its file system was shut down"), diagnosis.ForcedRebootSteps(n)...)

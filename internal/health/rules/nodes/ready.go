@@ -107,7 +107,10 @@ func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s.Cause = analysis.ServiceFailureCause(failing[0])
 		}
 		if services != "" {
-			s.With("services", services).With("uptime", d.Snapshot.TakenAt.Sub(n.BootTime.Value)).With("remaining", max(0, untilReboot))
+			s.With("services", services).With("uptime", d.Snapshot.TakenAt.Sub(n.BootTime.Value)).With("remaining", untilReboot)
+			if untilReboot <= 0 { // the boot is stuck before the step that has the timeout
+				s.Impact, s.BlockReason = "", ""
+			}
 			s.BlockedNodes = d.Etcd.Quorum.NodesNeededWithout(n.Name)
 		}
 	}

@@ -128,7 +128,7 @@ func checkCredentials(d *diagnosis.Diagnosis, found *diagnosis.Report, kubeconfi
 		s.Severity, s.Summary, s.Impact = diagnosis.Note, "the kube-apiservers may reject the kubeconfig's credentials", ""
 		return true
 	}
-	s.With("expiry", "The client certificate is valid until "+kubeconfig.ClientExpires.UTC().Format(time.DateOnly))
+	s.With("expiry", "The expiry date of the client certificate is "+kubeconfig.ClientExpires.UTC().Format(time.DateOnly))
 	return true
 }
 
