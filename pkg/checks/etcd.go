@@ -179,7 +179,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 		quietly(n != nil && a.diagnosis.Nodes.IsDatabaseNearQuota(n), "databaseSize", on(m.Node)+" etcd defrag",
 			"the etcd database on %s (%d MiB) is close to its quota", m.Label(), m.DBSize>>20)
 	}
-	note(len(versions) > 1, "etcdVersions", "finish the Talos upgrade", "the members run %d different etcd versions", len(versions))
+	note(len(versions) > 1, "etcdVersions", "if vipctl can-i upgrade allows it, finish the Talos upgrade", "the members run %d different etcd versions", len(versions))
 	quietly(len(talos) > 1, "talosVersions", "", "the nodes run different Talos versions: %s", strings.Join(talos, ", "))
 	for _, v := range a.VIPs {
 		leads := a.diagnosis.Etcd.Leadership(v.Owner) == vip.OwnerLeads && a.diagnosis.Etcd.Quorum.SurvivesWithout(v.Owner) == quorum.Won

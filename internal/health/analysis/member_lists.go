@@ -141,7 +141,7 @@ func (s *Etcd) findNonMembers() {
 			o.State = Copied
 		case o.Detail != "" && listsOthers, CauseInError(n.EtcdError.Value) == ForeignClusterData:
 			o.State = OwnCluster
-		case CauseInError(n.EtcdError.Value) == RemovedMemberData:
+		case CauseInError(n.EtcdError.Value) == RemovedMemberData && state != "Finished": // Talos deletes the data when a node leaves
 			o.State = Removed
 		case state == "Preparing", n.LatestEtcd().Value.Learner, isStoppedDuringBoot:
 			o.State = Joining

@@ -677,12 +677,12 @@ func TestWipeIsAdvisedOnlyForStaleData(t *testing.T) {
 		{
 			name:     "the etcd log shows that the member was removed",
 			snapshot: snap.Healthy(3, snap.NonMember(3, "Waiting"), snap.EtcdError(3, snap.WasRemoved)),
-			want:     "wipe",
+			want:     "only if",
 		},
 		{
 			name:     "a removed member is booting",
 			snapshot: snap.Healthy(3, snap.NonMember(3, "Waiting"), booting, snap.EtcdError(3, snap.WasRemoved)),
-			want:     "wipe",
+			want:     "only if",
 		},
 		{name: "a node is not a member for an unknown reason", snapshot: snap.Healthy(3, snap.NonMember(3, "Waiting")), want: "only if"},
 		{

@@ -50,7 +50,7 @@ var (
 		Evidence: "The quota is {quota} MiB, and {node} has {live} MiB of live data.",
 		Impact:   "When the database is full, etcd raises a NOSPACE alarm, and Kubernetes rejects writes.",
 		Fix: []string{
-			"Defragment the members one at a time:",
+			defragmentInTurn,
 			"$ talosctl -n {each} etcd defrag",
 			"If defragmentation does not free enough space, increase quota-backend-bytes in cluster.etcd.extraArgs:",
 			diagnosis.EditAllConfigs,
@@ -65,6 +65,7 @@ var (
 
 const (
 	rebootToApplySettings = `Then reboot the nodes one at a time, in the order that "vipctl can-i reboot" shows.`
+	defragmentInTurn      = "Defragment the members one at a time, because a member serves no requests until it has finished:"
 	disarmAlarm           = "$ talosctl -n {other} etcd alarm disarm"
 	databasePath          = "/var/lib/etcd/member/snap/db"
 )
@@ -137,7 +138,7 @@ func adviseOnCorruption(s *diagnosis.Symptom, alarm cluster.Alarm, m *analysis.M
 
 // adviseOnFullDatabase adds the steps that free space in the databases and disarm the alarm.
 func adviseOnFullDatabase(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
-	defragment := []string{"Defragment the members one at a time:", "$ talosctl -n {every} etcd defrag", "Then disarm the alarm:", disarmAlarm}
+	defragment := []string{defragmentInTurn, "$ talosctl -n {every} etcd defrag", "Then disarm the alarm:", disarmAlarm}
 	if d.Nodes.Count(analysis.IsNearQuotaAfterDefrag) == 0 {
 		s.AddFix(defragment...)
 		return

@@ -106,11 +106,12 @@ func isNonMember(d *diagnosis.Diagnosis, name string) bool {
 // verify first.
 func diagnoseNonMember(d *diagnosis.Diagnosis, found *diagnosis.Report, o analysis.NonMember) {
 	n := o.Node
+	shouldRejoin := remedy.OnlyIf("%s should be an etcd member again (if the node was retired, power it off instead)", n.Name)
 	switch o.State {
 	case analysis.Joining:
 		diagnoseJoiningNode(d, found, o)
 	case analysis.Removed:
-		found.Add(&removed, n.Name).AddRejoin(remedy.ConfirmedBySnapshot())
+		found.Add(&removed, n.Name).AddRejoin(shouldRejoin)
 	case analysis.OwnCluster:
 		var members []string
 		for _, m := range d.Etcd.Members {
@@ -127,13 +128,15 @@ func diagnoseNonMember(d *diagnosis.Diagnosis, found *diagnosis.Report, o analys
 		s.Evidence = "etcd on {nodes} uses the member ID of {original}."
 		s.AddRejoin(remedy.OnlyIf("%s has a clone of the disk of %s", n.Name, d.Etcd.Member(o.Detail).Name()))
 	case analysis.Left:
-		if s := found.Add(&notMember, n.Name); !d.Nodes.Boots.IsInTransition(n) {
-			s.AddReboot(remedy.ConfirmedBySnapshot(), "The node has left the etcd cluster. Reboot it so that it rejoins:")
+		s := found.Add(&notMember, n.Name)
+		if !d.Nodes.Boots.IsInTransition(n) {
+			s.Evidence, s.Logs = "{nodes} {has|have} left the etcd cluster.", nil
+			s.AddReboot(shouldRejoin, "Reboot the node, which adds a member to etcd:")
 		}
 	default:
 		s := found.Add(&notMember, n.Name)
 		s.Error = lastError(n)
-		s.AddRejoin(remedy.OnlyIf("the node's member was removed from etcd, which makes its data obsolete"))
+		s.AddRejoin(remedy.OnlyIf("the node's member was removed from etcd, and the node should rejoin"))
 	}
 }
 

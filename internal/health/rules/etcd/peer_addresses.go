@@ -123,7 +123,7 @@ func checkPeerAddresses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		}
 		if wrong := analysis.UnassignedPeerAddress(d.Snapshot, m, m.Node); wrong.IsValid() {
 			s := found.Add(&wrongPeerAddress, m.Name()).With("peerAddress", wrong)
-			s.AddReboot(remedy.ConfirmedBySnapshot(), "Reboot {node}, so that Talos updates its peer address in etcd:")
+			s.AddReboot(remedy.ConfirmedBySnapshot(), "Reboot {node}, so that Talos updates its peer address in etcd. Run vipctl doctor again before the next node:")
 		}
 		addr := analysis.PeerAddr(m)
 		if d.Nodes.ClientEndpoints.IsAnycast(addr) {

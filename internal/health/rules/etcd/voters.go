@@ -233,7 +233,7 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 		s.AddRejoin(remedy.ConfirmedBySnapshot())
 	case mayBeCausedByUpgrade && d.Nodes.Count(isOlderAndRunning) > 0:
 		s.AddDisruptiveSteps(remedy.OnlyIf("etcd has not run on %s since the upgrade", n.Name),
-			"Do not upgrade any other node. Roll this node back to its previous Talos release:", "$ talosctl -n {address} rollback")
+			"Do not upgrade any other node. Roll this node back to its previous Talos release, which reboots the node:", "$ talosctl -n {address} rollback")
 	case s.AddRebootIfItHelps():
 	case service.State == "Failed", keepsOldSettings:
 		s.AddReboot(remedy.ConfirmedBySnapshot(), rebootAfterFix)

@@ -54,7 +54,7 @@ var (
 		Summary:  "the kube-apiserver certificate is not valid for {host}",
 		Evidence: "It is missing from the subject alternative names of the certificate.",
 		Impact:   "kubectl fails with an x509 error when it connects to {host}.",
-		Fix:      []string{"Add {host} to {sansSetting}. No reboot is required:", diagnosis.EditAllConfigs},
+		Fix:      []string{"Add {host} to {sansSetting}. Change one node at a time, because its kube-apiserver may restart:", diagnosis.EditAllConfigs},
 	}
 )
 

@@ -38,7 +38,7 @@ var diagnosticReported = diagnosis.Type{
 // SubnetOverlapFix holds the steps for a node whose address is in the pod or service subnet.
 var SubnetOverlapFix = []string{
 	"On all nodes, set podSubnets and serviceSubnets in {subnetsSetting} to subnets that do not overlap the node network. " +
-		"Alternatively, change the nodes' addresses:",
+		"In a running cluster, that requires recreating the pods and Services. Alternatively, change the nodes' addresses:",
 	diagnosis.EditConfig,
 }
 

@@ -31,7 +31,7 @@ var (
 	duplicateHostname = diagnosis.Type{
 		Check: HostnamesID, Severity: diagnosis.Fail, Breaks: diagnosis.UniqueHostnames,
 		Summary: "{first} and {addresses} have the same hostname, {hostname}",
-		Fix:     []string{"Set a unique hostname in {hostnameSetting}:", diagnosis.EditConfig},
+		Fix:     []string{"Set a unique hostname in {hostnameSetting}. The node then registers as a new Node:", diagnosis.EditConfig},
 	}
 	generatedHostname = diagnosis.Type{
 		Check: HostnamesID, Severity: diagnosis.Warn, IsLatent: true,
@@ -39,12 +39,12 @@ var (
 		Evidence: "Talos generates a hostname if none is configured. The other nodes have assigned hostnames.",
 		Impact:   "If a node's hostname changed, Kubernetes lists the node twice. The other nodes can also lose their hostnames during an upgrade.",
 		Fix: []string{
-			"Before upgrading another node, set {hostnameSetting} on every node. " +
-				"Use the previous hostname for {nodes}, and the current hostname for the other nodes:",
+			"Check whether Kubernetes also lists {nodes} under a previous hostname:",
+			"$ kubectl get nodes -o wide",
+			"Before upgrading another node, set {hostnameSetting} on every node to the hostname that it should keep. " +
+				"A node whose hostname changes registers as another Node:",
 			diagnosis.EditAllConfigs,
-			"Check whether Kubernetes still lists the previous hostname of {nodes}:",
-			"$ kubectl get nodes",
-			"If the previous hostname is listed, remove it with kubectl delete node FORMER-NAME.",
+			"Afterward, delete only the Node whose name no machine uses. Its labels, taints and pods are deleted with it.",
 		},
 	}
 )

@@ -186,7 +186,9 @@ func reportRunningNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 			return d.Nodes.CannotReachLeader(other) && d.Etcd.Member(other.LatestEtcd().Value.Leader) == nil
 		})
 	case reason == cluster.Refused, reason == cluster.Silent:
-		found.Add(&talosAPIDown, n.Name).With("service", service)
+		s := found.Add(&talosAPIDown, n.Name).With("service", service)
+		powerCycle := s.ExpandSteps("Power-cycle {node}.")
+		s.Steps = remedy.GuardDisruptiveSteps(remedy.OnlyIf("the console is frozen too"), d.Etcd.Quorum.SurvivesWithout(n.Name), powerCycle...)
 	default:
 		reportUnreachableNode(d, found, n)
 	}

@@ -56,7 +56,8 @@ var (
 		Summary:  "the nodes run different Talos versions",
 		Evidence: "The versions are {versions}.",
 		Fix: []string{
-			"Finish the upgrade one node at a time, with the VIP owner last. Before each node, check that the upgrade is safe:",
+			"If the upgraded nodes work as intended, upgrade the others one at a time, with the VIP owner last. " +
+				"An upgrade reboots the node, so first check that it is safe:",
 			"$ vipctl can-i upgrade",
 			"If an upgrade fails, check the node's kernel log. If the boot partition is too small for the new release, reinstall the node.",
 		},

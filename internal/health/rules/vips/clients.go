@@ -64,7 +64,7 @@ var (
 		Summary:  "clients use the wrong kube-apiserver port",
 		Evidence: "Clients connect to port {used} of {host}, but the kube-apiservers listen on port {listening}.",
 		Impact:   "kubectl cannot connect unless another program forwards port {used}.",
-		Fix:      append([]string{"Use port {listening} in {endpointSetting} on all nodes, including the workers:", diagnosis.EditAllConfigs}, fetchKubeconfig...),
+		Fix:      append([]string{endpointSideEffect, "Use port {listening} in {endpointSetting} on all nodes, including the workers:", diagnosis.EditAllConfigs}, fetchKubeconfig...),
 	}
 	kubeconfigRejected = diagnosis.Type{
 		Check: UsedID, Severity: diagnosis.Fail,
@@ -75,11 +75,14 @@ var (
 	}
 )
 
+const endpointSideEffect = "A new cluster endpoint restarts each kube-apiserver and changes the issuer of service account tokens. " +
+	"Existing tokens are then rejected, so plan to restart the pods that use them."
+
 const endpointLoss = "Clients of {endpoint} fail. The Kubernetes API is still available at {working}."
 
 var (
 	fetchKubeconfig    = []string{"With the os:admin role, fetch a new kubeconfig:", "$ talosctl -n {other} kubeconfig"}
-	pointEndpointAtVIP = []string{"Set {endpointSetting} to https://{server}:", diagnosis.EditAllConfigs}
+	pointEndpointAtVIP = []string{endpointSideEffect, "If clients should use the VIP, set {endpointSetting} to https://{server}:", diagnosis.EditAllConfigs}
 )
 
 // requireEndpointAddress skips the check if the cluster endpoint is a DNS name, which can resolve to any address.

@@ -134,7 +134,8 @@ func handoverSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP
 	}
 	switch canResign, reason := CanResign(d, owner); canResign {
 	case diagnosis.Pass:
-		return s.ExpandSteps("Restart the kubelet, which makes Talos move {vip} to another node:", "$ talosctl -n {address} service kubelet restart")
+		return s.ExpandSteps("If clients cannot wait for the fix, restart the kubelet, which makes Talos move {vip} to another node:",
+			"$ talosctl -n {address} service kubelet restart")
 	case diagnosis.Fail:
 		s.With("reason", reason).With("downtime", text.Seconds(MaxDowntime(d, v, owner).Truncate(time.Second)))
 		return s.ExpandSteps("{node} cannot release {vip}, because {reason}. Wait up to {downtime} for its etcd lease to expire.")

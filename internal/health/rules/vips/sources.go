@@ -201,7 +201,7 @@ func adviseOnForeignHost(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 		return
 	}
 	if server := facts.APIServer.Value; slices.Contains(server.Certificate.DNSNames, "kubernetes") && describeForeignServer(d, server, "") != "" {
-		s.AddFix("Do not change the other host unless it is a former node of this cluster. Its own cluster needs {vip}.",
+		s.AddFix("Do not change the other host unless it is a former node of this cluster. Its own cluster needs {vip}.", endpointSideEffect,
 			"Give this cluster another VIP, and update {endpointSetting} on all nodes, including the workers:", diagnosis.EditAllConfigs)
 		s.AddFix(fetchKubeconfig...)
 		addWorkaround(s, workingServer(d, s.VIP))
