@@ -56,7 +56,7 @@ var pastIncidents = []pastIncident{
 	},
 	{
 		name: "etcd was killed", steps: []string{settle, "etcd-kill NODE"},
-		note: "etcd on NODE exited for an unknown reason and restarted", event: "NODE: etcd exited and was restarted",
+		note: "etcd on NODE exited and restarted", event: "NODE: etcd exited and was restarted",
 	},
 	{
 		name: "kube-apiserver was OOM-killed", steps: []string{"apiserver-kill NODE --once --memory"},

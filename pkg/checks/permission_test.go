@@ -1021,7 +1021,7 @@ func TestDrillRequiresCanIYes(t *testing.T) {
 			t.Fatal(err)
 		}
 		isRecentFailure := func(s *diagnosis.Symptom) bool {
-			return s.Severity == diagnosis.Note && s.Prevents(Reboot.Name) && slices.Contains(s.BlockedNodes, target)
+			return (s.Severity == diagnosis.Note || s.IsLatent) && s.Prevents(Reboot.Name) && slices.Contains(s.BlockedNodes, target)
 		}
 		if slices.ContainsFunc(a.diagnosis.Symptoms(), isRecentFailure) {
 			t.Skip("drills and rolls make nodes fail shortly after each other")

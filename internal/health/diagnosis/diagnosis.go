@@ -74,6 +74,9 @@ func (d *Diagnosis) runRules() Symptoms {
 	for _, rule := range slices.Concat(first, last) {
 		rule(d, found)
 	}
+	for _, symptom := range found.Symptoms {
+		symptom.checkForStartup()
+	}
 	symptoms := found.Symptoms.dropSuperseded().merge()
 	for _, symptom := range symptoms {
 		symptom.LogLine = symptom.selectLogLine()

@@ -34,7 +34,7 @@ func formatPeriods(periods []Period) string {
 
 // EvidenceText returns the observations behind the symptom, or "" if its summary has them all.
 func (s *Symptom) EvidenceText() string {
-	sentences := []string{s.Expand(s.Evidence)}
+	sentences := []string{s.Expand(s.Evidence), s.recentStart}
 	if analysis.IsError(s.Error) {
 		sentences = append(sentences, `The error is "`+s.Error+`".`)
 	} else if s.Error != "" {

@@ -20,6 +20,8 @@ type Type struct {
 	Check, AlsoFails string
 	// Severity is Fail, Warn or Note, or Unknown if the symptom is only suspected.
 	Severity Status
+	// SeverityAtStartup is set for the symptom of a node that also occurs during a normal start (see startup.go).
+	SeverityAtStartup Status
 	// Breaks are the components that the symptom puts out of service, and Needs are the components whose failure could
 	// explain it. A symptom that needs nothing is always a root cause.
 	Breaks, Needs Components
@@ -98,6 +100,8 @@ type Symptom struct {
 	origin *Type
 	args   map[string][]string
 	cause  *Symptom // nil for a root cause
+	// recentStart describes the normal start that explains the symptom, or is "".
+	recentStart string
 	// isFixWithheld means that a wipe or a member removal was omitted because etcd may lack quorum.
 	isFixWithheld bool
 }

@@ -24,7 +24,7 @@ func (l *Logs) isCurrent(n *cluster.Node, g Group, untilLogEnd time.Duration) bo
 		return true
 	case g.Log == cluster.KernelLog:
 		return isCurrentInKernelLog(n, g, age)
-	case g.Log == "kubelet", strings.HasPrefix(g.Log, "kube-"):
+	case g.isFromKubernetes():
 		return isCurrentInKubernetesLog(n, g, age, untilLogEnd)
 	default:
 		precedesExit := analysis.IsServiceStopped(n, g.Log) && untilLogEnd < time.Minute
@@ -43,7 +43,7 @@ func isCurrentInKernelLog(n *cluster.Node, g Group, age time.Duration) bool {
 	return age < ongoingWindow || (isLoggedOnce && !analysis.IsReady(n)) || logline.IsResetReason(g.Line)
 }
 
-// isCurrentInKubernetesLog is stricter than the test for other logs, because healthy Kubernetes components log many errors.
+// isCurrentInKubernetesLog accepts only a message that is fatal, repeats or ends the log.
 func isCurrentInKubernetesLog(n *cluster.Node, g Group, age, untilLogEnd time.Duration) bool {
 	const (
 		restartDelay = 10 * time.Second  // Talos restarts the kubelet after 5s

@@ -12,8 +12,8 @@
 //     exempt.
 //
 // The closing line of doctor reports any fatal error, disk error, slow etcd disk sync or OOM kill of a control plane
-// process, and otherwise requires 3 similar errors or 5 similar warnings. It reports any unexpected exit of etcd or the
-// kubelet, 3 exits of another service, and 10 restarts of a kube-apiserver.
+// process, and otherwise requires 3 similar errors or 5 similar warnings outside the Kubernetes logs. It reports any
+// unexpected exit of etcd or the kubelet, 3 exits of another service, and 10 restarts of a kube-apiserver.
 package evidence
 
 import (
@@ -127,6 +127,9 @@ func unquoteMessage(line string) string {
 
 // countSince returns the number of messages without the bursts that ended before since.
 func countSince(n *cluster.Node, g cluster.LogGroup, since time.Time) int {
+	if localTime(n, g.Last).Before(since) {
+		return 0
+	}
 	count := g.Count
 	for _, burst := range g.Bursts {
 		if localTime(n, burst.To).Before(since) {

@@ -51,6 +51,9 @@ func (g Group) isRoutine() bool {
 	return !g.isCritical() && !networkFault().MatchString(g.Line) && !strings.Contains(g.Line, "failed to pull image")
 }
 
+// isFromKubernetes reports whether the kubelet or a static pod logged the message. Both log many errors while healthy.
+func (g Group) isFromKubernetes() bool { return strings.HasPrefix(g.Log, "kube") }
+
 // isRepeated reports whether the message recurs within RecentPeriod, and not just once on each node.
 func (g Group) isRepeated() bool {
 	threshold := repeatedErrors
@@ -65,7 +68,10 @@ func (l *Logs) NotableGroups() []Group {
 	recent := slices.DeleteFunc(slices.Clone(l.groups), func(g Group) bool {
 		return g.Secondary || g.Last.Before(l.snapshot.TakenAt.Add(-RecentPeriod)) // a message without a time is not known to be recent
 	})
-	notable := slices.DeleteFunc(merge(recent), func(g Group) bool { return g.isRoutine() || (!g.isCritical() && !g.isRepeated()) })
+	notable := slices.DeleteFunc(merge(recent), func(g Group) bool {
+		isCommon := g.isFromKubernetes() || !g.isRepeated()
+		return g.isRoutine() || (isCommon && !g.isCritical())
+	})
 	slices.SortStableFunc(notable, func(a, b Group) int {
 		return cmp.Or(
 			compareTrueFirst(a.isCritical(), b.isCritical()),

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -75,4 +76,10 @@ func (s *Source) rank(g Group) int {
 		return len(s.logs)
 	}
 	return -1
+}
+
+// PreventsStart reports whether a selected message shows that the component cannot start.
+func (s *Source) PreventsStart(g Group) bool {
+	isKubeletOnPod := g.Log == "kubelet" && strings.HasPrefix(s.MainLog(), "kube-") && g.Count >= repeatedErrors
+	return !g.Secondary && (g.isCritical() || isKubeletOnPod || analysis.CauseInError(g.Line) != "")
 }

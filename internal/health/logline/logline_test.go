@@ -14,6 +14,11 @@ func TestExitReason(t *testing.T) {
 		name, log, want string
 	}{
 		{
+			name: "the error follows the usage text",
+			log:  runtime + "Usage:\n" + runtime + "  kube-scheduler [flags]\n" + runtime + "Error: unknown flag: --bind\n",
+			want: "unknown flag: --bind",
+		},
+		{
 			name: "unknown etcd flag followed by usage text",
 			log:  "flag provided but not defined: -listen-metrics-url\nUsage:\n  etcd [flags]\n    Start an etcd server.\n",
 			want: "flag provided but not defined: -listen-metrics-url",

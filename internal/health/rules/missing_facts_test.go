@@ -102,6 +102,8 @@ var factLosses = map[string]func(s *cluster.Snapshot, n *cluster.Node){
 var singleFactSnapshots = map[string]string{
 	"etcd-inbound-blocked.json":                          "one direction is blocked: only both nodes together prove that the other direction works",
 	"requests-time-out.json":                             "high latency: without the repeated connections, the kube-apiserver appears to hang",
+	"kubelet-1.34-just-bootstrapped.json":                "only the services show that the node has just started",
+	"kubelet-1.34-crashing-kubelet-owns-vip.json":        "only the services show that the kubelet keeps exiting",
 	"firewall-next-owner.json":                           needsLocalProbe,
 	"delay-owner.json":                                   needsDirectProbe,
 	"talos-main-quorum-just-restored.json":               needsDirectProbe,

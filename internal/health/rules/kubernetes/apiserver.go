@@ -40,7 +40,7 @@ var APIServerCheck = diagnosis.Check{
 
 var (
 	serverFailed = diagnosis.Type{
-		Check: APIServerID, Severity: diagnosis.Fail,
+		Check: APIServerID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Fail,
 		Breaks: diagnosis.LocalAPIServer, Needs: diagnosis.APIServerNeeds, Logs: evidence.APIServer,
 		Summary:          "the kube-apiserver on {nodes} is not {condition}",
 		Evidence:         "On {node}, {probe}. {pod}",

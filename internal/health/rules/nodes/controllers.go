@@ -8,7 +8,7 @@ import (
 )
 
 var controllerNotReady = diagnosis.Type{
-	Check: ReadyID, Severity: diagnosis.Fail, Breaks: diagnosis.Readiness, Needs: diagnosis.Machine | podNeeds,
+	Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness, Needs: diagnosis.Machine | podNeeds,
 	Supersedes: []*diagnosis.Type{&notReady, &notReadyInTalos},
 	Summary:    "the {pod} on {nodes} is not ready",
 	Impact:     "If this pod is down on every node, Kubernetes cannot schedule or replace pods.",

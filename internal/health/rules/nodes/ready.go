@@ -33,19 +33,19 @@ var ReadyCheck = diagnosis.Check{
 // These symptoms are reported as causes only if no other check explains them.
 var (
 	notReady = diagnosis.Type{
-		Check: ReadyID, Severity: diagnosis.Fail, Breaks: diagnosis.Readiness,
+		Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness,
 		Summary:  "{nodes} {is|are} {state}",
 		Evidence: unmetConditionsEvidence,
 	}
 	notReadyInKubernetes = diagnosis.Type{
-		Check: ReadyID, Severity: diagnosis.Fail, Breaks: diagnosis.Readiness,
+		Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness,
 		Summary:          "{nodes} {is|are} NotReady in Kubernetes",
 		Evidence:         "All Talos services are running.",
 		Impact:           noNewPodsImpact,
 		FixIfUnexplained: []string{"Check the node's conditions. A node is NotReady until a CNI plugin runs on it:", "$ kubectl describe node {kubernetesName}"},
 	}
 	notRegistered = diagnosis.Type{
-		Check: ReadyID, Severity: diagnosis.Fail, Breaks: diagnosis.Readiness,
+		Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness,
 		Summary:  "{nodes} {is|are} not registered in Kubernetes",
 		Evidence: "The kubelet is running.",
 		Impact:   noNewPodsImpact,
@@ -55,7 +55,7 @@ var (
 		},
 	}
 	notReadyInTalos = diagnosis.Type{
-		Check: ReadyID, Severity: diagnosis.Warn, Breaks: diagnosis.Readiness,
+		Check: ReadyID, Severity: diagnosis.Warn, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness,
 		Summary:          "Talos reports {nodes} as not ready",
 		Evidence:         unmetConditionsEvidence,
 		FixIfUnexplained: []string{"Check again in a minute, because the status can lag behind the services."},

@@ -120,7 +120,8 @@ func checkResponses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if s == nil {
 			continue
 		}
-		if owner := d.Nodes.Node(v.SoleOwner()); owner != nil && d.Nodes.APIServers.HasFailed(owner) {
+		owner := d.Nodes.Node(v.SoleOwner())
+		if d.Nodes.APIServers.HasFailed(owner) && d.Nodes.DescribeRecentStart(owner) == "" {
 			s.Fallback = handoverSteps(d, s, v)
 		}
 		addWorkaround(s, workingServer(d, v.Addr))

@@ -1,0 +1,95 @@
+package rules_test
+
+import (
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// expectOutput matches the output of doctor and the reasons of can-i against regular expressions.
+func expectOutput(t *testing.T, name string, s *cluster.Snapshot, want, reject string) {
+	t.Helper()
+	output, _ := doctorOutput(s)
+	permissions, _ := checks.Assess(s).InOrder(checks.Reboot)
+	for _, p := range permissions {
+		output += p.Reason + "\n"
+	}
+	if !regexp.MustCompile("(?s)"+want).MatchString(output) || regexp.MustCompile(reject).MatchString(output) {
+		t.Errorf("%s: want %q and no %q:\n%s", name, want, reject, output)
+	}
+}
+
+func TestSavedSnapshotsShowFactsAndNoNoise(t *testing.T) {
+	for _, tt := range []struct{ name, want, reject string }{
+		{name: "single-node-not-bootstrapped", want: `do not bootstrap, because.*10.5.0.2 bootstrap`, reject: `pre state`},
+		{name: "stale-learner-has-the-peer-url", want: `Peer URLs already exists.*remove-member c95a01e37f68b2d4`, reject: `pre state`},
+		{name: "quota-check-blocks-the-boot", want: `EPHEMERAL is not mounted.*dmesg`, reject: `DNS|cloudflare|in 0s`},
+		{name: "nvme-controller-stops-responding", want: `log nvme nvme0`, reject: `machineconfig`},
+		{name: "vpn-key-invalid", want: `ext-tailscale.*keeps exiting.*invalid key`, reject: `new addresses`},
+		{name: "bond-member-down", want: `warn.*bond0 member eth1 on cp-2`, reject: `fail [a-z]`},
+		{name: "disks-on-network-storage", want: `cp-1, cp-2, cp-3 and cp-4 are slow.*lost its leader`, reject: `cp-5 are slow`},
+		{name: "../reported/etcd-on-sd-cards", want: `Raft term 4187`, reject: `Likely`},
+		{name: "replaced-node-left-etcd", want: `only if cp-1 should be.*cp-1 is cordoned`, reject: `still on disk|Wipe`},
+		{name: "endpoint-is-one-node", want: `service account tokens.*edit machineconfig`, reject: `do Set`},
+		{name: "../reported/hostname-changed-by-upgrade", want: `whose name no machine uses`, reject: `FORMER-NAME`},
+		{name: "../reported/dead-member-blocks-replacement", want: `cannot join etcd`, reject: `bootstrap`},
+		{name: "../reported/upgraded-talos-writes-no-static-pods", want: `logs controller-runtime`, reject: `logs -k`},
+		{name: "../owners/kubelets-failed", want: `service kubelet\n`, reject: `cannot own the VIP`},
+		{name: "kubelet-1.34-apiserver-restarting", want: `do Wait`, reject: `CA bundle|kubelet restart`},
+		{name: "kubelet-1.34-just-bootstrapped", want: `do Wait`, reject: `Unauthorized|deleted|fail nodes`},
+		{name: "kubelet-1.34-crashing-kubelet-owns-vip", want: `keeps exiting.*--max-podz`, reject: `cannot own|only be restarting|can-i reboot`},
+		{name: "kubelet-1.34-scheduler-bad-flag", want: `cannot schedule.*kube-scheduler container`, reject: `no cause`},
+	} {
+		expectOutput(t, tt.name, snapshot(t, tt.name), tt.want, tt.reject)
+	}
+}
+
+func TestHarmlessMessagesAreNotRecentEvents(t *testing.T) {
+	if recent := checks.Assess(snapshot(t, "kubelet-1.34-healthy-after-apiserver-restart")).Recent(); recent != nil {
+		t.Errorf("recent events = %+v; want none", recent)
+	}
+}
+
+func TestEtcdVerdictAgreesWithDoctorAndCanI(t *testing.T) {
+	for _, name := range []string{"kubelet-1.34-firewall-2380-all", "talos-main-etcd-keeps-exiting"} {
+		a := checks.Assess(snapshot(t, name))
+		permission, err := a.CanI(checks.Reboot, "cp-1")
+		if err != nil || permission.Answer == checks.Yes || a.Etcd().Verdict != checks.EtcdDegraded || len(a.Concerning(checks.Etcd)) == 0 {
+			t.Errorf("%s: can-i = %s, %v; etcd = %s; want a refusal, a degraded etcd and a problem", name, permission.Answer, err, a.Etcd().Verdict)
+		}
+	}
+}
+
+func TestSentencesFollowTheFacts(t *testing.T) {
+	kernelLog := func(line string, ago time.Duration) snap.Change {
+		return snap.AddLogGroups(2, cluster.KernelLog, snap.NewLogGroup(cluster.LogError, line, 1, ago))
+	}
+	oomKill := kernelLog("Out of memory: Killed process 2741 (etcd)", time.Hour)
+	expectOutput(t, "OOM kill", snap.Healthy(3, snap.EtcdExits(2, time.Hour), oomKill), "was OOM-killed", "unknown")
+	expectOutput(t, "unrelated OOM kill", snap.Healthy(3, snap.EtcdExits(2, 3*time.Hour), oomKill), "exited and restarted", "OOM-killed")
+
+	reset := kernelLog("x86/amd: Previous system reset reason [0x00000001]: thermal pin BP_THERMTRIP_L was tripped", 19*time.Second)
+	expectOutput(t, "reset reason", snap.Healthy(3, snap.BootedAfterCrash(2, 1, 48*time.Hour), reset), "thermal pin", "dmesg")
+
+	noSpace := snap.EditNode(2, func(n *cluster.Node) {
+		n.DiskUsage = cluster.Got(cluster.DiskUsage{Ephemeral: cluster.Capacity{Total: 10 << 30}})
+	})
+	expectOutput(t, "full disk", snap.Healthy(3, noSpace), "is full", "nearly")
+}
+
+func TestOnlyErrorsAfterChangeEndNormalStart(t *testing.T) {
+	const changedAgo = 30 * time.Second
+	restarting := func(errorAgo time.Duration) *cluster.Snapshot {
+		changed := snap.EditNode(2, func(n *cluster.Node) {
+			n.StaticPods = cluster.Got([]cluster.StaticPod{{Name: "kube-apiserver", ChangedAt: snap.TestTime.Add(-changedAgo)}})
+		})
+		badFlag := snap.NewLogGroup(cluster.LogFatal, "unknown flag: --audit", 1, errorAgo)
+		return snap.Healthy(3, changed, snap.SetNodeResponse(2, snap.APIServerResponse(2, 500)), snap.AddLogGroups(2, "kube-apiserver", badFlag))
+	}
+	expectOutput(t, "the change added the flag", restarting(changedAgo/2), "--audit.*edit machineconfig", "do Wait")
+	expectOutput(t, "the change removed the flag", restarting(2*changedAgo), "do Wait", "--audit|machineconfig")
+}
