@@ -3,7 +3,6 @@ package logline
 import (
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/vipctl/vipctl/internal/util/text"
 )
@@ -13,6 +12,8 @@ const (
 	maxLineLength = 500
 	// maxTextLength limits any other text, in bytes. An image pull error can have over 1,000, and ends with its cause.
 	maxTextLength = 4000
+	// contextLength limits the text that is examined before a value, in bytes, which keeps the time linear.
+	contextLength = 100
 
 	redacted = "[redacted]"
 	// lastLogPrefix introduces the end of a service's log, which Talos 1.12 and later quotes in the service's events.
@@ -53,15 +54,28 @@ func redactLine(message string) string {
 func redactMessage(message string) string {
 	line := dropStructures(dropContinuationLines(message))
 	line = text.Printable(text.Truncate(text.OneLine(line), 2*maxTextLength))
-	line = redactURLs(line)
+	line = redactMatches(line, urlSecrets)
 	mentionsCredential := credentialMention().MatchString(line) // the next steps can remove the mention
-	line = redactRestOfLine(line)
-	line = redactArguments(line)
+	line = redactMatches(line, payloads)
+	line = replaceGroup(line, afterPassword(), redactPassword)
 	line = redactNamedValues(line)
 	if mentionsCredential {
-		line = redactNearCredentials(line)
+		line = replaceGroup(line, shortQuotation(), redactUnlessName)
+		line = replaceGroup(line, passwordLike(), redactUnlessName)
 	}
-	return redactRandomWords(line)
+	return replaceGroup(line, longWord(), redactRandomWord)
+}
+
+// replaceGroup replaces the first group of each match with the result of replace, which also receives the surrounding text.
+func replaceGroup(line string, pattern *regexp.Regexp, replace func(before, value, after string) string) string {
+	var out strings.Builder
+	copied := 0
+	for _, match := range pattern.FindAllStringSubmatchIndex(line, -1) {
+		start, end := match[2], match[3]
+		out.WriteString(line[copied:start] + replace(line[max(0, start-contextLength):start], line[start:end], line[end:]))
+		copied = end
+	}
+	return out.String() + line[copied:]
 }
 
 // reduceLastLog returns the line that explains an exit, from the escaped log lines in a service event.
@@ -97,9 +111,6 @@ var (
 // dropContinuationLines keeps the first line of a message, and the following lines for as long as they are errors.
 // Other lines are documents, command output or stack traces.
 func dropContinuationLines(message string) string {
-	if !strings.ContainsAny(message, "\n\\") {
-		return message
-	}
 	const maxLines = 10
 	lines := lineBreak().Split(strings.TrimSpace(message), maxLines+1)
 	isList := strings.Contains(lines[0], "occurred:")
@@ -113,11 +124,18 @@ func dropContinuationLines(message string) string {
 	return strings.Join(lines[:end], " ")
 }
 
+var (
+	// harmlessBraces matches a line whose only braces are empty, are quoted by a parser, or enclose kernel flags or addresses.
+	harmlessBraces = text.LazyRegexp(`^([^{}]|'[{}]'|\{\d?\}|\{ (([A-Z]\w{1,10}|10B8B|[\d.-]+D?|[a-z_]+) )+\}|\{("[\d.:/]{7,}",? ?)+\})*$`)
+	// publicFields matches the leading fields of a Go struct that identify an object or hold an error.
+	publicFields = text.LazyRegexp(`^((s|msg|code|desc|Addr|ServerName|Name|Namespace|Uid|Attempt): ?("[^"{}]*"|[\w.-]+)(, ?|$))*`)
+)
+
 // dropStructures drops everything from the first brace to the last, which covers Go structs, protobuf messages and JSON.
 // It does not match pairs of braces, because Go prints the strings in a struct without quotes.
 func dropStructures(line string) string {
 	first, last := strings.IndexAny(line, "{}"), strings.LastIndex(line, "}")
-	if first < 0 || (last == first+1 && strings.Count(line, "{") == 1) {
+	if first < 0 || harmlessBraces().MatchString(line) {
 		return line
 	}
 	before, after := line[:first], line[last+1:]
@@ -127,27 +145,20 @@ func dropStructures(line string) string {
 	if strings.Count(line, "{") > strings.Count(line, "}") || strings.Contains(after, "{") { // the end was cut off
 		after = ""
 	}
-	return before + "{" + redacted + "}" + after
+	fields := publicFields().FindString(line[first+1 : max(first+1, last)])
+	if before+"{"+fields+"}"+after == line {
+		return line
+	}
+	return before + "{" + fields + redacted + "}" + after
 }
 
-// unboundedValue matches the text before a value whose end is unknown: a password, the configuration that Talos echoes, a
-// PEM block, a Go map, or an HTML or XML document. The last character of a match is the first one to drop.
-var unboundedValue = text.LazyRegexp(`(?i:passw(or)?ds?|passphrase)([=: ]+.|[^\pL/-])|unknown keys found( during decoding)?:? ?.|` +
-	`-BEGIN .|\bmap\[|<(\?xml.|!(?i:doctype).|html.|\w+><)`)
-
-// redactRestOfLine drops the rest of a line from the first value whose end is unknown.
-func redactRestOfLine(line string) string {
-	const harmless = "/etc/passwd"
-	match := unboundedValue().FindStringIndex(strings.ReplaceAll(line, harmless, strings.Repeat("_", len(harmless))))
-	if match == nil {
-		return line
-	}
-	_, size := utf8.DecodeLastRuneInString(line[:match[1]])
-	start := match[1] - size
-	if strings.Trim(line[start:], `\"':.) `) == "" {
-		return line
-	}
-	return line[:start] + redacted
+// payloads matches documents and command-line arguments. The groups are the text to keep before and after.
+var payloads = []func() *regexp.Regexp{
+	text.LazyRegexp(`(unknown keys found(?: during decoding:? |: )|-BEGIN |<\?xml|<!(?i:doctype)|<html).+`),
+	text.LazyRegexp(`(\bmap|<\w+>)[\[<][^\]].*`),                             // a Go map or XML
+	text.LazyRegexp(`(\[)(?:[^\[\],]|,\S)*[ "]--?[a-zA-Z](?:[^,]|,\S)*(\])`), // a list of flags; a list of errors contains ", "
+	text.LazyRegexp(`(\[)(?:\d{1,3} ){5}[\d ]+(\])`),                         // a Go byte slice
+	text.LazyRegexp(`( -p)[^\s"-]+([ "]|$)`),                                 // the password option of MySQL clients
 }
 
 // urlSecrets matches the parts of a URL that can be secret. The groups are the text to keep before and after.
@@ -159,11 +170,8 @@ var urlSecrets = []func() *regexp.Regexp{
 	text.LazyRegexp(`(/[^\s"?#]*[?#])[^\s"]*[^\s"\\:]()`),                          // a query or fragment
 }
 
-func redactURLs(line string) string {
-	if !strings.ContainsAny(line, "/@") {
-		return line
-	}
-	for _, pattern := range urlSecrets {
+func redactMatches(line string, patterns []func() *regexp.Regexp) string {
+	for _, pattern := range patterns {
 		line = pattern().ReplaceAllString(line, "${1}"+redacted+"${2}")
 	}
 	return line

@@ -2,80 +2,74 @@ package logline
 
 import (
 	"strings"
-	"unicode"
 
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // The lengths from which a run of letters and digits can be a secret.
 const (
-	minMixedLength  = 8  // with upper case, lower case and digits
 	minBase64Length = 12 // with upper and lower case
 	minRandomLength = 16 // with any characters
 )
 
 var (
 	// longWord matches a word in the alphabets of base64, tokens and paths.
-	longWord     = text.LazyRegexp(`[\w+/.~-]{8,}(=+\B)?`)
-	alphanumeric = text.LazyRegexp(`[A-Za-z\d]{8,}`)
-	// longID matches a UUID or hash. Some API keys have the same form, so idContext must precede it.
-	longID    = text.LazyRegexp(`(?i)[\da-f]{8}([_-][\da-f]{4}){3}[_-][\da-f]{12}|[\da-f]{32,}`)
-	idContext = text.LazyRegexp(`(?i)((sha\d+|containerd?|sandbox(es)?|pods?|pvc|task|\bid|uid|[a-z](?-i:ID)|k8s\.io)\W{1,4}|pod|\w\()$`)
+	longWord = text.LazyRegexp(`([\w+/.~-]{8,}(?:=+\B)?)`)
+	// wordPart matches a run of letters and digits. The first group is a UUID or hash.
+	wordPart = text.LazyRegexp(`(?i)(?:pod)?([\da-f]{8}(?:[_-][\da-f]{4}){3}[_-][\da-f]{12}|[\da-f]{32,})|[a-z\d]{8,}`)
+	// idContext matches the text before a public UUID or hash. Some API keys have the same form.
+	idContext = text.LazyRegexp(`(?i)((sha\d+|container\w*|sandbox\w*|pods?|pvc|task|snapshot|schematic|volume|reserved|\bid|` +
+		`[a-z](?-i:ID)|\bSN|serial)( for)?\W{1,4}|uid( in [a-z ]+)?\W{1,4}|pod|\w\(|name \W+\S+_|` +
+		`(factory\S*/image|installer|kubepods|k8s\.io|containerd|/var/log/|/dev/disk/|/netns/)[\w./-]*)$`)
+	// introducedName matches text that ends with the name of a host, pod, interface or disk.
+	introducedName = text.LazyRegexp(`(?i:\b(nodes?|node_?name|host(name)?|lookup|member|link|interface|leases|pods?|valid for( \S+,)*( not)?))` +
+		`[ =:/"\\]+([a-z\d]+[./-])*[a-z\d]{8,24}$|/dev/disk/\S*$`)
+	// deviceName matches predictable interface names, and numbered hostnames.
+	deviceName = text.LazyRegexp(`^((en|wl|ib)([Ppsfnduvoci]{1,2}\d+)+|([a-z]{0,3}[aeiou])+[a-z]{0,3}\d{1,2}|` +
+		`(?i:[a-z]*\d{0,2}(k[38]s|talos|control|master|worker|node)([a-z]*\d{1,3}){0,2}[a-z]{0,3})|k8s[a-z]+)$`)
 	// joinToken matches a Talos or Kubernetes join token, whose secret half can look like an etcd member ID.
 	joinToken = text.LazyRegexp(`\b[a-z\d]{6}\.[a-z\d]{16}\b`)
-	// knownWord matches etcd IDs, memory addresses, quantities, and Go names with a version or size.
-	knownWord = text.LazyRegexp(`^((0x)?[\da-f]{1,16}|(0x)?[\dA-F]{1,16}|\d{1,20}([kKMGT]i?B|[KMG]bps|[KMG]Hz)?|` +
-		`([A-Z]*[a-z]{2,}|[A-Z]+)*([vV]\d((alpha|beta)\d)?|X509|[iI]nt(32|64))([A-Z][a-z]{2,})*)$`)
-	camelCase    = text.LazyRegexp(`^[a-z]*([A-Z]{1,5}[a-z]{2,}|Is|Of|To|Up|In|On|No|By|As|At|Or)*([A-Z]{2,5}s?)?$`)
+	// knownWord matches etcd IDs, memory addresses, quantities, Talos type names, and Go names with a version or size.
+	knownWord = text.LazyRegexp(`(Controller|Config)$|^((0x)?[\da-f]{1,16}|(0x)?[\dA-F]{1,16}|\d{1,20}([kKMGT]i?B|[KMG]bps|[KMG]Hz)?|` +
+		`([A-Z]*[a-z]{2,}|[A-Z]+)*([vV]\d((alpha|beta)\d)?|X509|[iI]nt(32|64)|PKCS\d+|[sS]ha256|SHA\d+|Base64|TPM2|DHCP[46]|HTTP2)([A-Z][a-z]{2,})*)$`)
+	camelCase    = text.LazyRegexp(`^[a-z]*([A-Z]{1,5}[a-z]{2,}|([A-Z]{3})?(Is|Of|To|Up|In|On|No|By|As|At|Or|Nf))*([A-Z]{2,5}s?)?$`)
+	upperCase    = text.LazyRegexp(`[A-Z]`)
 	consonantRun = text.LazyRegexp(`(?i)[^aeiouy]{6}`)
 )
 
-// redactRandomWords redacts the words that look generated and are not a known kind of ID. A path or URL keeps the
+// redactRandomWord redacts a word that looks generated and is not a known kind of ID or name. A path or URL keeps the
 // elements before the random one.
-func redactRandomWords(line string) string {
-	var out strings.Builder
-	copied := 0
-	for _, match := range longWord().FindAllStringIndex(line, -1) {
-		start, end := match[0], match[1]
-		offset := findRandomPart(line[:start], line[start:end])
-		if offset < 0 {
-			continue
-		}
-		if line[start] == '/' && line[end-1] != '=' {
-			start += strings.LastIndex(line[start:start+offset], "/") + 1
-		}
-		out.WriteString(line[copied:start] + redacted)
-		copied = end
+func redactRandomWord(before, word, _ string) string {
+	offset := findRandomPart(before, word)
+	if offset < 0 {
+		return word
 	}
-	return out.String() + line[copied:]
+	if strings.HasPrefix(word, "/") && !strings.HasSuffix(word, "=") {
+		return word[:strings.LastIndex(word[:offset], "/")+1] + redacted
+	}
+	return redacted
 }
 
 // findRandomPart returns the offset of a random part of a word, or -1. before is the text that precedes the word.
 func findRandomPart(before, word string) int {
-	const contextLength = 20 // bytes; enough for idContext
 	unpadded, isPadded := strings.CutSuffix(word, "=")
 	isBase64 := isPadded && len(word)%4 == 0 && isOftenUpperCase(word) && !camelCase().MatchString(unpadded)
 	if isBase64 || strings.HasPrefix(word, encodedJSON) {
 		return 0
 	}
-	if token := joinToken().FindStringIndex(word); token != nil && strings.ContainsAny(word[token[0]:token[1]], digits) {
-		return token[0]
+	if token := joinToken().FindString(word); strings.ContainsAny(token, digits) {
+		return strings.Index(word, token)
 	}
-	first := -1
-	for _, id := range longID().FindAllStringIndex(word, -1) {
-		context := before[max(0, len(before)-contextLength):] + word[:id[0]]
-		if !idContext().MatchString(context) {
-			first = id[0]
-			break
+	for _, match := range wordPart().FindAllStringSubmatchIndex(word, -1) {
+		isID := match[2] >= 0
+		if isID && !idContext().MatchString(before+word[:match[2]]) {
+			return match[0]
 		}
-		word = word[:id[0]] + strings.Repeat("-", id[1]-id[0]) + word[id[1]:]
-	}
-	for _, part := range alphanumeric().FindAllStringIndex(word, -1) {
-		if (first < 0 || part[0] < first) && isRandom(word[part[0]:part[1]]) {
-			return part[0]
+		if !isID && isRandom(word[match[0]:match[1]]) && !introducedName().MatchString(before+word[:match[1]]) {
+			return match[0]
 		}
 	}
-	return first
+	return -1
 }
 
 const (
@@ -86,13 +80,7 @@ const (
 
 // isOftenUpperCase reports whether at least a quarter of the characters are upper case.
 func isOftenUpperCase(s string) bool {
-	count := 0
-	for _, r := range s {
-		if unicode.IsUpper(r) {
-			count++
-		}
-	}
-	return 4*count >= len(s)
+	return 4*len(upperCase().FindAllString(s, -1)) >= len(s)
 }
 
 // isRandom reports whether a run of letters and digits looks generated. It uses the mix of characters, because
@@ -101,12 +89,10 @@ func isRandom(s string) bool {
 	isMixedCase := s != strings.ToLower(s) && s != strings.ToUpper(s)
 	hasDigit := strings.ContainsAny(s, digits)
 	switch {
-	case strings.HasSuffix(s, "Controller"), strings.HasSuffix(s, "Config"): // Talos type names contain acronyms and digits
+	case knownWord().MatchString(s), deviceName().MatchString(s):
 		return false
-	case hasDigit && isMixedCase:
-		return len(s) >= minMixedLength && !knownWord().MatchString(s)
 	case hasDigit:
-		return len(s) >= minRandomLength && !knownWord().MatchString(s)
+		return isMixedCase || len(s) >= minRandomLength
 	case isMixedCase:
 		return len(s) >= minBase64Length && isOftenUpperCase(s) && !camelCase().MatchString(s)
 	default:

@@ -87,7 +87,7 @@ func redactEtcdArgs(args map[string]string) map[string]string {
 func stripURL(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {
-		return redactURLs(address)
+		return redactMatches(address, urlSecrets)
 	}
 	if u.User == nil && u.RawQuery == "" {
 		return address

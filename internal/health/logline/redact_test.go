@@ -1,6 +1,7 @@
 package logline
 
 import (
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -67,6 +68,7 @@ var redactTests = []struct{ name, text, want string }{
 	},
 	{name: "tokens", text: "join with abcdef.0123456789abcdef or eyJa.b.c", want: "join with [redacted] or [redacted]"},
 	{name: "base64", text: "peer " + strings.Repeat("A", 43) + "= lost", want: "peer [redacted] lost"},
+	{name: "token in place of a name", text: "unknown node key-a8Bq7LmZ2xW9rT4v", want: "unknown node [redacted]"},
 	{name: "hash without context", text: "rejected " + strings.Repeat("0a1b", 10), want: "rejected [redacted]"},
 	{
 		name: "random path element",
@@ -96,7 +98,7 @@ func TestRedact(t *testing.T) {
 
 func TestRedactKeepsErrors(t *testing.T) {
 	hash := strings.Repeat("0a1b", 16)
-	for _, line := range []string{
+	for _, line := range append([]string{
 		"Unable to authenticate the request: [invalid bearer token, expired]",
 		"[invalid --bind-address, --etcd-servers must be specified]",
 		"no matching key was found for the provided Secretbox transformer",
@@ -115,11 +117,31 @@ func TestRedactKeepsErrors(t *testing.T) {
 		"pod coredns-5d78c9869d-x7k2p_kube-system(0a1b2c3d-0a1b-4c3d-8a1b-0a1b2c3d4e5f) failed",
 		"member 4e8d454852097618 at [fd00::a]:2380 is unreachable (took=1m2.5s, controller=secrets.APICertSANsController)",
 		"oom-kill:constraint=CONSTRAINT_NONE,nodemask=(null),task_memcg=/system/runtime,task=udevd,pid=1448 total-vm:12914336kB",
-	} {
+	}, readLines(t, "testdata/harmless.txt")...) {
 		if got := Redact(line); got != line {
 			t.Errorf("Redact changed an error:\ngot  %q\nwant %q", got, line)
 		}
 	}
+}
+
+func TestRedactRemovesSecrets(t *testing.T) {
+	secrets := []string{"plumtree", "Hunter2024", "S3cr3t!x", "xk29fj3ls0qp7zmv81", "blue-fox-run", "MY_BIG_PLUM", "talosnode01"}
+	for _, template := range readLines(t, "testdata/secret-positions.txt") {
+		for _, secret := range secrets {
+			if got := Redact(strings.Replace(template, "@@", secret, 1)); strings.Contains(got, secret) {
+				t.Errorf("Redact kept %q: %s", secret, got)
+			}
+		}
+	}
+}
+
+func readLines(t *testing.T, path string) []string {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Split(strings.TrimSpace(string(content)), "\n")
 }
 
 func FuzzRedact(f *testing.F) {
