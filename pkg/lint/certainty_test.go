@@ -41,3 +41,14 @@ func TestDocumentNewerThanInstallerIsWarning(t *testing.T) {
 	expectDirectory(t, patch("v1.12.0-beta.1"))
 	expectDirectory(t, patch("v1.12.4"))
 }
+
+func TestReadsPatchWithWindowsPath(t *testing.T) {
+	for _, name := range []string{`.\patches\a.yaml`, `patches\a.yaml`, `C:\talos\patches\a.yaml`, `d:/patches/a.yaml`, `\\nas\patches\a.yaml`} {
+		t.Run(name, func(t *testing.T) {
+			all := files{"talconfig.yaml": talconfigFor("v1.11.6", "v1.34.3", "patches: ['@"+name+"']")}
+			expectDirectory(t, all, "talconfig.yaml:8: error: invalid")
+			all["patches/a.yaml"] = "machine: {time: {server: []}}"
+			expectDirectory(t, all, "patches/a.yaml:1: error: invalid", "talconfig.yaml:8: note: invalid")
+		})
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/gitignore"
@@ -56,10 +57,14 @@ func (b *Builder) parseInlinePatch(at *tree.Node) *Patch {
 	return NewPatch(at, documents...)
 }
 
+// absolutePathPattern matches an absolute Unix or Windows path that is written with slashes.
+var absolutePathPattern = text.LazyRegexp(`^([A-Za-z]:)?/`)
+
 // loadPatchFile loads the patch file with the given name. A relative name is resolved against the directory
 // of the referencing file, and then against the working directory.
 func (b *Builder) loadPatchFile(at *tree.Node, name string) *Patch {
-	dir := path.Dir(at.File)
+	dir, written := path.Dir(at.File), name
+	name = strings.ReplaceAll(name, `\`, "/")
 	beside := path.Join(dir, name)
 	if at.HasPlaceholder() {
 		return b.skipPatch(at, beside, "the name of the patch is a variable")
@@ -70,7 +75,7 @@ func (b *Builder) loadPatchFile(at *tree.Node, name string) *Patch {
 			source, err = other, nil
 		}
 	}
-	for rest := name; err != nil && path.IsAbs(name) && strings.Contains(rest, "/"); {
+	for rest := name; err != nil && absolutePathPattern().MatchString(name) && strings.Contains(rest, "/"); {
 		_, rest, _ = strings.Cut(rest, "/")
 		if other, otherErr := b.Files.OpenReferencedFile(path.Join(dir, rest)); otherErr == nil {
 			b.Log.Report(finding.Invalid, at, finding.Note, rest, "checked %s instead of the patch's absolute path, which is not readable on this host", other.Name)
@@ -79,6 +84,9 @@ func (b *Builder) loadPatchFile(at *tree.Node, name string) *Patch {
 	}
 	switch {
 	case err == nil:
+		if name != written {
+			b.Log.Report(finding.Invalid, at, finding.Note, name, "the path of the patch has backslashes, which work only on Windows")
+		}
 		b.patchReferences = append(b.patchReferences, patchReference{at: at, name: name})
 		return b.patchFromSource(source, at)
 	case b.Files.ReadFile != nil && gitignore.IsIgnored(beside, b.Files.ReadFile):
