@@ -52,3 +52,15 @@ func TestReadsPatchWithWindowsPath(t *testing.T) {
 		})
 	}
 }
+
+func TestJSONPatchAddsToSectionOfOlderGenerator(t *testing.T) {
+	patch := func(version, path string) files {
+		return files{
+			"talconfig.yaml": talconfigFor(version, "v1.32.1", "patches: ['@a.yaml']"),
+			"a.yaml":         "- {op: add, path: " + path + ", value: {}}",
+		}
+	}
+	expectDirectory(t, patch("v1.9.5", "/machine/registries/mirrors"))
+	expectDirectory(t, patch("v1.11.6", "/machine/registries/config"))
+	expectDirectory(t, patch("v1.9.5", "/machine/registries/mirrors/docker.io"), "a.yaml:1: error: invalid")
+}

@@ -68,5 +68,10 @@ func generateDefaultConfig(at *tree.Node, version, kind string, endpoint *tree.N
 		documents = append(documents, instantiate(d))
 	}
 	documents[0].Get("machine", "type").Value = kind
+	if schema.ParseMinorVersion(version) < schema.MultiDocumentRelease {
+		// Generators of that time also wrote these empty sections, to which a JSON patch can add.
+		documents[0].Get("machine").AppendAll(tree.Mapping(at, "registries", tree.Mapping(at)))
+		documents[0].Get("cluster").AppendAll(tree.Mapping(at, "extraManifests", tree.Sequence(at), "inlineManifests", tree.Sequence(at)))
+	}
 	return documents
 }

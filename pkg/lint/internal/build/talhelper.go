@@ -230,7 +230,7 @@ func checkTalhelperKeys(log *finding.Log, n *tree.Node, known ...string) {
 
 // talhelperGeneratedPaths matches the JSON pointers that talhelper populates from keys that this package does
 // not read (see pkg/talos/nodeconfig.go in talhelper).
-var talhelperGeneratedPaths = text.LazyRegexp(`^/(machine/(certSANs|disks|files|install|kernel|node\w+|network/nameservers)|cluster/(apiServer/certSANs|\w+Manifests|network/cni))\b`)
+var talhelperGeneratedPaths = text.LazyRegexp(`^/(machine/(certSANs|disks|files|install|kernel|node\w+|network/(nameservers|disableSearchDomain))|cluster/(allowScheduling\w+|apiServer/certSANs|\w+Manifests|network/cni))\b`)
 
 // readNodePatches returns the patches of a node or node group, including those under the deprecated
 // configPatches and inlinePatch keys.
