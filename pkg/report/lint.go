@@ -120,8 +120,12 @@ func fixLines(fix lint.Fix) []string {
 // configuration free of problems if a Talos file was skipped or no VIP was checked.
 func (l *LintReport) summary() string {
 	count := make(map[lint.Severity]int)
+	hasRejectedInput := false // rejected input may configure a VIP
 	for _, f := range l.Findings {
 		count[f.Severity]++
+		if f.Severity == lint.Error && (f.ID == lint.Syntax || f.ID == lint.Invalid) {
+			hasRejectedInput = true
+		}
 	}
 	var found []string
 	for _, s := range []lint.Severity{lint.Error, lint.Warning, lint.Note} {
@@ -137,7 +141,7 @@ func (l *LintReport) summary() string {
 	switch {
 	case len(l.Skipped) > 0:
 		return fmt.Sprintf("Incomplete check: %s, but %s.", outcome, l.describeSkipped())
-	case len(l.VIPs) == 0:
+	case len(l.VIPs) == 0 && !hasRejectedInput:
 		return fmt.Sprintf("Incomplete check: %s, but no VIP is configured in the files that lint can read.", outcome)
 	}
 	return upperFirst(outcome) + "."

@@ -33,3 +33,12 @@ func TestLintReportsSkippedTalosFiles(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLintDoesNotReportMissingVIPInRejectedInput(t *testing.T) {
+	for id, want := range map[string]bool{lint.Syntax: false, lint.Invalid: false, "etcd-flags": true} {
+		doc := NewLint(&lint.Result{Judged: []string{"a.yaml"}, Findings: []lint.Finding{{ID: id, Severity: lint.Error}}})
+		if got := doc.summary(); strings.Contains(got, "no VIP") != want {
+			t.Errorf("summary after a %s error = %q; want a missing VIP: %t", id, got, want)
+		}
+	}
+}
