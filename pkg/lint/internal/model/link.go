@@ -98,6 +98,14 @@ func (l *Link) String() string {
 	}
 }
 
+// IsInternal reports whether the link cannot connect the machine to a network without the help of another link.
+func (l *Link) IsInternal() bool {
+	if l.Name == "lo" || l.Definition.Get("dummy").EqualsBool(true) || l.Definition.Get("wireguard").Exists() {
+		return true
+	}
+	return slices.Contains([]string{"DummyLinkConfig", "WireguardConfig", "VethConfig"}, l.Definition.Get("kind").Text())
+}
+
 // HasDHCP reports whether any entry that may describe the interface enables DHCP.
 func (l *Link) HasDHCP() bool {
 	return slices.ContainsFunc(l.Equivalents, func(l *Link) bool { return l.DHCP })

@@ -37,18 +37,10 @@ func addressSourceOf(m *model.Machine, l *model.Link) addressSource {
 	return noAddress
 }
 
-// isInternal reports whether the link cannot connect the machine to a network without the help of another link.
-func isInternal(l *model.Link) bool {
-	if l.Name == "lo" || l.Definition.Get("dummy").EqualsBool(true) || l.Definition.Get("wireguard").Exists() {
-		return true
-	}
-	return slices.Contains([]string{"DummyLinkConfig", "WireguardConfig", "VethConfig"}, l.Definition.Get("kind").Text())
-}
-
 // hasAddressedExternalLink reports whether a link that can reach a network has an address of either family.
 func hasAddressedExternalLink(m *model.Machine) bool {
 	return slices.ContainsFunc(m.Links, func(l *model.Link) bool {
-		return !isInternal(l) && (len(l.Addresses) > 0 || l.DHCP || l.HasUnknownAddress)
+		return !l.IsInternal() && (len(l.Addresses) > 0 || l.DHCP || l.HasUnknownAddress)
 	})
 }
 
@@ -210,7 +202,7 @@ func checkStaticAddresses(m *model.Machine, report reportFunc) {
 	for _, l := range m.Links {
 		for _, a := range l.Addresses {
 			switch {
-			case isInternal(l):
+			case l.IsInternal():
 			case isReservedIn(a.Prefix, a.Addr()):
 				report(a.At, finding.Warning, suggestUnusedAddress(a.Masked().String()), "node address %s is the network or broadcast address of its subnet", a.Prefix)
 			case isExpectedElsewhere && a.Contains(m.ToolAddresses[0].Addr()):
