@@ -64,3 +64,21 @@ func TestJSONPatchAddsToSectionOfOlderGenerator(t *testing.T) {
 	expectDirectory(t, patch("v1.11.6", "/machine/registries/config"))
 	expectDirectory(t, patch("v1.9.5", "/machine/registries/mirrors/docker.io"), "a.yaml:1: error: invalid")
 }
+
+// staticNetwork holds the settings of an interface in 10.5.0.0/24.
+const staticNetwork = "addresses: [10.5.0.2/24], routes: [{network: 0.0.0.0/0, gateway: 10.5.0.1}]"
+
+func TestOtherLinkDoesNotHideVIPOutsideSubnet(t *testing.T) {
+	const nic = "{deviceSelector: {driver: igc}, " + staticNetwork + ", vip: {ip: 10.9.0.50}}"
+	for other, severity := range map[string]string{
+		"{interface: lo, addresses: [169.254.20.10/32]}":          "error",
+		"{interface: dummy0, dummy: true, addresses: [$ADDRESS]}": "error",
+		"{interface: eth1, addresses: [10.7.0.2/32]}":             "error",
+		"{interface: eth1, dhcp: true}":                           "warning",
+	} {
+		t.Run(other, func(t *testing.T) {
+			patch := "machine: {network: {interfaces: [" + nic + ", " + other + "]}}"
+			expectDirectory(t, files{"a.yaml": patch}, "a.yaml:1: "+severity+": vip-subnet")
+		})
+	}
+}

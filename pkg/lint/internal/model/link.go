@@ -111,9 +111,13 @@ func (l *Link) HasDHCP() bool {
 	return slices.ContainsFunc(l.Equivalents, func(l *Link) bool { return l.DHCP })
 }
 
-// HasUnknownSubnets reports whether the link may be in subnets that the files do not reveal.
+// HasUnknownSubnets reports whether the link may be in subnets that the files do not reveal. A host-only address in
+// another entry counts only if the link has no address of its own.
 func (l *Link) HasUnknownSubnets() bool {
-	return slices.ContainsFunc(l.Equivalents, func(l *Link) bool { return l.HasUnknownAddress || l.FindHostOnlyAddress() != nil })
+	return slices.ContainsFunc(l.Equivalents, func(entry *Link) bool {
+		definesSubnet := entry == l || len(l.Addresses) == 0
+		return entry.HasUnknownAddress || (definesSubnet && entry.FindHostOnlyAddress() != nil)
+	})
 }
 
 // FindHostOnlyAddress returns an address that Talos treats as a single-address subnet, or nil. An address
@@ -154,13 +158,15 @@ func (l *Link) SubnetsInFamily(addr netip.Addr) (list []string) {
 
 // MayBeSameInterface reports whether two entries may describe the same interface. This is the case if the
 // names are equal, if either entry uses an alias or a selector, or if the names follow different schemes,
-// such as eth0 and enp3s0.
+// such as eth0 and enp3s0. An internal link is identified only by its name.
 func (l *Link) MayBeSameInterface(other *Link) bool {
 	bySelector := strings.Trim(l.Name, "."+l.VLAN) == "" || strings.Trim(other.Name, "."+other.VLAN) == ""
 	both := func(a, b string) bool { return strings.HasPrefix(l.Name, a) && strings.HasPrefix(other.Name, b) }
 	switch {
 	case l.VLAN != other.VLAN || selectorsConflict(l.Selector, other.Selector):
 		return false
+	case l.IsInternal() || other.IsInternal():
+		return l.Name == other.Name
 	case l.Name == other.Name || bySelector:
 		return true
 	}

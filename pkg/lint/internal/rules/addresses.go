@@ -66,17 +66,18 @@ func suggestMoveTo(v *model.VIP, other *model.Link) string {
 	return "link: " + other.Name
 }
 
-// checkVIPSubnet reports a VIP outside the subnets of its link. For IPv6 the finding is only a warning,
-// because a router can advertise additional subnets.
+// checkVIPSubnet reports a VIP outside the subnets of its link. With IPv6 or DHCP the finding is only a warning,
+// because the link can get additional subnets.
 func checkVIPSubnet(m *model.Machine, v *model.VIP, report reportFunc) {
 	subnets, severity := strings.Join(v.Link.SubnetsInFamily(v.Addr), ", "), finding.Error
-	if v.Addr.Is6() {
+	if v.Addr.Is6() || v.Link.HasDHCP() {
 		severity = finding.Warning
 	}
+	hasStaticGateway := slices.ContainsFunc(v.Link.Routes, func(r model.Route) bool { return v.Link.SubnetContaining(r.Gateway).IsValid() })
 	switch {
 	case isOnPlausibleLink(v):
 	case isOnLink(v.Link, v.Addr): // an on-link route covers the VIP
-	case v.Link.HasDHCP():
+	case v.Link.HasDHCP() && (subnets == "" || !hasStaticGateway):
 		checkVIPOnDHCPLink(m, v, report)
 	case subnets != "" && findOtherLinkInSubnet(m, v) == nil:
 		report = redirectIfAddressMisplaced(m, v.Link, v.Addr, report)
@@ -98,10 +99,11 @@ func checkVIPOnDHCPLink(m *model.Machine, v *model.VIP, report reportFunc) {
 	}
 	own := m.ToolAddresses[0].Addr()
 	near := netip.PrefixFrom(own, usual)
+	external := slices.DeleteFunc(slices.Clone(m.Links), (*model.Link).IsInternal)
 	switch {
 	case isInKubeletSubnets(m, own) && !isInKubeletSubnets(m, v.Addr):
 		report(v.At, finding.Warning, "", "VIP %s is outside the kubelet's validSubnets and may not be on the same network as %s (%s)", v.Addr, m.Name, own)
-	case len(m.Links) == 1 && own.Is4() && !near.Contains(v.Addr):
+	case len(external) == 1 && own.Is4() && !near.Contains(v.Addr):
 		report(v.At, finding.Warning, "", "VIP %s is probably outside the subnet of %s (%s), assuming a /%d subnet", v.Addr, m.Name, own, usual)
 	}
 }
