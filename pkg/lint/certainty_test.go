@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -80,5 +81,41 @@ func TestOtherLinkDoesNotHideVIPOutsideSubnet(t *testing.T) {
 			patch := "machine: {network: {interfaces: [" + nic + ", " + other + "]}}"
 			expectDirectory(t, files{"a.yaml": patch}, "a.yaml:1: "+severity+": vip-subnet")
 		})
+	}
+}
+
+func TestSubnetMismatchIsErrorOnlyIfAllAddressesAreKnown(t *testing.T) {
+	for _, tt := range []struct{ name, ip, interfaces, subnet, want string }{
+		{"static", "10.5.0.2", "{interface: eth0, " + staticNetwork + "}", "10.9.0.0/24", "error"},
+		{"Tailscale", "10.5.0.2", "{interface: eth0, " + staticNetwork + "}", "100.64.0.0/10", "warning"},
+		{"static and DHCP", "10.5.0.2", "{interface: eth0, dhcp: true, " + staticNetwork + "}", "10.9.0.0/24", "warning"},
+		{"DHCP on a second NIC", "10.5.0.2", "{interface: eth0, " + staticNetwork + "}, {interface: eth1, dhcp: true}", "10.9.0.0/24", ""},
+		{"DHCP with a VIP", "cp-1", "{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}", "10.9.0.0/24", "warning"},
+		{"range that avoids the VIP", "cp-1", "{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}", "10.5.0.0/28", ""},
+		{"default DHCP", "10.5.0.2", "", "10.9.0.0/24", "warning"},
+		{"NAT", "203.0.113.20", "", "10.9.0.0/24", ""},
+		{"NAT and a storage NIC", "203.0.113.20", "{interface: eth1, addresses: [10.7.0.2/24]}", "10.9.0.0/24", "warning"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			config := fmt.Sprintf(`endpoint: https://api.example.com:6443
+nodes: [{hostname: cp-1, ipAddress: %s, controlPlane: true, networkInterfaces: [%s]}]
+patches: ["machine: {kubelet: {nodeIP: {validSubnets: [%s]}}}"]`, tt.ip, tt.interfaces, tt.subnet)
+			var want []string
+			if tt.want != "" {
+				want = []string{"talconfig.yaml:3: " + tt.want + ": subnets-only-vip"}
+			}
+			expectDirectory(t, files{"talconfig.yaml": config}, want...)
+		})
+	}
+}
+
+func TestUnmergedPatchMaySupplyAddress(t *testing.T) {
+	const node = "machine: {type: controlplane, network: {hostname: cp-1, interfaces: [{interface: eth1, addresses: [10.7.0.2/24]}]}}"
+	const network = "machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}}"
+	for _, name := range []string{"network.yaml", "patches/network.yaml", "nodes/cp-1-network.yaml"} {
+		all := files{"all.yaml.j2": sharedLayer, "nodes/cp-1.yaml": node, name: network}
+		expectDirectory(t, all)
+		all["all.yaml.j2"] = replaceText(sharedLayer, "10.5.0.0/24", "10.9.0.0/24")
+		expectDirectory(t, all, "all.yaml.j2:8: warning: subnets-only-vip")
 	}
 }

@@ -162,9 +162,8 @@ var descriptions = map[string]string{
 		"the Kubernetes API while the VIP is down.",
 
 	"subnets-only-vip": "`cluster.etcd.advertisedSubnets` and `machine.kubelet.nodeIP.validSubnets` must match a machine " +
-		"address other than the VIP. Talos never selects the VIP, so etcd or the kubelet would otherwise fail " +
-		"to start. If a node has only one DHCP interface, lint warns when the two settings have no address in " +
-		"common.",
+		"address other than the VIP. Otherwise, etcd or the kubelet cannot start. If a node may have unlisted addresses, as with DHCP, " +
+		"lint only warns about subnets that contradict its known network or each other.",
 
 	"etcd-missing": "A machine with a VIP must run etcd, because Talos elects the VIP owner in etcd. The VIP never comes " +
 		"up in a configuration generated with `--skip-k8s-etcd`.",

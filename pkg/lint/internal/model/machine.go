@@ -360,22 +360,20 @@ func (m *Machine) AddConnectionAddresses(at *tree.Node) {
 
 // KnownAddresses returns the machine's static addresses and the addresses that a tool connects to.
 func (m *Machine) KnownAddresses() []Address {
-	list := slices.Clone(m.ToolAddresses)
+	return slices.Concat(m.ToolAddresses, m.StaticAddresses())
+}
+
+// StaticAddresses returns the addresses of all links.
+func (m *Machine) StaticAddresses() (list []Address) {
 	for _, l := range m.Links {
 		list = append(list, l.Addresses...)
 	}
 	return list
 }
 
-// AddressesIfAllKnown returns all addresses of the machine, or nil if the machine may have addresses that the
-// files do not list.
-func (m *Machine) AddressesIfAllKnown() []Address {
-	isSharedPartial := !m.Complete && !m.IsPerNode
-	canHaveMore := func(l *Link) bool { return l.HasDHCP() || l.HasUnknownAddress }
-	if isSharedPartial || m.Cloud || m.HasExternalAddress || slices.ContainsFunc(m.Links, canHaveMore) {
-		return nil
-	}
-	return m.KnownAddresses()
+// HasUnknownAddress reports whether a link may have an unknown address, such as a variable.
+func (m *Machine) HasUnknownAddress() bool {
+	return slices.ContainsFunc(m.Links, func(l *Link) bool { return l.HasUnknownAddress })
 }
 
 // FindUnknownAddress returns an endpoint, a VIP or a static address that is a variable or is encrypted, or nil.

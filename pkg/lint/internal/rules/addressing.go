@@ -194,11 +194,8 @@ func dependsOnAlias(m *model.Machine, alias string) bool {
 // checkStaticAddresses reports a static address that a host cannot use, or that differs from the address in the same
 // subnet at which a tool expects the machine.
 func checkStaticAddresses(m *model.Machine, report reportFunc) {
-	var all []model.Address
-	for _, l := range m.Links {
-		all = append(all, l.Addresses...)
-	}
-	isExpectedElsewhere := len(m.ToolAddresses) == 1 && m.AddressesIfAllKnown() != nil && !m.HasUnreadParts && !model.HaveCommonAddress(all, m.ToolAddresses)
+	mayHaveMore := addressSourceOf(m, &model.Link{}) != noAddress || m.HasUnknownAddress() || slices.ContainsFunc(m.Links, (*model.Link).HasDHCP)
+	isExpectedElsewhere := len(m.ToolAddresses) == 1 && !mayHaveMore && !model.HaveCommonAddress(m.StaticAddresses(), m.ToolAddresses)
 	for _, l := range m.Links {
 		for _, a := range l.Addresses {
 			switch {

@@ -126,7 +126,6 @@ func checkEndpointsWithoutVIP(inv *model.Inventory, report reportFunc) {
 // checkEndpointWithoutVIP reports an endpoint in the nodes' subnet that nothing in the files provides, such as the
 // former address of a node.
 func checkEndpointWithoutVIP(inv *model.Inventory, c *model.Cluster, report reportFunc) {
-	const usualBits = 24
 	endpoint := mostCommonEndpoint(c)
 	host := model.ExtractHost(endpoint)
 	addr, _ := netip.ParseAddr(host)

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"fmt"
-	"net/netip"
 	"path"
 	"slices"
 	"strconv"
@@ -56,129 +55,6 @@ func checkEtcdConfigured(c *model.Cluster, m *model.Machine, report reportFunc) 
 			reportMissingSetting(m, report, v.At, "", m.Name+" cannot acquire the VIP because the node does not run etcd")
 		}
 	}
-}
-
-// mayGetAddressFromTemplate reports whether an omitted block of a template may give the nodes of m an address.
-func mayGetAddressFromTemplate(c *model.Cluster, m *model.Machine) bool {
-	if m.GeneratesConfig || m.IsLayered {
-		return m.HasOmittedBlocks
-	}
-	return c.HasMachine("omitted blocks", func(o *model.Machine) bool { return o.HasOmittedBlocks })
-}
-
-// addressesOfTargetNodes returns the addresses of the nodes that m applies to, which is every node for a shared
-// patch. It returns nil if the nodes may have unknown addresses.
-func addressesOfTargetNodes(c *model.Cluster, m *model.Machine) (own []model.Address) {
-	if mayGetAddressFromTemplate(c, m) {
-		return nil
-	}
-	if !m.IsSharedPatch() {
-		return m.AddressesIfAllKnown()
-	}
-	return model.Memoize(c, "all addresses", func() []model.Address { return clusterAddressesIfAllKnown(c) })
-}
-
-// clusterAddressesIfAllKnown returns the addresses of all nodes, or nil if a node may have unknown addresses.
-func clusterAddressesIfAllKnown(c *model.Cluster) (own []model.Address) {
-	for _, o := range c.Machines {
-		more := o.AddressesIfAllKnown()
-		if !o.IsSharedPatch() && len(more) == 0 {
-			return nil
-		}
-		own = append(own, more...)
-	}
-	return own
-}
-
-// checkAllowedSubnets reports subnet lists for etcd or the kubelet that match no node address or match only
-// the VIP. Talos never lets these services use the VIP.
-func checkAllowedSubnets(c *model.Cluster, m *model.Machine, report reportFunc) {
-	own := addressesOfTargetNodes(c, m)
-	for _, list := range []struct {
-		component string
-		at        *tree.Node
-	}{
-		{"etcd", m.EtcdSubnets},
-		{"the kubelet", m.KubeletSubnets},
-	} {
-		subnets, hasOther, hasOwn := 0, false, false
-		for _, at := range list.at.AsList() {
-			if at.Text() == "" || strings.HasPrefix(at.Text(), "!") {
-				continue
-			}
-			subnet, err := netip.ParsePrefix(at.Text())
-			subnets, hasOther = subnets+1, hasOther || !hasVIP(c, strings.TrimSuffix(strings.TrimSuffix(at.Text(), "/32"), "/128"))
-			hasOwn = hasOwn || err != nil || slices.ContainsFunc(own, func(a model.Address) bool { return subnet.Contains(a.Addr()) })
-		}
-		fix := "List the subnet of the nodes."
-		if len(own) > 0 {
-			fix = "- " + own[0].Masked().String()
-		}
-		switch {
-		case subnets > 0 && !hasOther:
-			report(list.at, finding.Error, fix, "these subnets match only the VIP, but %s cannot use the VIP as its address", list.component)
-		case subnets > 0 && !hasOwn && len(own) > 0:
-			severity := finding.Error
-			if m.HasUnreadParts {
-				severity = finding.Warning
-			}
-			report := report
-			for _, l := range m.Links {
-				if misplaced := findMisplacedAddress(m, l); misplaced != nil {
-					report = misplaced.redirectFindings(report)
-				}
-			}
-			report(list.at, severity, fix, "%s has no address in these subnets, so %s will not start", m.Name, list.component)
-		}
-	}
-}
-
-// checkAllowedSubnetsAgree reports etcd and kubelet subnets that exclude each other on a node with a single DHCP
-// address. checkAllowedSubnets cannot check such a node, because the address is unknown.
-func checkAllowedSubnetsAgree(c *model.Cluster, m *model.Machine, report reportFunc) {
-	etcd := parsePrivateSubnets(m.EtcdSubnets)
-	if etcd == nil || mayGetAddressFromTemplate(c, m) || len(addressesOfTargetNodes(c, m)) > 0 {
-		return
-	}
-	kubeletAt, dhcpLinks := m.KubeletSubnets, make(map[string]bool)
-	var static []model.Address
-	for _, o := range c.Peers[m] {
-		kubeletAt, static = kubeletAt.Or(o.KubeletSubnets), append(static, o.KnownAddresses()...)
-		for _, l := range o.Links {
-			if l.HasUnknownAddress || (l.DHCP && l.Name == "" && len(o.Links) > 1) {
-				return
-			}
-			if l.DHCP {
-				dhcpLinks[l.Name] = true
-			}
-		}
-	}
-	kubelet := parsePrivateSubnets(kubeletAt)
-	hasOwnAddress := func(subnet netip.Prefix) bool {
-		return slices.ContainsFunc(static, func(a model.Address) bool { return subnet.Contains(a.Addr()) })
-	}
-	overlapsEtcd := func(subnet netip.Prefix) bool { return slices.ContainsFunc(etcd, subnet.Overlaps) }
-	if kubelet == nil || len(dhcpLinks) > 1 || slices.ContainsFunc(kubelet, overlapsEtcd) || slices.ContainsFunc(slices.Concat(etcd, kubelet), hasOwnAddress) {
-		return
-	}
-	report(m.EtcdSubnets, finding.Warning, "List the subnet of the nodes in both settings.",
-		"etcd must use an address in %s, but the kubelet must use an address in %s (ignore this if the nodes are in both subnets)", etcd[0], kubelet[0])
-}
-
-// parsePrivateSubnets returns a short list of subnets if all of them are private IPv4 subnets, and nil otherwise. Other
-// subnets often belong to an interface that the configuration does not list, such as that of Tailscale.
-func parsePrivateSubnets(list *tree.Node) (subnets []netip.Prefix) {
-	for _, at := range list.AsList() {
-		if strings.HasPrefix(at.Text(), "!") {
-			continue
-		}
-		subnet, _ := netip.ParsePrefix(at.Text())
-		if !subnet.Addr().Is4() || !subnet.Addr().IsPrivate() || len(subnets) == model.MaxCandidates {
-			return nil
-		}
-		subnets = append(subnets, subnet)
-	}
-	return subnets
 }
 
 // The limits that etcd enforces (see Validate in server/embed/config.go, v3.6.12).

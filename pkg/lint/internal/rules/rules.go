@@ -82,9 +82,7 @@ var All = []Rule{
 	)},
 	{"endpoint-one-machine", "the cluster endpoint does not depend on a single node", forEachCluster(checkSingleNodeEndpoint)},
 	{"kubeprism-off", "KubePrism is enabled", forEachMachine(checkKubePrism)},
-	{"subnets-only-vip", "etcd and the kubelet can use an address other than the VIP", combineChecks(
-		forEachMachine(checkAllowedSubnets), forEachMachine(checkAllowedSubnetsAgree),
-	)},
+	{"subnets-only-vip", "etcd and the kubelet can use an address other than the VIP", forEachCluster(checkAllowedSubnets)},
 	{"etcd-missing", "every node with the VIP configured runs etcd", forEachMachine(checkEtcdConfigured)},
 	{"etcd-timeouts", "etcd uses its default timeouts", forEachMachine(checkEtcdTimeouts)},
 	{"etcd-flags", "etcd 3.7 accepts all configured flags", forEachMachine(checkEtcdFlags)},
