@@ -119,3 +119,22 @@ func TestUnmergedPatchMaySupplyAddress(t *testing.T) {
 		expectDirectory(t, all, "all.yaml.j2:8: warning: subnets-only-vip")
 	}
 }
+
+func TestMistypedVIPIsNotAnotherCluster(t *testing.T) {
+	const patch = "machine: {network: {interfaces: [{interface: eth0, addresses: [10.5.0.%d/24], vip: {ip: %s}}]}}"
+	nodes := func(odd, second, third string) files {
+		return files{
+			odd:    fmt.Sprintf(patch, 2, "10.5.0.150"),
+			second: fmt.Sprintf(patch, 3, "10.5.0.50"),
+			third:  fmt.Sprintf(patch, 4, "10.5.0.50"),
+		}
+	}
+	for _, names := range [][]string{
+		{"nodes/cp-3/network.yaml", "nodes/cp-1/network.yaml", "nodes/cp-2/network.yaml"},
+		{"ash/network.yaml", "elm/network.yaml", "oak/network.yaml"},
+		{"elm.yaml", "ash.yaml", "oak.yaml"},
+	} {
+		expectDirectory(t, nodes(names[0], names[1], names[2]), names[0]+":1: warning: vip-alike")
+	}
+	expectDirectory(t, nodes("dev/cp-1.yaml", "prod/cp-1.yaml", "prod/cp-2.yaml"))
+}

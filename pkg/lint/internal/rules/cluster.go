@@ -86,6 +86,45 @@ func checkVIPsMatch(c *model.Cluster, report reportFunc) {
 	}
 }
 
+// checkLoneVIPs reports a VIP that only one patch has, while its sibling patches agree on another VIP. Patches are
+// grouped by VIP, so a typo places a patch in a cluster of its own, where checkVIPsMatch has nothing to compare.
+func checkLoneVIPs(inv *model.Inventory, report reportFunc) {
+	for _, c := range inv.Clusters {
+		for _, addr := range c.VIPs {
+			machines := listMachinesWithVIP(c, addr)
+			m := machines[0]
+			if len(machines) > 1 || m.Endpoint.Exists() || m.GeneratesConfig {
+				continue
+			}
+			for _, other := range inv.ClusterIndex.Lookup(m.Location, model.IndexKey{}) {
+				if other != c && len(other.VIPs) > 0 && isSiblingOfVIPNodes(m, addr, other) {
+					report(m.FindVIP(addr).At, finding.Warning, other.VIPs[0].String(),
+						"only this file has VIP %s, and the other nodes use %s (ignore this if the file is for another cluster)", addr, other.VIPs[0])
+				}
+			}
+		}
+	}
+}
+
+// isSiblingOfVIPNodes reports whether m, which has the given VIP, appears to be a further node of c. Either all nodes
+// share a directory, or each node has its own directory under a common parent.
+func isSiblingOfVIPNodes(m *model.Machine, vip netip.Addr, c *model.Cluster) bool {
+	nodes := listMachinesWithVIP(c, c.VIPs[0])
+	if len(nodes) < 2 || slices.Contains(c.VIPs, vip) || vip.Is4() != c.VIPs[0].Is4() {
+		return false
+	}
+	first := nodes[0]
+	hasSameLayout := path.Dir(m.Location) == path.Dir(first.Location)
+	if first.Location == nodes[1].Location {
+		hasSameLayout = m.Location == first.Location && m.IsPerNode
+	}
+	isCopy := slices.ContainsFunc(nodes, func(o *model.Machine) bool {
+		return model.HaveCommonAddress(m.PrimaryAddresses(), o.PrimaryAddresses())
+	})
+	isInSeries := model.DigitStripper.Replace(m.At.File) == model.DigitStripper.Replace(first.At.File)
+	return hasSameLayout && !isCopy && (isInSeries || netip.PrefixFrom(vip, usualBits).Contains(c.VIPs[0]))
+}
+
 // findDivergentVIP returns a VIP of m that is in the address family of addr and that none of the other
 // machines has, or nil.
 func findDivergentVIP(m *model.Machine, addr netip.Addr, others []*model.Machine) *model.VIP {
