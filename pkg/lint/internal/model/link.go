@@ -29,6 +29,7 @@ type Link struct {
 	Selector          *tree.Node
 	VLAN              string // VLAN ID; "" if the link is not a VLAN
 	DHCP              bool
+	HasVIP            bool
 	Addresses         []Address
 	Routes            []Route
 	HasUnknownAddress bool       // the link may have an unknown address, such as a variable
@@ -74,6 +75,11 @@ func (l *Link) addAddress(at *tree.Node) {
 	case text != "":
 		l.HasUnknownAddress = true
 	}
+}
+
+// IPv4Addresses returns the static IPv4 addresses of the link.
+func (l *Link) IPv4Addresses() []Address {
+	return slices.DeleteFunc(slices.Clone(l.Addresses), func(a Address) bool { return !a.Addr().Is4() })
 }
 
 // MatchesAlias reports whether the link's name matches an alias. A %d in the alias is a placeholder for a

@@ -62,9 +62,8 @@ func (m *Machine) PrimaryAddresses() []Address {
 // they may use the same address on every node.
 func (m *Machine) PrimaryLinks() (links []*Link) {
 	for _, l := range m.Links {
-		hasVIP := slices.ContainsFunc(m.VIPs, func(v *VIP) bool { return v.Link == l })
 		hasGateway := slices.ContainsFunc(l.Routes, func(r Route) bool { return r.At.Exists() })
-		if hasVIP || hasGateway {
+		if l.HasVIP || hasGateway {
 			links = append(links, l)
 		}
 	}
@@ -328,6 +327,7 @@ func (m *Machine) readVIPDocument(d *tree.Node) {
 }
 
 func newVIP(at *tree.Node, l *Link, linkReference *tree.Node, cloud bool) *VIP {
+	l.HasVIP = true
 	v := &VIP{Text: at.Text(), At: at, Link: l, LinkReference: linkReference, Cloud: cloud}
 	if addr, err := netip.ParseAddr(v.Text); err == nil {
 		v.Addr = addr.Unmap()

@@ -170,9 +170,8 @@ func nameNode(l *model.Link) *tree.Node {
 // lost while default DHCP is enabled, because default DHCP then covers the NIC that the link was meant to select.
 func isEssentialLink(m *model.Machine, l *model.Link) bool {
 	hasAddress := func(l *model.Link) bool {
-		hasVIP := slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return v.Link == l })
 		needsDHCP := l.DHCP && (m.DefaultDHCPOffAt != nil || l.VLAN != "")
-		return hasVIP || needsDHCP || len(l.Addresses) > 0 || l.HasUnknownAddress
+		return l.HasVIP || needsDHCP || len(l.Addresses) > 0 || l.HasUnknownAddress
 	}
 	return hasAddress(l) || slices.ContainsFunc(m.Links, func(vlan *model.Link) bool {
 		isChild := slices.Contains(l.Definition.Get("vlans").Items(), vlan.At) || (l.Name != "" && vlan.Definition.Get("parent").Text() == l.Name)

@@ -65,7 +65,7 @@ func checkVIPsMatch(c *model.Cluster, report reportFunc) {
 				continue
 			}
 			if own := findDivergentVIP(m, addr, sample); own != nil {
-				alike := countVLANsOfVIP(c, own.Addr).nodes
+				alike := len(listMachinesWithVIP(c, own.Addr))
 				// In a tie, the VIP of the first control plane node is assumed to be correct.
 				isMinority := alike < len(with) || (alike == len(with) && m != c.ControlPlanes[0])
 				if isMinority {
@@ -164,13 +164,12 @@ func suggestAddingVIP(m *model.Machine, addr netip.Addr, like *model.Machine) (a
 	return at, strings.TrimSpace(RenderLegacyVIP(addr, name))
 }
 
-// checkVIPLinksMatch reports a VIP that is on different links on different nodes. It compares VLAN IDs and
+// checkVIPLinksMatch reports a VIP that is on different links on different nodes. It compares
 // names such as eth0 and bond0, but not names such as enp3s0, which depend on the hardware.
 func checkVIPLinksMatch(c *model.Cluster, report reportFunc) {
 	first := make(map[netip.Addr]*model.Machine)
 	for _, m := range c.ControlPlanes {
 		for _, v := range m.VIPs {
-			checkVIPVLAN(c, m, v, report)
 			proven := v.Link.SubnetContaining(v.Addr).IsValid()
 			numbered := strings.HasPrefix(v.Link.Name, "eth") || strings.HasPrefix(v.Link.Name, "bond")
 			if proven || v.Link.Alias || !numbered || !v.Addr.IsValid() {
@@ -184,51 +183,6 @@ func checkVIPLinksMatch(c *model.Cluster, report reportFunc) {
 			}
 		}
 	}
-}
-
-// checkVIPVLAN reports a VIP whose VLAN differs from the VLAN on all other nodes. At least two other nodes
-// must agree.
-func checkVIPVLAN(c *model.Cluster, m *model.Machine, v *model.VIP, report reportFunc) {
-	here, vlans := v.Link.VLAN, countVLANsOfVIP(c, v.Addr).byVLAN
-	if here == "" || vlans[here] != 1 || len(vlans) != 2 || m.HasUnreadParts {
-		return
-	}
-	for other, count := range vlans {
-		if other == here || other == "" || count < 2 {
-			continue
-		}
-		key := "vlanID"
-		if v.InInterface {
-			key = "vlanId"
-		}
-		report(v.Link.At, finding.Warning, key+": "+other, "VIP %[1]s will be unreachable while %[4]s owns it, because %[4]s uses VLAN %[2]s and the other nodes use VLAN %[3]s", v.Addr, here, other, m.Name)
-	}
-}
-
-// vipCount counts the control plane nodes that configure a VIP.
-type vipCount struct {
-	nodes  int
-	byVLAN map[string]int // "" means no VLAN
-}
-
-func countVLANsOfVIP(c *model.Cluster, addr netip.Addr) vipCount {
-	return model.Memoize(c, "VLANs by VIP", func() map[netip.Addr]vipCount {
-		counts := make(map[netip.Addr]vipCount)
-		for _, m := range c.ControlPlanes {
-			for _, v := range m.VIPs {
-				if m.FindVIP(v.Addr) != v {
-					continue
-				}
-				count := counts[v.Addr]
-				if count.nodes++; count.byVLAN == nil {
-					count.byVLAN = make(map[string]int)
-				}
-				count.byVLAN[v.Link.VLAN]++
-				counts[v.Addr] = count
-			}
-		}
-		return counts
-	})[addr]
 }
 
 const removeVIP = "Remove the VIP from this worker."
@@ -357,73 +311,76 @@ func formatMachineList(owners []*model.Machine) string {
 	return text.List(truncateNameList(who))
 }
 
-// vlanAddress is a machine's address on a VLAN.
-type vlanAddress struct {
-	m            *model.Machine
-	vlan, subnet string
-	at           *tree.Node
+// tally counts how often each value of a setting occurs in a cluster.
+type tally map[string]int
+
+// with counts one more occurrence of a value. The tally may be nil.
+func (t tally) with(value string) tally {
+	if t == nil {
+		t = make(tally)
+	}
+	t[value]++
+	return t
 }
 
-// checkVLANSubnets reports a machine whose mapping between VLANs and subnets differs from the mapping on all
-// other machines.
-func checkVLANSubnets(c *model.Cluster, report reportFunc) {
-	var all []vlanAddress
-	for _, m := range c.Machines {
-		for _, l := range m.Links {
-			hasVIP := slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return v.Link == l }) // checkVIPVLAN covers links with a VIP
-			for _, a := range l.Addresses {
-				if l.VLAN != "" && !hasVIP && a.Addr().Is4() && !a.IsSingleIP() {
-					all = append(all, vlanAddress{m, l.VLAN, a.Masked().String(), a.At})
-				}
+// findConsensus returns the value of all other occurrences if the outlier occurs once, and "" otherwise. At least two
+// occurrences must agree.
+func (t tally) findConsensus(outlier string) string {
+	if len(t) != 2 || t[outlier] != 1 {
+		return ""
+	}
+	for value, count := range t {
+		if count > 1 {
+			return value
+		}
+	}
+	return ""
+}
+
+// checkVIPVLANs reports a VIP whose VLAN differs from the VLAN on all other nodes.
+func checkVIPVLANs(c *model.Cluster, report reportFunc) {
+	for _, addr := range c.VIPs {
+		nodes, _ := partitionByVIP(c, addr)
+		vlans := make(tally)
+		for _, m := range nodes {
+			vlans[m.FindVIP(addr).Link.VLAN]++
+		}
+		for _, m := range nodes {
+			v, key := m.FindVIP(addr), "vlanID"
+			if v.InInterface {
+				key = "vlanId"
+			}
+			if other := vlans.findConsensus(v.Link.VLAN); other != "" && v.Link.VLAN != "" && !m.HasUnreadParts {
+				report(v.Link.At, finding.Warning, key+": "+other,
+					"VIP %s will be unreachable while %s owns it, because %[2]s uses VLAN %s and the other nodes use VLAN %s", addr, m.Name, v.Link.VLAN, other)
 			}
 		}
 	}
-	vlan, subnet := func(a vlanAddress) string { return a.vlan }, func(a vlanAddress) string { return a.subnet }
-	byVLAN, bySubnet := sampleVLANAddresses(all, vlan, subnet), sampleVLANAddresses(all, subnet, vlan)
-	for _, a := range all {
-		if other := a.findConflictingConsensus(byVLAN[a.vlan], vlan, subnet); other != "" {
-			report(a.at, finding.Warning, "Choose an address in "+other+".", "VLAN %s uses subnet %s here, but %s on the other nodes", a.vlan, a.subnet, other)
-		} else if other := a.findConflictingConsensus(bySubnet[a.subnet], subnet, vlan); other != "" {
-			report(a.at, finding.Warning, "", "subnet %s is on VLAN %s here, but on VLAN %s on the other nodes", a.subnet, a.vlan, other)
-		}
-	}
 }
 
-// sampleVLANAddresses groups addresses by key. A consensus depends only on a few machines for each value, so each group
-// keeps a bounded sample.
-func sampleVLANAddresses(all []vlanAddress, key, value func(vlanAddress) string) map[string][]vlanAddress {
-	samples, counts := make(map[string][]vlanAddress), make(map[[2]string]int)
-	for _, a := range all {
-		pair := [2]string{key(a), value(a)}
-		if counts[pair]++; counts[pair] <= model.MaxCandidates && len(samples[key(a)]) < 2*model.MaxCandidates {
-			samples[key(a)] = append(samples[key(a)], a)
+// checkVLANSubnets reports a machine whose mapping between VLANs and subnets differs from the mapping on all
+// other machines. It compares the first IPv4 subnet of each link. checkVIPVLANs covers links with a VIP.
+func checkVLANSubnets(c *model.Cluster, report reportFunc) {
+	links := make(map[*model.Link]string) // the subnet of each link
+	subnets, vlans := make(map[string]tally), make(map[string]tally)
+	for _, m := range c.Machines {
+		for _, l := range m.Links {
+			if own := l.IPv4Addresses(); len(own) > 0 && !own[0].IsSingleIP() && l.VLAN != "" && !l.HasVIP {
+				subnet := own[0].Masked().String()
+				links[l] = subnet
+				subnets[l.VLAN] = subnets[l.VLAN].with(subnet)
+				vlans[subnet] = vlans[subnet].with(l.VLAN)
+			}
 		}
 	}
-	return samples
-}
-
-// findConflictingConsensus returns the value on which the other machines agree for the key of a. At least two
-// other machines must have the key. The result is "" if there is no consensus, or if a's machine has the same
-// value.
-func (a vlanAddress) findConflictingConsensus(all []vlanAddress, key, value func(vlanAddress) string) string {
-	here := []string{value(a)}
-	var there, machines []string
-	for _, other := range all {
-		switch {
-		case key(other) != key(a):
-		case other.m == a.m:
-			here = text.AppendUnique(here, value(other))
-		default:
-			there, machines = text.AppendUnique(there, value(other)), text.AppendUnique(machines, other.m.Name)
-		}
-		if len(there) > 1 || slices.Contains(there, value(a)) {
-			return ""
+	for l, subnet := range links {
+		at := l.IPv4Addresses()[0].At
+		if other := subnets[l.VLAN].findConsensus(subnet); other != "" {
+			report(at, finding.Warning, "Choose an address in "+other+".", "VLAN %s uses subnet %s here, but %s on the other nodes", l.VLAN, subnet, other)
+		} else if other := vlans[subnet].findConsensus(l.VLAN); other != "" {
+			report(at, finding.Warning, "", "subnet %s is on VLAN %s here, but on VLAN %s on the other nodes", subnet, l.VLAN, other)
 		}
 	}
-	if len(there) != 1 || len(machines) < 2 || slices.Contains(here, there[0]) {
-		return ""
-	}
-	return there[0]
 }
 
 // checkJoinTokens reports workers that cannot join the cluster because their tokens differ from the control

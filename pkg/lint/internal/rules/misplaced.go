@@ -20,7 +20,7 @@ type misplacedAddress struct {
 
 // findMisplacedAddress returns the link's only IPv4 address if the address is misplaced, and nil otherwise.
 func findMisplacedAddress(m *model.Machine, l *model.Link) *misplacedAddress {
-	own := slices.DeleteFunc(slices.Clone(l.Addresses), func(a model.Address) bool { return !a.Addr().Is4() })
+	own := l.IPv4Addresses()
 	if len(own) != 1 || l.HasDHCP() || l.HasUnknownSubnets() {
 		return nil
 	}

@@ -69,7 +69,7 @@ var All = []Rule{
 	{"gateway-unreachable", "every gateway is reachable from its interface", combineChecks(forEachMachine(checkGateways), forEachMachine(checkDefaultRoutes))},
 
 	{"vip-alike", "all control plane nodes have the same VIPs", combineChecks(forEachCluster(checkVIPsMatch), checkLoneVIPs)},
-	{"vip-links-alike", "the VIP uses the same interface on all nodes", forEachCluster(checkVIPLinksMatch)},
+	{"vip-links-alike", "the VIP uses the same interface on all nodes", combineChecks(forEachCluster(checkVIPVLANs), forEachCluster(checkVIPLinksMatch))},
 	{"vlans-alike", "each VLAN has the same subnet on all nodes", forEachCluster(checkVLANSubnets)},
 	{"vip-on-worker", "the VIP is configured only on control plane nodes", forEachMachine(checkVIPOnWorker)},
 	{"machine-type", "the machine type is valid", forEachMachine(checkMachineType)},

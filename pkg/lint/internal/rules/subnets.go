@@ -40,7 +40,7 @@ func combineNetworks(c *model.Cluster, machines ...*model.Machine) (n nodeNetwor
 		n.hasUnknownAddress = n.hasUnknownAddress || m.HasUnknownAddress() || m.HasOmittedBlocks
 		inOtherFiles := model.LimitCandidates(n.dhcpLinks)
 		for _, l := range m.Links {
-			if l.DHCP && (l.Addresses != nil || slices.Contains(m.PrimaryLinks(), l)) {
+			if l.DHCP && (l.Addresses != nil || l.HasVIP) {
 				n.isDHCPLocated = true
 			}
 			if l.DHCP && !slices.ContainsFunc(inOtherFiles, l.MayBeSameInterface) {
