@@ -18,6 +18,10 @@ type Cluster struct {
 	VIPs                    []netip.Addr            // VIPs of all machines, at most MaxCandidates
 	UniqueAddressSubnets    map[netip.Prefix]bool   // subnets in which node addresses should be unique
 	Subnets                 map[string][]*tree.Node // pod and service subnets, from the first machine that sets them
+	MachinesByVIP           map[netip.Addr][]*Machine
+	// IsBaseConfig marks the generic configurations from talosctl gen config from which the per-node files were
+	// derived. A base configuration does not count as a node.
+	IsBaseConfig map[*Machine]bool
 	// HasUnreadableFile is true if a nearby file, such as a template, could not be read and may define
 	// another machine.
 	HasUnreadableFile bool
@@ -34,7 +38,6 @@ type Cluster struct {
 	variants []*Machine
 	// Peers lists, for each machine, the machine itself and the configurations that may apply to the same node.
 	Peers map[*Machine][]*Machine
-	memo  map[any]any // see memoize
 }
 
 // SharesIdentifier reports whether a machine of the cluster has the hostname or an address of m.
@@ -117,9 +120,13 @@ var DigitStripper = strings.NewReplacer("0", "", "1", "", "2", "", "3", "", "4",
 // deriveSettingsFromMachines derives the cluster's VIPs, subnets and control plane nodes from its machines.
 func (c *Cluster) deriveSettingsFromMachines() {
 	c.Subnets = make(map[string][]*tree.Node)
+	c.MachinesByVIP = make(map[netip.Addr][]*Machine)
 	c.markSubnetsWithUniqueAddresses()
+	c.inferRolesFromSiblings()
+	c.markBaseConfigs()
 	for _, m := range c.Machines {
 		for _, v := range m.VIPs {
+			c.MachinesByVIP[v.Addr] = append(c.MachinesByVIP[v.Addr], m)
 			if v.Addr.IsValid() && len(c.VIPs) < MaxCandidates && !slices.Contains(c.VIPs, v.Addr) {
 				c.VIPs = append(c.VIPs, v.Addr)
 			}
@@ -130,68 +137,40 @@ func (c *Cluster) deriveSettingsFromMachines() {
 				c.Subnets[subnetKind] = subnets
 			}
 		}
-		if m.Role == "" && c.isNamedLikeVIPNodes(m) {
-			m.Role = schema.ControlPlane
-		}
-		if m.Role == schema.ControlPlane && !c.IsBaseConfig(m) {
+		if m.Role == schema.ControlPlane && !c.IsBaseConfig[m] {
 			c.ControlPlanes = append(c.ControlPlanes, m)
 		}
 	}
 }
 
-// isNamedLikeVIPNodes reports whether a machine's name places it in a numbered series of machines with a VIP.
-// For example, node2 qualifies if node1 and node3 have a VIP. node3 qualifies if node1 and node2 have a VIP
-// and the workers are named differently.
-func (c *Cluster) isNamedLikeVIPNodes(m *Machine) bool {
-	withVIP, withoutVIP := c.countByVIP()
-	if !m.IsPerNode || withVIP == 0 {
-		return false
-	}
-	siblings := slices.DeleteFunc(c.findSimilarlyNamedMachines(m), func(o *Machine) bool { return !m.isNumberedSibling(o) })
-	before, after, hasSiblingWithoutVIP := 0, 0, false
-	for _, o := range siblings {
-		switch {
-		case len(o.VIPs) == 0: // a sibling without a VIP shows that the series includes workers
-			hasSiblingWithoutVIP = true
-		case o.Name < m.Name:
-			before++
-		default:
-			after++
+// inferRolesFromSiblings treats a machine as a control plane node if its name places it in a numbered series of
+// machines with a VIP. For example, node2 qualifies if node1 and node3 have a VIP. node3 qualifies if node1 and node2
+// have a VIP and the workers are named differently.
+func (c *Cluster) inferRolesFromSiblings() {
+	var withVIP, withoutVIP []*Machine
+	for _, m := range c.Machines {
+		if len(m.VIPs) > 0 {
+			withVIP = append(withVIP, m)
+		} else if !m.IsSharedPatch() {
+			withoutVIP = append(withoutVIP, m)
 		}
 	}
-	if len(m.VIPs) == 0 {
-		withoutVIP--
-	}
-	return (before > 0 && after > 0) || (before > 1 && withoutVIP > 0 && !hasSiblingWithoutVIP)
-}
-
-// countByVIP returns the number of machines with and without a VIP. Shared patches are not counted.
-func (c *Cluster) countByVIP() (with, without int) {
-	counts := Memoize(c, "count by VIP", func() map[bool]int {
-		counts := make(map[bool]int)
-		for _, m := range c.Machines {
-			if !m.IsSharedPatch() {
-				counts[len(m.VIPs) > 0]++
+	for _, m := range withoutVIP {
+		before, after := 0, 0
+		for _, o := range LimitCandidates(withVIP) {
+			switch {
+			case !m.isNumberedSibling(o):
+			case o.Name < m.Name:
+				before++
+			default:
+				after++
 			}
 		}
-		return counts
-	})
-	return counts[true], counts[false]
-}
-
-// findSimilarlyNamedMachines returns machines whose name or file name equals that of m, except for digits.
-func (c *Cluster) findSimilarlyNamedMachines(m *Machine) []*Machine {
-	keys := func(m *Machine, hasVIP bool) []IndexKey {
-		return []IndexKey{{Kind: "name " + m.Traits.nameSeries, Value: hasVIP}, {Kind: "file " + m.Traits.stemSeries, Value: hasVIP}}
-	}
-	series := Memoize(c, "series", func() machineIndex {
-		series := make(machineIndex)
-		for _, o := range c.Machines {
-			series.add(o, keys(o, len(o.VIPs) > 0)...)
+		endsSeries := before > 1 && len(withoutVIP) > 1 && !slices.ContainsFunc(withoutVIP, m.isNumberedSibling)
+		if endsSeries || (before > 0 && after > 0) {
+			m.Role = cmp.Or(m.Role, schema.ControlPlane)
 		}
-		return series
-	})
-	return sortMachines(series.Lookup(append(keys(m, true), keys(m, false)...)...))
+	}
 }
 
 // recordSameNodeCandidates finds the configurations that may apply to the same node. A file without a hostname may apply to any
@@ -272,18 +251,22 @@ func (l *Link) hasSameSubnets(other *Link) bool {
 	return slices.EqualFunc(l.Addresses, other.Addresses, func(a, b Address) bool { return a.Masked() == b.Masked() })
 }
 
-// IsBaseConfig reports whether m is a generic configuration from talosctl gen config from which the per-node
-// files were derived. A base configuration does not count as a node.
-func (c *Cluster) IsBaseConfig(m *Machine) bool {
-	if m.GeneratorFile != "" || m.hasNumberedFileName() {
-		return false
+// markBaseConfigs sets IsBaseConfig.
+func (c *Cluster) markBaseConfigs() {
+	hasLinks, hasNodes := make(map[string]bool), make(map[string]bool) // by role
+	for _, m := range c.Machines {
+		hasLinks[m.Role] = hasLinks[m.Role] || len(m.Links) > 0
+		hasNodes[m.Role] = hasNodes[m.Role] || m.IsPerNode
 	}
-	sharesName := len(c.Index[IndexKey{Kind: "name", Value: m.Name}]) > 1
-	empty := (!m.IsPerNode || sharesName) && len(m.Links) == 0
-	if empty && c.HasMachine("links on "+m.Role, func(o *Machine) bool { return o.Role == m.Role && len(o.Links) > 0 }) {
-		return true
+	c.IsBaseConfig = make(map[*Machine]bool)
+	for _, m := range c.Machines {
+		if m.GeneratorFile != "" || m.hasNumberedFileName() {
+			continue
+		}
+		sharesName := len(c.Index[IndexKey{Kind: "name", Value: m.Name}]) > 1
+		isEmpty := (!m.IsPerNode || sharesName) && len(m.Links) == 0
+		c.IsBaseConfig[m] = (isEmpty && hasLinks[m.Role]) || (!m.IsPerNode && hasNodes[m.Role])
 	}
-	return !m.IsPerNode && c.HasMachine("per-node "+m.Role, func(o *Machine) bool { return o.Role == m.Role && o.IsPerNode })
 }
 
 // hasNumberedFileName reports whether the machine's file name contains a digit, such as cp-1.yaml.

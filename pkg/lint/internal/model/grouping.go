@@ -143,7 +143,7 @@ func (inv *Inventory) findOrCreateClusters(m *Machine) []*Cluster {
 		best = inv.findClosestClusters(m, []IndexKey{{}}, unknownRelation)
 	}
 	if best == nil {
-		best = []*Cluster{{Index: make(machineIndex), memo: make(map[any]any)}}
+		best = []*Cluster{{Index: make(machineIndex)}}
 		inv.Clusters = append(inv.Clusters, best[0])
 	}
 	if m.IsSharedPatch() {

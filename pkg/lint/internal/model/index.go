@@ -214,19 +214,3 @@ func (inv *Inventory) FindClustersByHost(host string) []*Cluster {
 	}
 	return inv.ClusterIndex.Lookup("", hostKey(addr.String()), addressKey(addr))
 }
-
-// Memoize returns the value that compute returned for the first call with this key on the cluster. A rule that runs
-// for each machine uses it for a fact about the whole cluster.
-func Memoize[T any](c *Cluster, key any, compute func() T) T {
-	if value, ok := c.memo[key].(T); ok {
-		return value
-	}
-	value := compute()
-	c.memo[key] = value
-	return value
-}
-
-// HasMachine reports whether any machine satisfies the predicate. The result is cached under the key.
-func (c *Cluster) HasMachine(key any, is func(*Machine) bool) bool {
-	return Memoize(c, key, func() bool { return slices.ContainsFunc(c.Machines, is) })
-}

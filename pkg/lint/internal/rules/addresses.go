@@ -175,15 +175,18 @@ func findAddressAssignments(m *model.Machine, addr netip.Addr) (list []model.Add
 // checkCrossClusterConflicts reports a VIP that two clusters use. Clusters that share a
 // machine are assumed to be versions of the same cluster and are skipped.
 func checkCrossClusterConflicts(inv *model.Inventory, report reportFunc) {
+	isUnmarked := func(m *model.Machine) bool { return !m.IsPatch && len(m.Identifiers) == 0 && m.GeneratorFile == "" }
 	for _, c := range inv.Clusters {
+		if slices.ContainsFunc(c.Machines, isUnmarked) {
+			continue
+		}
 		for _, o := range inv.FindOverlappingClusters(c) {
 			name, other := c.Name(), o.Name()
 			if name == "" || other == "" || name == other || slices.ContainsFunc(c.Machines, o.SharesIdentifier) {
 				continue
 			}
-			isUnmarked := func(m *model.Machine) bool { return !m.IsPatch && len(m.Identifiers) == 0 && m.GeneratorFile == "" }
 			for _, addr := range c.VIPs {
-				if with, _ := partitionByVIP(c, addr); !c.HasMachine("unmarked", isUnmarked) && len(with) > 0 && hasVIP(o, addr.String()) {
+				if with, _ := partitionByVIP(c, addr); len(with) > 0 && hasVIP(o, addr.String()) {
 					report(with[0].FindVIP(addr).At, finding.Warning, "", "VIP %s is also used by cluster %s and will conflict if the clusters share a network", addr, other)
 				}
 			}

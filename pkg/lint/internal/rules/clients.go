@@ -50,15 +50,13 @@ func checkTalosconfigs(inv *model.Inventory, report reportFunc) {
 
 // renderEndpointList returns a YAML list with one address per control plane node, for use in a talosconfig.
 func renderEndpointList(c *model.Cluster) string {
-	return model.Memoize(c, "endpoint list", func() string {
-		var list []string
-		for _, m := range c.ControlPlanes {
-			if own := m.KnownAddresses(); len(own) > 0 {
-				list = append(list, "- "+own[0].Addr().String())
-			}
+	var list []string
+	for _, m := range model.LimitCandidates(c.ControlPlanes) {
+		if own := m.KnownAddresses(); len(own) > 0 {
+			list = append(list, "- "+own[0].Addr().String())
 		}
-		return strings.Join(model.Unique(list), "\n")
-	})
+	}
+	return strings.Join(model.Unique(list), "\n")
 }
 
 func checkKubeconfigs(inv *model.Inventory, report reportFunc) {

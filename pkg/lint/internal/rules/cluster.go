@@ -17,14 +17,6 @@ import (
 // partitionByVIP splits the control plane nodes by whether they have the VIP configured. A node is in neither
 // list if the VIP may be configured in another file or in a part that could not be read.
 func partitionByVIP(c *model.Cluster, addr netip.Addr) (with, without []*model.Machine) {
-	lists := model.Memoize(c, model.IndexKey{Kind: "partition", Value: addr}, func() (lists [2][]*model.Machine) {
-		lists[0], lists[1] = computePartitionByVIP(c, addr)
-		return lists
-	})
-	return lists[0], lists[1]
-}
-
-func computePartitionByVIP(c *model.Cluster, addr netip.Addr) (with, without []*model.Machine) {
 	for _, m := range c.ControlPlanes {
 		elsewhere := func(o *model.Machine) bool {
 			return o.FindVIP(addr) != nil && m.MayBeSameNode(o) && (o.IsPerNode || !m.Complete) && findDivergentVIP(m, addr, c.Index.Lookup(m.Traits.ClusterKeys...)) == nil
@@ -65,7 +57,7 @@ func checkVIPsMatch(c *model.Cluster, report reportFunc) {
 				continue
 			}
 			if own := findDivergentVIP(m, addr, sample); own != nil {
-				alike := len(listMachinesWithVIP(c, own.Addr))
+				alike := len(c.MachinesByVIP[own.Addr])
 				// In a tie, the VIP of the first control plane node is assumed to be correct.
 				isMinority := alike < len(with) || (alike == len(with) && m != c.ControlPlanes[0])
 				if isMinority {
@@ -91,7 +83,7 @@ func checkVIPsMatch(c *model.Cluster, report reportFunc) {
 func checkLoneVIPs(inv *model.Inventory, report reportFunc) {
 	for _, c := range inv.Clusters {
 		for _, addr := range c.VIPs {
-			machines := listMachinesWithVIP(c, addr)
+			machines := c.MachinesByVIP[addr]
 			m := machines[0]
 			if len(machines) > 1 || m.Endpoint.Exists() || m.GeneratesConfig {
 				continue
@@ -109,7 +101,7 @@ func checkLoneVIPs(inv *model.Inventory, report reportFunc) {
 // isSiblingOfVIPNodes reports whether m, which has the given VIP, appears to be a further node of c. Either all nodes
 // share a directory, or each node has its own directory under a common parent.
 func isSiblingOfVIPNodes(m *model.Machine, vip netip.Addr, c *model.Cluster) bool {
-	nodes := listMachinesWithVIP(c, c.VIPs[0])
+	nodes := c.MachinesByVIP[c.VIPs[0]]
 	if len(nodes) < 2 || slices.Contains(c.VIPs, vip) || vip.Is4() != c.VIPs[0].Is4() {
 		return false
 	}
@@ -190,17 +182,10 @@ const removeVIP = "Remove the VIP from this worker."
 // checkVIPOnWorker reports a VIP on a worker. A VIP document in a patch for all machines is allowed, because
 // workers ignore the document.
 func checkVIPOnWorker(c *model.Cluster, m *model.Machine, report reportFunc) {
-	onControlPlanes := model.Memoize(c, "control plane VIP positions", func() map[tree.Position]bool {
-		positions := make(map[tree.Position]bool)
-		for _, o := range c.ControlPlanes {
-			for _, v := range o.VIPs {
-				positions[v.At.Position] = true
-			}
-		}
-		return positions
-	})
 	for _, v := range m.VIPs {
-		isForAll := onControlPlanes[v.At.Position]
+		isForAll := slices.ContainsFunc(model.LimitCandidates(c.ControlPlanes), func(o *model.Machine) bool {
+			return slices.ContainsFunc(o.VIPs, func(other *model.VIP) bool { return other.At.Position == v.At.Position })
+		})
 		switch {
 		case m.Role != schema.Worker || (v.IsDocument && isForAll):
 		case m.IsPatch: // the machine type is inferred from a name
@@ -249,7 +234,7 @@ func listIdentifierClaims(c *model.Cluster, m *model.Machine) (list []claim) {
 		list = append(list, claim{"hostname " + name, m.Hostname})
 	}
 	for _, a := range append(m.PrimaryAddresses(), slices.DeleteFunc(m.KnownAddresses(), func(a model.Address) bool { return !c.UniqueAddressSubnets[a.Masked()] })...) {
-		if len(listMachinesWithVIP(c, a.Addr())) == 0 {
+		if len(c.MachinesByVIP[a.Addr()]) == 0 {
 			list = append(list, claim{"address " + a.Addr().String(), a.At})
 		}
 	}

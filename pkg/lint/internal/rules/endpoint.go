@@ -35,20 +35,7 @@ func mostCommonEndpoint(c *model.Cluster) (commonEndpoint string) {
 
 func hasVIP(c *model.Cluster, host string) bool {
 	addr, err := netip.ParseAddr(host)
-	return err == nil && len(listMachinesWithVIP(c, addr)) > 0
-}
-
-// listMachinesWithVIP returns the machines that configure a VIP.
-func listMachinesWithVIP(c *model.Cluster, addr netip.Addr) []*model.Machine {
-	return model.Memoize(c, "machines by VIP", func() map[netip.Addr][]*model.Machine {
-		machines := make(map[netip.Addr][]*model.Machine)
-		for _, m := range c.Machines {
-			for _, v := range m.VIPs {
-				machines[v.Addr] = append(machines[v.Addr], m)
-			}
-		}
-		return machines
-	})[addr]
+	return err == nil && len(c.MachinesByVIP[addr]) > 0
 }
 
 // findVIPInFamily returns the first VIP in the address family of host, or "". A DNS name matches either
@@ -92,6 +79,7 @@ func checkEndpointsMatch(c *model.Cluster, report reportFunc) {
 // servers.
 func checkEndpointTarget(c *model.Cluster, report reportFunc) {
 	commonEndpoint, apiPort := mostCommonEndpoint(c), apiPort(c)
+	hasUnreadParts := slices.ContainsFunc(c.Machines, func(m *model.Machine) bool { return m.HasUnreadParts }) // such a machine may have unknown addresses
 	for _, m := range c.Machines {
 		text := m.Endpoint.Text()
 		host, port := model.SplitEndpoint(text)
@@ -103,14 +91,13 @@ func checkEndpointTarget(c *model.Cluster, report reportFunc) {
 			continue
 		}
 		addr, err := netip.ParseAddr(host)
-		if err != nil || len(c.VIPs) == 0 || c.IsBaseConfig(m) {
+		if err != nil || len(c.VIPs) == 0 || c.IsBaseConfig[m] {
 			continue
 		}
 		if hasVIP(c, host) && port != apiPort {
 			report(m.Endpoint, finding.Error, model.HTTPSURL(host, apiPort), "the cluster endpoint uses port %s, but the API server listens on port %s", port, apiPort)
 		}
 		other, known := findVIPInFamily(c, host), hasVIP(c, host) || c.LookupNodeName(host) != "" || c.ServiceAddresses[addr]
-		hasUnreadParts := c.HasMachine("unread parts", func(m *model.Machine) bool { return m.HasUnreadParts }) // such a machine may have unknown addresses
 		if other != "" && !known && !hasUnreadParts {
 			report(m.Endpoint, finding.Warning, model.HTTPSURL(other, apiPort), "cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
 		}

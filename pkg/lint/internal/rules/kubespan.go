@@ -26,53 +26,26 @@ func excludesFromKubeSpan(m *model.Machine, addr netip.Addr) bool {
 	})
 }
 
-// listMachinesExcludingFromKubeSpan returns machines whose KubeSpan filters may exclude addr.
-func listMachinesExcludingFromKubeSpan(c *model.Cluster, addr netip.Addr) []*model.Machine {
-	filtering := model.Memoize(c, "KubeSpan filters", func() (list []*model.Machine) {
-		for _, m := range c.Machines {
-			if kubeSpanSettings(m).Get("filters", "excludeAdvertisedNetworks").Exists() {
-				list = append(list, m)
-			}
-		}
-		return list
-	})
-	return model.Memoize(c, model.IndexKey{Kind: "KubeSpan exclusions", Value: addr}, func() []*model.Machine {
-		return slices.DeleteFunc(slices.Clone(filtering), func(m *model.Machine) bool { return !excludesFromKubeSpan(m, addr) })
-	})
-}
-
 // checkKubeSpan reports a VIP that its owner would advertise to KubeSpan peers. Talos advertises all routed
 // addresses of a node (controllers/cluster/local_affiliate.go). If a crashed owner and its successor both
 // advertise the VIP, a peer routes it to the one that is listed first (controllers/kubespan/peer_spec.go).
-func checkKubeSpan(c *model.Cluster, m *model.Machine, report reportFunc) {
-	enabled := kubeSpanSettings(m).Get("enabled")
-	if !enabled.EqualsBool(true) || m.Role == schema.Worker {
-		return
-	}
-	vips := slices.Clone(m.VIPs)
+func checkKubeSpan(c *model.Cluster, report reportFunc) {
 	for _, addr := range c.VIPs {
-		inSharedPatch := c.HasMachine(model.IndexKey{Kind: "shared VIP", Value: addr}, func(other *model.Machine) bool {
-			return other.IsSharedPatch() && other.FindVIP(addr) != nil
-		})
-		if m.IsSharedPatch() || inSharedPatch {
-			vips = append(vips, &model.VIP{Addr: addr})
+		excluding := slices.DeleteFunc(slices.Clone(c.Machines), func(m *model.Machine) bool { return !excludesFromKubeSpan(m, addr) })
+		isInSharedPatch := slices.ContainsFunc(c.MachinesByVIP[addr], (*model.Machine).IsSharedPatch)
+		for _, m := range c.Machines {
+			enabled := kubeSpanSettings(m).Get("enabled")
+			mayOwnVIP := m.Role != schema.Worker && (isInSharedPatch || m.IsSharedPatch() || m.FindVIP(addr) != nil)
+			mayApply := func(o *model.Machine) bool { return o == m || o.IsPatch || m.IsPatch }
+			if !enabled.EqualsBool(true) || !mayOwnVIP || slices.ContainsFunc(excluding, mayApply) {
+				continue
+			}
+			message := "KubeSpan advertises VIP %s, so other nodes may keep routing the VIP to a crashed owner for up to 30m"
+			if !m.Complete {
+				message += finding.UnlessSetElsewhere
+			}
+			report(enabled, finding.Warning, kubeSpanFix(m, addr), message, addr)
 		}
-	}
-	handled := map[netip.Addr]bool{}
-	for _, v := range vips {
-		if !v.Addr.IsValid() || handled[v.Addr] {
-			continue
-		}
-		handled[v.Addr] = true
-		excludes := func(other *model.Machine) bool { return other.IsPatch || m.IsPatch }
-		if excludesFromKubeSpan(m, v.Addr) || slices.ContainsFunc(listMachinesExcludingFromKubeSpan(c, v.Addr), excludes) {
-			continue
-		}
-		message := "KubeSpan advertises VIP %s, so other nodes may keep routing the VIP to a crashed owner for up to 30m"
-		if !m.Complete {
-			message += finding.UnlessSetElsewhere
-		}
-		report(enabled, finding.Warning, kubeSpanFix(m, v.Addr), message, v.Addr)
 	}
 }
 

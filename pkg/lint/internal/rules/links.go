@@ -1,14 +1,11 @@
 package rules
 
 import (
-	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
-	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // linkReferenceKeys maps a document kind to the key that references a link defined elsewhere.
@@ -32,50 +29,32 @@ func listDefinedLinks(machines []*model.Machine) (names []string) {
 	return model.Unique(names)
 }
 
-// definesLink reports whether any file of the cluster defines a link. All files count, because files whose names differ
-// only in a number may still apply to the same node.
-func definesLink(c *model.Cluster, name string) bool {
-	type definitions struct {
-		names    map[string]bool
-		patterns []string
-	}
-	defined := model.Memoize(c, "defined links", func() definitions {
-		defined := definitions{names: make(map[string]bool)}
-		for _, name := range listDefinedLinks(c.Machines) {
-			defined.names[name] = true
-			if strings.Contains(name, "%d") {
-				defined.patterns = append(defined.patterns, name)
-			}
-		}
-		return defined
-	})
-	return defined.names[name] || slices.ContainsFunc(defined.patterns, (&model.Link{Name: name}).MatchesAlias)
-}
-
 // checkLinkReferences reports references to undefined links that resemble the name of a defined link.
 // Physical NIC names are skipped because they cannot be verified offline.
-func checkLinkReferences(c *model.Cluster, m *model.Machine, report reportFunc) {
-	isReference := func(d *tree.Node) bool { return linkReferenceKeys[d.Get("kind").Text()] != "" }
-	if m.HasUnreadParts || !slices.ContainsFunc(m.Documents, isReference) {
-		return
-	}
-	defined := listDefinedLinks(c.Peers[m])
-	for _, d := range m.Documents {
-		at := d.Get(linkReferenceKeys[d.Get("kind").Text()])
-		name := at.KnownText()
-		isDefined := definesLink(c, name)
-		isReported := slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return v.LinkReference == at && findOtherLinkInSubnet(m, v) != nil })
-		if name == "" || isDefined || isReported || model.NICNamePattern().MatchString(name) {
-			continue
-		}
-		suggestion := typo.Closest(name, defined)
-		if i := slices.IndexFunc(defined, func(other string) bool {
-			return model.DigitStripper.Replace(other) == model.DigitStripper.Replace(name)
-		}); i >= 0 {
-			suggestion = defined[i]
-		}
-		if suggestion != "" {
-			report(at, finding.Error, suggestion, "interface %s is not defined by any document", name)
+func checkLinkReferences(c *model.Cluster, report reportFunc) {
+	// All files count, because files whose names differ only in a number may still apply to the same node.
+	inAnyFile := listDefinedLinks(c.Machines)
+	for _, m := range c.Machines {
+		for _, d := range m.Documents {
+			at := d.Get(linkReferenceKeys[d.Get("kind").Text()])
+			name := at.KnownText()
+			if name == "" || m.HasUnreadParts || model.NICNamePattern().MatchString(name) {
+				continue
+			}
+			isReported := slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return v.LinkReference == at && findOtherLinkInSubnet(m, v) != nil })
+			if isReported || slices.ContainsFunc(inAnyFile, (&model.Link{Name: name}).MatchesAlias) {
+				continue
+			}
+			defined := listDefinedLinks(c.Peers[m])
+			suggestion := typo.Closest(name, defined)
+			if i := slices.IndexFunc(defined, func(other string) bool {
+				return model.DigitStripper.Replace(other) == model.DigitStripper.Replace(name)
+			}); i >= 0 {
+				suggestion = defined[i]
+			}
+			if suggestion != "" {
+				report(at, finding.Error, suggestion, "interface %s is not defined by any document", name)
+			}
 		}
 	}
 }
@@ -83,32 +62,25 @@ func checkLinkReferences(c *model.Cluster, m *model.Machine, report reportFunc) 
 // checkSharedVIPLink reports a VIP in a shared file if the per-node files have the VIP's subnet only on other
 // links.
 func checkSharedVIPLink(c *model.Cluster, report reportFunc) {
-	for _, m := range c.Machines {
-		for _, v := range m.VIPs {
-			if m.IsPerNode || v.Cloud || v.Link.SubnetContaining(v.Addr).IsValid() {
+	for _, addr := range c.VIPs {
+		var inSubnet []*model.Link
+		for _, m := range c.Machines {
+			for _, l := range m.Links {
+				if m.IsPerNode && l.SubnetContaining(addr).IsValid() {
+					inSubnet = append(inSubnet, l)
+				}
+			}
+		}
+		for _, m := range c.MachinesByVIP[addr] {
+			v := m.FindVIP(addr)
+			if m.IsPerNode || v.Cloud || v.Link.SubnetContaining(addr).IsValid() {
 				continue
 			}
-			if !slices.Contains(c.VIPs, v.Addr) {
-				continue
-			}
-			suggestion := model.Memoize(c, model.IndexKey{Kind: "links in subnet", Value: v.Addr}, func() []*model.Link { return findLinksInSubnet(c, v.Addr) })
-			if len(suggestion) > 0 && !slices.ContainsFunc(suggestion, v.Link.MayBeSameInterface) {
-				reportWrongLink(v, suggestion[0], report)
+			if len(inSubnet) > 0 && !slices.ContainsFunc(inSubnet, v.Link.MayBeSameInterface) {
+				reportWrongLink(v, inSubnet[0], report)
 			}
 		}
 	}
-}
-
-// findLinksInSubnet returns the links in per-node files that have a subnet containing addr.
-func findLinksInSubnet(c *model.Cluster, addr netip.Addr) (links []*model.Link) {
-	for _, m := range c.Machines {
-		for _, l := range m.Links {
-			if m.IsPerNode && l.SubnetContaining(addr).IsValid() {
-				links = append(links, l)
-			}
-		}
-	}
-	return links
 }
 
 // checkRepeatedAddress reports an address that is assigned to two links of the same machine.

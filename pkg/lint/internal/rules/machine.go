@@ -19,40 +19,44 @@ import (
 
 // checkKubePrism reports that KubePrism is disabled while the cluster endpoint is the VIP. Without KubePrism,
 // the kubelet connects to the endpoint and therefore depends on the VIP.
-func checkKubePrism(c *model.Cluster, m *model.Machine, report reportFunc) {
-	setByPatch := c.HasMachine("KubePrism patch", func(o *model.Machine) bool {
+func checkKubePrism(c *model.Cluster, report reportFunc) {
+	setByPatch := slices.ContainsFunc(c.Machines, func(o *model.Machine) bool {
 		return o.IsPatch && (o.Document("KubePrismConfig") != nil || o.Document("").Get("machine", "features", "kubePrism").Exists())
 	})
-	features := m.Document("").Get("machine", "features")
-	enabled := features.Get("kubePrism", "enabled")
-	_, installed := model.ParseInstallerImage(m.InstallerImage().Text())
-	predatesKubePrism := installed > 0 && installed < schema.KubePrismRelease
-	// In Talos 1.14 and later, a KubePrismConfig document enables KubePrism.
-	isWhole := m.Complete && m.Document("").Get("machine", "ca").Exists()
-	isOmitted := isWhole && !enabled.Exists() && m.Document("KubePrismConfig") == nil && !predatesKubePrism
-	isOff := enabled.EqualsBool(false) || isOmitted
-	if !isOff || setByPatch || !hasVIP(c, m.EndpointHost()) {
-		return
+	for _, m := range c.Machines {
+		features := m.Document("").Get("machine", "features")
+		enabled := features.Get("kubePrism", "enabled")
+		_, installed := model.ParseInstallerImage(m.InstallerImage().Text())
+		predatesKubePrism := installed > 0 && installed < schema.KubePrismRelease
+		// In Talos 1.14 and later, a KubePrismConfig document enables KubePrism.
+		isWhole := m.Complete && m.Document("").Get("machine", "ca").Exists()
+		isOmitted := isWhole && !enabled.Exists() && m.Document("KubePrismConfig") == nil && !predatesKubePrism
+		isOff := enabled.EqualsBool(false) || isOmitted
+		if !isOff || setByPatch || !hasVIP(c, m.EndpointHost()) {
+			continue
+		}
+		fix := "machine:\n  features:\n    kubePrism:\n      enabled: true\n      port: 7445"
+		if m.Release >= schema.KubeDocumentsRelease {
+			fix = "apiVersion: v1alpha1\nkind: KubePrismConfig\nport: 7445"
+		}
+		report(enabled.Or(features).Or(m.At), finding.Warning, fix, "KubePrism is disabled, so workers cannot reach the Kubernetes API while the VIP is down")
 	}
-	fix := "machine:\n  features:\n    kubePrism:\n      enabled: true\n      port: 7445"
-	if m.Release >= schema.KubeDocumentsRelease {
-		fix = "apiVersion: v1alpha1\nkind: KubePrismConfig\nport: 7445"
-	}
-	report(enabled.Or(features).Or(m.At), finding.Warning, fix, "KubePrism is disabled, so workers cannot reach the Kubernetes API while the VIP is down")
 }
 
 // checkEtcdConfigured reports a VIP in a configuration without etcd, such as the output of talosctl gen
 // config --skip-k8s-etcd.
-func checkEtcdConfigured(c *model.Cluster, m *model.Machine, report reportFunc) {
-	hasCluster := c.HasMachine("cluster settings", func(o *model.Machine) bool {
+func checkEtcdConfigured(c *model.Cluster, report reportFunc) {
+	hasCluster := slices.ContainsFunc(c.Machines, func(o *model.Machine) bool {
 		return o.Endpoint.Exists() || o.Document("").Get("cluster", "etcd").Exists()
 	})
-	if hasCluster || m.Role != schema.ControlPlane || !m.Document("").Get("machine", "token").Exists() {
-		return
-	}
-	for _, v := range m.VIPs {
-		if !v.Cloud {
-			reportMissingSetting(m, report, v.At, "", m.Name+" cannot acquire the VIP because the node does not run etcd")
+	for _, m := range c.Machines {
+		if hasCluster || m.Role != schema.ControlPlane || !m.Document("").Get("machine", "token").Exists() {
+			continue
+		}
+		for _, v := range m.VIPs {
+			if !v.Cloud {
+				reportMissingSetting(m, report, v.At, "", m.Name+" cannot acquire the VIP because the node does not run etcd")
+			}
 		}
 	}
 }
