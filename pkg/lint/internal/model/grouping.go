@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
 	"github.com/vipctl/vipctl/pkg/lint/internal/services"
@@ -59,10 +60,8 @@ func (inv *Inventory) GroupIntoClusters(log *finding.Log, unreadableFiles []stri
 			inv.addToCluster(c, m)
 		}
 	}
-	unread, listed, requested := listEnclosingDirectories(unreadableFiles), make(map[string]bool), make(map[netip.Addr]bool)
-	for _, host := range inv.listTalosconfigHosts() {
-		listed[host] = true
-	}
+	unread, listed := listEnclosingDirectories(unreadableFiles), text.SetOf(inv.listTalosconfigHosts())
+	requested := make(map[netip.Addr]bool)
 	for _, a := range inv.Services {
 		requested[a.Addr()] = true
 	}
@@ -249,17 +248,7 @@ func (m *Machine) isDraftOf(o *Machine) bool {
 // sharesEndpointOrVIP reports whether the endpoint host or a VIP of m is also the endpoint host or a VIP of
 // o.
 func (m *Machine) sharesEndpointOrVIP(o *Machine) bool {
-	host, other := m.Traits.host, o.Traits.host
-	hasVIP := func(m *Machine, host string) bool {
-		return slices.ContainsFunc(m.VIPs, func(v *VIP) bool { return v.Text == host })
-	}
-	if host != "" && (host == other || hasVIP(o, host)) {
-		return true
-	}
-	if other != "" && hasVIP(m, other) {
-		return true
-	}
-	return slices.ContainsFunc(m.VIPs, func(v *VIP) bool { return o.FindVIP(v.Addr) != nil })
+	return slices.ContainsFunc(m.Traits.hosts, func(host string) bool { return slices.Contains(o.Traits.hosts, host) })
 }
 
 // listEnclosingDirectories returns the EnclosingPaths of all files.
@@ -280,10 +269,7 @@ func (c *Cluster) mayIncludeFileIn(directories map[string]bool) bool {
 	if above := path.Dir(folder); above != "." {
 		folder = above
 	}
-	if folder == "." {
-		return c.Machines[0].GeneratorFile == "" && len(directories) > 0
-	}
-	return c.Machines[0].GeneratorFile == "" && directories[folder+"/"]
+	return c.Machines[0].GeneratorFile == "" && directories[strings.TrimPrefix(folder+"/", "./")]
 }
 
 // isOtherVersionOfSameConfig reports whether m and o are two versions of the same machine's configuration,

@@ -27,6 +27,7 @@ func addressKey(addr netip.Addr) IndexKey { return IndexKey{Kind: "identifier", 
 type traits struct {
 	order                  int // the position in which the machine was assigned to a cluster
 	host                   string
+	hosts                  []string // the endpoint host and the VIPs
 	addresses              []Address
 	hostname               string
 	stem                   string
@@ -54,13 +55,15 @@ func (m *Machine) cacheTraits(order int) {
 		t.ClusterKeys = append(t.ClusterKeys, IndexKey{Kind: "ID", Value: m.clusterID})
 	}
 	if t.host != "" {
-		t.ClusterKeys = append(t.ClusterKeys, hostKey(t.host))
+		t.hosts = []string{t.host}
 	}
 	for _, v := range m.VIPs {
-		t.ClusterKeys = append(t.ClusterKeys, hostKey(v.Text))
 		if v.Addr.IsValid() {
-			t.ClusterKeys = append(t.ClusterKeys, hostKey(v.Addr.String()))
+			t.hosts = append(t.hosts, v.Addr.String())
 		}
+	}
+	for _, host := range t.hosts {
+		t.ClusterKeys = append(t.ClusterKeys, hostKey(host))
 	}
 	if m.ClusterName != "" {
 		t.ClusterKeys = append(t.ClusterKeys, IndexKey{Kind: "cluster name", Value: [2]string{m.Location, m.ClusterName}})
@@ -153,22 +156,16 @@ func (index clusterIndex) add(c *Cluster, key IndexKey) {
 // clustersByDistance yields each cluster with the key once, in order of distance from location.
 func (index clusterIndex) clustersByDistance(key IndexKey, location string) iter.Seq[*Cluster] {
 	return func(yield func(*Cluster) bool) {
-		visited := ""
+		wasYielded := make(map[*Cluster]bool)
 		for directory := range EnclosingPaths(location) {
 			for _, c := range index[scopedKey{IndexKey: key, directory: directory}] {
-				wasYielded := visited != "" && isWithin(c.Location(), visited)
-				if !wasYielded && !yield(c) {
+				if !wasYielded[c] && !yield(c) {
 					return
 				}
+				wasYielded[c] = true
 			}
-			visited = directory
 		}
 	}
-}
-
-// isWithin reports whether location is in or below a directory from EnclosingPaths.
-func isWithin(location, directory string) bool {
-	return strings.HasPrefix(location, directory) || location == directory[:len(directory)-1]
 }
 
 // Lookup returns the closest clusters for each key, in the order in which the clusters were found.
@@ -191,26 +188,26 @@ func sortClusters(list []*Cluster) []*Cluster {
 	return slices.Compact(list)
 }
 
-// FindOverlappingClusters returns the earlier clusters that may share a VIP, a hostname or an address with c.
+// FindOverlappingClusters returns the earlier clusters that may share a VIP with c.
 func (inv *Inventory) FindOverlappingClusters(c *Cluster) []*Cluster {
 	var keys []IndexKey
 	for _, addr := range c.VIPs {
 		keys = append(keys, hostKey(addr.String()))
 	}
-	for _, m := range c.Machines {
-		for _, identifier := range m.Identifiers {
-			keys = append(keys, IndexKey{Kind: "identifier", Value: identifier})
-		}
-	}
 	isNotEarlier := func(o *Cluster) bool { return o.Machines[0].Traits.order >= c.Machines[0].Traits.order }
 	return LimitCandidates(slices.DeleteFunc(inv.ClusterIndex.Lookup(c.Location(), keys...), isNotEarlier))
 }
 
-// FindClustersByHost returns the clusters in which host may be a VIP or a node address.
-func (inv *Inventory) FindClustersByHost(host string) []*Cluster {
-	addr, err := netip.ParseAddr(host)
-	if err != nil {
-		return nil
+// FindClusterByHost returns the first cluster in which the host of an endpoint is a VIP or a node address, or nil.
+// For a node address, it also returns the machine.
+func (inv *Inventory) FindClusterByHost(endpoint string) (c *Cluster, isVIP bool, node *Machine) {
+	host := ExtractHost(endpoint)
+	addr, _ := netip.ParseAddr(host)
+	for _, c := range inv.ClusterIndex.Lookup("", hostKey(addr.String()), addressKey(addr)) {
+		isVIP, node := len(c.MachinesByVIP[addr]) > 0, c.FindMachineByAddress(host)
+		if isVIP || node != nil {
+			return c, isVIP, node
+		}
 	}
-	return inv.ClusterIndex.Lookup("", hostKey(addr.String()), addressKey(addr))
+	return nil, false, nil
 }

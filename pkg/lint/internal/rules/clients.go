@@ -10,27 +10,15 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// findClusterByHost returns the cluster in which host is a VIP or a node address. For a node address, it also
-// returns the machine.
-func findClusterByHost(inv *model.Inventory, host string) (c *model.Cluster, isVIP bool, node *model.Machine) {
-	for _, c := range inv.FindClustersByHost(host) {
-		isVIP, node := hasVIP(c, host), c.FindMachineByAddress(host)
-		if isVIP || node != nil {
-			return c, isVIP, node
-		}
-	}
-	return nil, false, nil
-}
-
 func checkTalosconfigs(inv *model.Inventory, report reportFunc) {
 	for _, context := range inv.Contexts {
 		endpoints := context.Get("endpoints").Items()
 		hasOther := slices.ContainsFunc(endpoints, func(at *tree.Node) bool {
-			_, isVIP, node := findClusterByHost(inv, model.ExtractHost(at.Text()))
+			_, isVIP, node := inv.FindClusterByHost(at.Text())
 			return !isVIP && (node == nil || node.Role != schema.Worker)
 		})
 		for _, at := range endpoints {
-			c, isVIP, node := findClusterByHost(inv, model.ExtractHost(at.Text()))
+			c, isVIP, node := inv.FindClusterByHost(at.Text())
 			switch {
 			case isVIP && hasOther:
 				report(at, finding.Note, "", "the VIP is unnecessary as a talosconfig endpoint because other endpoints are listed")
@@ -41,7 +29,7 @@ func checkTalosconfigs(inv *model.Inventory, report reportFunc) {
 			}
 		}
 		for _, at := range context.Get("nodes").Items() {
-			if c, isVIP, _ := findClusterByHost(inv, model.ExtractHost(at.Text())); isVIP {
+			if c, isVIP, _ := inv.FindClusterByHost(at.Text()); isVIP {
 				report(at, finding.Warning, renderEndpointList(c), "the talosconfig lists the VIP under nodes, so talosctl targets a different node after each failover")
 			}
 		}
@@ -62,7 +50,7 @@ func renderEndpointList(c *model.Cluster) string {
 func checkKubeconfigs(inv *model.Inventory, report reportFunc) {
 	for _, entry := range inv.KubeClusters {
 		at := entry.Get("cluster", "server")
-		c, isVIP, node := findClusterByHost(inv, model.ExtractHost(at.Text()))
+		c, isVIP, node := inv.FindClusterByHost(at.Text())
 		if !isVIP && node != nil && len(c.VIPs) > 0 {
 			report(at, finding.Warning, replaceHostWithVIP(c, at.Text()), "the kubeconfig points to %s instead of the VIP, so kubectl fails when that node is down", node.Name)
 		}

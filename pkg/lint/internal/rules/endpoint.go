@@ -119,8 +119,7 @@ func checkEndpointWithoutVIP(inv *model.Inventory, c *model.Cluster, report repo
 	if !addr.Is4() || c.LookupNodeName(host) != "" || c.ServiceAddresses[addr] || c.HasUnreadableFile {
 		return
 	}
-	hasHost := func(o *model.Cluster) bool { return hasVIP(o, host) || o.FindMachineByAddress(host) != nil }
-	if slices.ContainsFunc(inv.FindClustersByHost(host), hasHost) { // c may be an older copy
+	if other, _, _ := inv.FindClusterByHost(host); other != nil { // c may be an older copy
 		return
 	}
 	mayProvideEndpoint := func(m *model.Machine) bool {
