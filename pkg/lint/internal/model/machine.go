@@ -21,17 +21,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// This file models how Talos assigns addresses to a machine's links (see operator_config.go and device_config.go in
-// controllers/network), and holds the rules that depend on the model.
-
-// addressing holds the settings that affect the addresses of all links of a machine.
-type addressing struct {
-	// DefaultDHCPOffAt is the first document that disables default DHCP on all links, or nil.
-	DefaultDHCPOffAt *tree.Node
-	// HasExternalAddress is true if the kernel command line or the image's platform may assign an address.
-	HasExternalAddress bool
-}
-
 // SuggestsExternalAddress reports whether the settings include an ip= kernel argument, or the installer image of a
 // platform that assigns addresses.
 func SuggestsExternalAddress(settings ...*tree.Node) bool {
@@ -74,7 +63,6 @@ func (m *Machine) PrimaryLinks() (links []*Link) {
 // patch is also represented as a machine, with most settings unknown.
 type Machine struct {
 	Tool
-	addressing
 	Name             string // the hostname, or else the file name
 	Role             string // controlplane or worker; "" if unknown
 	IsPatch          bool   // the machine type is not set, so the rest of the configuration is in another file
@@ -88,6 +76,10 @@ type Machine struct {
 	clusterID        string // "" if unknown
 	Release          int    // minimum Talos 1.x minor version; 0 if unknown
 	Cloud            bool   // the cloud platform may assign additional addresses
+	// HasExternalAddress is true if the kernel command line or the image's platform may assign an address.
+	HasExternalAddress bool
+	// DefaultDHCPOffAt is the first document that disables default DHCP on all links, or nil.
+	DefaultDHCPOffAt *tree.Node
 
 	At          *tree.Node // start of the configuration
 	Location    string     // the directory or generator file that contains the cluster's machines
@@ -103,7 +95,7 @@ type Machine struct {
 	ToolAddresses []Address // addresses that a tool connects to; one per node that shares this configuration
 
 	Hostname, Endpoint          *tree.Node
-	Subnets                     map[string][]*tree.Node // pod and service subnets, keyed by "pods" and "services"
+	Subnets                     map[string][]*tree.Node // pod and service subnets, keyed by "pod subnet" and "service subnet"
 	EtcdSubnets, KubeletSubnets *tree.Node              // subnets from which etcd and the kubelet select an address
 	EtcdArgs                    *tree.Node
 	Sysctls                     *tree.Node
@@ -239,7 +231,7 @@ func (m *Machine) readSettings() {
 	m.Endpoint = m.Document("KubeClusterConfig").Get("endpoint").Or(cluster.Get("controlPlane", "endpoint"))
 	m.Complete = m.Role != "" && machine.Get("ca").Exists() && m.Endpoint.Exists() // Talos requires these settings, so a file without them is partial
 	m.Subnets = make(map[string][]*tree.Node)
-	for subnetKind, key := range map[string]string{"pods": "podSubnets", "services": "serviceSubnets"} {
+	for subnetKind, key := range map[string]string{"pod subnet": "podSubnets", "service subnet": "serviceSubnets"} {
 		m.Subnets[subnetKind] = m.Document("KubeNetworkConfig").Get(key).Or(cluster.Get("network", key)).Items()
 	}
 	m.KubeletSubnets = m.Document("KubeNodeConfig").Get("nodeIP", "validSubnets").Or(machine.Get("kubelet", "nodeIP", "validSubnets"))

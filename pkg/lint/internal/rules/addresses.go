@@ -13,7 +13,6 @@ import (
 
 // checkVIPAddress reports a VIP that is not a valid IP address or cannot be assigned to a host.
 func checkVIPAddress(_ *model.Machine, v *model.VIP, report reportFunc) {
-	const pointToPoint = 31 // a /31 has no network or broadcast address
 	subnet := v.Link.SubnetContaining(v.Addr)
 	prefix, _ := netip.ParsePrefix(v.Text)
 	switch {
@@ -28,10 +27,10 @@ func checkVIPAddress(_ *model.Machine, v *model.VIP, report reportFunc) {
 		report(v.At, finding.Error, "", "VIP %q is not a valid IP address", v.Text)
 	case !v.Addr.IsGlobalUnicast():
 		report(v.At, finding.Error, "", "VIP %s is not a routable unicast address", v.Addr)
-	case !subnet.IsValid() || v.Addr.Is6() || subnet.Bits() >= pointToPoint:
+	case !isReservedIn(subnet, v.Addr):
 	case v.Addr == subnet.Addr():
 		report(v.At, finding.Error, "", "VIP %s is the network address of %s", v.Addr, subnet)
-	case !subnet.Contains(v.Addr.Next()):
+	default:
 		report(v.At, finding.Error, "", "VIP %s is the broadcast address of %s", v.Addr, subnet)
 	}
 }
@@ -110,25 +109,21 @@ func checkVIPOnDHCPLink(m *model.Machine, v *model.VIP, report reportFunc) {
 
 // isInKubeletSubnets reports whether addr is in one of the kubelet's validSubnets.
 func isInKubeletSubnets(m *model.Machine, addr netip.Addr) bool {
-	return slices.ContainsFunc(m.KubeletSubnets.AsList(), func(at *tree.Node) bool {
-		subnet, err := netip.ParsePrefix(at.Text())
-		return err == nil && subnet.Contains(addr)
-	})
+	return slices.ContainsFunc(parseSubnets(m.KubeletSubnets), func(subnet netip.Prefix) bool { return subnet.Contains(addr) })
 }
 
 // checkGateways reports IPv4 gateways that are unreachable from their link. IPv6 gateways are skipped,
 // because router advertisements can make them reachable.
 func checkGateways(_ *model.Cluster, m *model.Machine, report reportFunc) {
 	for _, l := range m.Links {
-		unknown := l.HasUnknownAddress || m.HasUnreadParts || l.FindHostOnlyAddress() != nil
-		if l.DHCP || unknown {
-			continue
-		}
+		hasKnownSubnets := !l.DHCP && !l.HasUnknownAddress && !m.HasUnreadParts && l.FindHostOnlyAddress() == nil
 		for _, r := range l.Routes {
-			if subnets := strings.Join(l.SubnetsInFamily(r.Gateway), ", "); r.Gateway.Is4() && !isOnLink(l, r.Gateway) && subnets != "" {
+			subnets := strings.Join(l.SubnetsInFamily(r.Gateway), ", ")
+			if hasKnownSubnets && subnets != "" && r.Gateway.Is4() && !isOnLink(l, r.Gateway) {
 				report := redirectIfAddressMisplaced(m, l, r.Gateway, report)
 				report(r.At, finding.Error, "Choose a gateway in "+subnets+".", "gateway %s is unreachable from %s (%s)", r.Gateway, l, subnets)
 			}
+			checkDefaultRouteTarget(m, l, r, report)
 		}
 	}
 }
@@ -163,10 +158,7 @@ func checkVIPConflicts(c *model.Cluster, report reportFunc) {
 // repeats a static address, so it counts only if no link has the address.
 func findAddressAssignments(m *model.Machine, addr netip.Addr) (list []model.Address) {
 	isOther := func(a model.Address) bool { return a.Addr() != addr }
-	for _, l := range m.Links {
-		list = append(list, l.Addresses...)
-	}
-	if list = slices.DeleteFunc(list, isOther); len(list) > 0 {
+	if list = slices.DeleteFunc(m.StaticAddresses(), isOther); len(list) > 0 {
 		return list
 	}
 	return slices.DeleteFunc(slices.Clone(m.ToolAddresses), isOther)
@@ -215,49 +207,46 @@ func checkPrefixLength(_ *model.Cluster, m *model.Machine, report reportFunc) {
 }
 
 // defaultSubnets holds the default pod and service subnets of Talos.
-var defaultSubnets = map[string]netip.Prefix{"pods": netip.MustParsePrefix("10.244.0.0/16"), "services": netip.MustParsePrefix("10.96.0.0/12")}
-
-// subnetNames maps each key of defaultSubnets to its display name.
-var subnetNames = map[string]string{"pods": "pod subnet", "services": "service subnet"}
+var defaultSubnets = map[string]netip.Prefix{"pod subnet": netip.MustParsePrefix("10.244.0.0/16"), "service subnet": netip.MustParsePrefix("10.96.0.0/12")}
 
 // findKubernetesSubnet returns the pod or service subnet that contains addr, and the subnet's display name.
 func findKubernetesSubnet(c *model.Cluster, m *model.Machine, addr netip.Addr) (subnet netip.Prefix, subnetName string) {
-	for _, subnetName := range []string{"pods", "services"} {
+	for _, subnetName := range []string{"pod subnet", "service subnet"} {
 		configured := m.Subnets[subnetName]
 		if len(configured) == 0 {
 			configured = c.Subnets[subnetName]
 		}
 		for _, at := range configured {
 			if subnet, err := netip.ParsePrefix(at.Text()); err == nil && subnet.Contains(addr) {
-				return subnet, subnetNames[subnetName]
+				return subnet, subnetName
 			}
 		}
 		if usual := defaultSubnets[subnetName]; len(configured) == 0 && !m.IsPatch && usual.Contains(addr) {
-			return usual, "default " + subnetNames[subnetName]
+			return usual, "default " + subnetName
 		}
 	}
 	return netip.Prefix{}, ""
 }
 
-// findShadowedPodSubnet returns a service subnet that contains an entire pod subnet, together with that pod
-// subnet. at is nil if there is no such pair. Kubernetes tolerates a service subnet that covers only part of
-// the pod subnet.
-func findShadowedPodSubnet(c *model.Cluster, m *model.Machine) (at *tree.Node, pods netip.Prefix) {
-	for _, at := range m.Subnets["services"] {
-		for _, other := range slices.Concat(m.Subnets["pods"], c.Subnets["pods"]) {
-			services, _ := netip.ParsePrefix(at.Text())
+// checkServiceSubnets reports a service subnet that contains an entire pod subnet. Kubernetes tolerates a service
+// subnet that covers only part of the pod subnet.
+func checkServiceSubnets(c *model.Cluster, m *model.Machine, report reportFunc) {
+	for _, at := range m.Subnets["service subnet"] {
+		services, _ := netip.ParsePrefix(at.Text())
+		for _, other := range slices.Concat(m.Subnets["pod subnet"], c.Subnets["pod subnet"]) {
 			if pods, _ := netip.ParsePrefix(other.Text()); services.Overlaps(pods) && services.Bits() <= pods.Bits() {
-				return at, pods
+				report(at, finding.Error, "Choose a service subnet that does not overlap the pod subnet.",
+					"the service subnet contains the pod subnet %s, so traffic can be misrouted", pods)
+				return
 			}
 		}
 	}
-	return nil, netip.Prefix{}
 }
 
 // checkKubernetesSubnets reports pod and service subnets that overlap each other or the node network. One such subnet
 // usually contains the addresses of all machines, so only the first address in it is reported.
 func checkKubernetesSubnets(c *model.Cluster, report reportFunc) {
-	reported := make(map[subnetOverlap]bool)
+	reported := make(map[netip.Prefix]finding.Severity)
 	for _, m := range c.Machines {
 		checkMachineKubernetesSubnets(c, m, reported, report)
 	}
@@ -270,40 +259,31 @@ func checkKubernetesSubnets(c *model.Cluster, report reportFunc) {
 
 // checkSubnetsWithinLink reports a pod or service subnet that takes up a part of a link's IPv4 subnet. It skips default
 // subnets, and subnets that already have a finding.
-func checkSubnetsWithinLink(c *model.Cluster, l *model.Link, reported map[subnetOverlap]bool, report reportFunc) {
-	for _, kind := range []string{"pods", "services"} {
+func checkSubnetsWithinLink(c *model.Cluster, l *model.Link, reported map[netip.Prefix]finding.Severity, report reportFunc) {
+	for _, kind := range []string{"pod subnet", "service subnet"} {
 		for _, at := range model.LimitCandidates(c.Subnets[kind]) {
 			subnet, _ := netip.ParsePrefix(at.Text())
-			network, overlap := l.SubnetContaining(subnet.Addr()), subnetOverlap{subnet: subnet, severity: finding.Warning}
-			isReported := reported[overlap] || reported[subnetOverlap{subnet: subnet, severity: finding.Error}]
-			if isReported || subnet == defaultSubnets[kind] || !network.Addr().Is4() {
+			network := l.SubnetContaining(subnet.Addr())
+			if reported[subnet] != "" || subnet == defaultSubnets[kind] || !network.Addr().Is4() {
 				continue
 			}
-			reported[overlap] = true
-			report(at, finding.Warning, "Choose a "+subnetNames[kind]+" that does not overlap the node network.",
-				"the %s %s overlaps the node subnet %s, so nodes cannot reach other hosts in that range", subnetNames[kind], subnet, network)
+			reported[subnet] = finding.Warning
+			report(at, finding.Warning, "Choose a "+kind+" that does not overlap the node network.",
+				"the %s %s overlaps the node subnet %s, so nodes cannot reach other hosts in that range", kind, subnet, network)
 		}
 	}
 }
 
-// subnetOverlap is a pod or service subnet that contains a VIP or a node address.
-type subnetOverlap struct {
-	subnet   netip.Prefix
-	severity finding.Severity
-}
-
-func checkMachineKubernetesSubnets(c *model.Cluster, m *model.Machine, reported map[subnetOverlap]bool, report reportFunc) {
-	if at, pods := findShadowedPodSubnet(c, m); at != nil {
-		report(at, finding.Error, "Choose a service subnet that does not overlap the pod subnet.", "the service subnet contains the pod subnet %s, so traffic can be misrouted", pods)
-	}
+func checkMachineKubernetesSubnets(c *model.Cluster, m *model.Machine, reported map[netip.Prefix]finding.Severity, report reportFunc) {
+	checkServiceSubnets(c, m, report)
 	check := func(addr netip.Addr, at *tree.Node, format string) {
 		subnet, subnetName := findKubernetesSubnet(c, m, addr)
 		severity := finding.Error
 		if strings.HasPrefix(subnetName, "default ") && !m.Complete { // another file may override the default subnet
 			severity = finding.Warning
 		}
-		if overlap := (subnetOverlap{subnet: subnet, severity: severity}); subnetName != "" && !reported[overlap] {
-			reported[overlap] = true
+		if subnetName != "" && reported[subnet] != severity && reported[subnet] != finding.Error {
+			reported[subnet] = severity
 			report(at, severity, "Choose pod and service subnets that do not overlap the node network.", format, addr, subnetName, subnet)
 		}
 	}
@@ -316,7 +296,7 @@ func checkMachineKubernetesSubnets(c *model.Cluster, m *model.Machine, reported 
 			subnet, subnetName := findKubernetesSubnet(c, m, a.Addr())
 			if slices.Contains(primary, l) {
 				check(a.Addr(), a.At, "node address %s is inside the %s %s, so etcd and the kubelet will not use it")
-			} else if subnetName == subnetNames["pods"] {
+			} else if subnetName == "pod subnet" {
 				report(a.At, finding.Warning, "Choose a pod subnet that does not overlap the node's networks.", "node address %s is inside the pod subnet %s, so traffic can be misrouted", a.Addr(), subnet)
 			}
 		}

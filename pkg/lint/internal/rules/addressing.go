@@ -11,30 +11,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// addressSource identifies where a link gets its IPv4 address.
-type addressSource int
-
-const (
-	noAddress addressSource = iota
-	staticAddress
-	dhcpAddress     // explicit or default DHCP
-	externalAddress // the platform or the kernel command line
-	unknownAddress  // a variable, or a part of the configuration that could not be read
-)
-
-// addressSourceOf returns the source of a link's IPv4 address, assuming that the link exists.
-func addressSourceOf(m *model.Machine, l *model.Link) addressSource {
-	switch {
-	case len(l.SubnetsInFamily(netip.IPv4Unspecified())) > 0:
-		return staticAddress
-	case l.HasDHCP():
-		return dhcpAddress
-	case m.Cloud || m.HasExternalAddress:
-		return externalAddress
-	case l.HasUnknownSubnets() || m.HasUnreadParts:
-		return unknownAddress
-	}
-	return noAddress
+// mayHaveUnlistedAddress reports whether the platform, a kernel argument or an unread part may assign an address.
+func mayHaveUnlistedAddress(m *model.Machine) bool {
+	return m.Cloud || m.HasExternalAddress || m.HasUnreadParts
 }
 
 // hasAddressedExternalLink reports whether a link that can reach a network has an address of either family.
@@ -65,7 +44,8 @@ func findDefaultDHCPOverride(m *model.Machine) *tree.Node {
 // autoconfigure an IPv6 address.
 func vipLinkLacksAddress(m *model.Machine, v *model.VIP) bool {
 	isIPv4OrUnknown := v.Addr.Is4() || tree.ContainsPlaceholder(v.Text)
-	return isIPv4OrUnknown && !v.Cloud && addressSourceOf(m, v.Link) == noAddress
+	hasAddress := len(v.Link.SubnetsInFamily(netip.IPv4Unspecified())) > 0 || v.Link.HasDHCP() || v.Link.HasUnknownSubnets()
+	return isIPv4OrUnknown && !v.Cloud && !hasAddress && !mayHaveUnlistedAddress(m)
 }
 
 // checkVIPLinkHasAddress reports a VIP on a link that has neither a static IPv4 address nor DHCP.
@@ -109,7 +89,7 @@ func checkMachinesHaveAddresses(c *model.Cluster, report reportFunc) {
 
 func checkAnyLinkHasAddress(m *model.Machine, report reportFunc) {
 	at := findDefaultDHCPOverride(m)
-	if at == nil || hasAddressedExternalLink(m) || addressSourceOf(m, &model.Link{}) != noAddress {
+	if at == nil || hasAddressedExternalLink(m) || mayHaveUnlistedAddress(m) {
 		return
 	}
 	if slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return vipLinkLacksAddress(m, v) }) { // checkVIPLinkHasAddress reports the same cause
@@ -193,7 +173,7 @@ func dependsOnAlias(m *model.Machine, alias string) bool {
 // checkStaticAddresses reports a static address that a host cannot use, or that differs from the address in the same
 // subnet at which a tool expects the machine.
 func checkStaticAddresses(m *model.Machine, report reportFunc) {
-	mayHaveMore := addressSourceOf(m, &model.Link{}) != noAddress || m.HasUnknownAddress() || slices.ContainsFunc(m.Links, (*model.Link).HasDHCP)
+	mayHaveMore := mayHaveUnlistedAddress(m) || m.HasUnknownAddress() || slices.ContainsFunc(m.Links, (*model.Link).HasDHCP)
 	isExpectedElsewhere := len(m.ToolAddresses) == 1 && !mayHaveMore && !model.HaveCommonAddress(m.StaticAddresses(), m.ToolAddresses)
 	for _, l := range m.Links {
 		for _, a := range l.Addresses {

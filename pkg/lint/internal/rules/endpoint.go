@@ -123,7 +123,7 @@ func checkEndpointWithoutVIP(inv *model.Inventory, c *model.Cluster, report repo
 		return
 	}
 	mayProvideEndpoint := func(m *model.Machine) bool {
-		hasUnknownAddress := len(m.KnownAddresses()) == 0 || slices.ContainsFunc(m.Links, func(l *model.Link) bool { return l.HasUnknownAddress })
+		hasUnknownAddress := len(m.KnownAddresses()) == 0 || m.HasUnknownAddress()
 		return len(m.VIPs) > 0 || m.HasUnreadParts || m.Cloud || (m.Role == schema.ControlPlane && hasUnknownAddress) || mentionsLoadBalancer(m)
 	}
 	if slices.ContainsFunc(c.Machines, mayProvideEndpoint) {

@@ -10,65 +10,46 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// misplacedAddress is a node address that contradicts at least two other settings, which agree with each other. The
-// address is then the cause of all the contradictions.
-type misplacedAddress struct {
-	model.Address
-	expected netip.Prefix // the subnet on which the other settings agree
-	evidence []string     // those settings
+// redirectIfAddressMisplaced returns the function with which a rule reports that outside is not in a subnet of the
+// link. If at least two settings agree on the subnet of outside, the link's only IPv4 address is the cause, and the
+// function reports that address instead.
+func redirectIfAddressMisplaced(m *model.Machine, l *model.Link, outside netip.Addr, report reportFunc) reportFunc {
+	addresses := l.IPv4Addresses()
+	if len(addresses) != 1 || !outside.Is4() || l.HasDHCP() || l.HasUnknownSubnets() {
+		return report
+	}
+	own := addresses[0]
+	evidence := listSettingsInSubnet(m, l, netip.PrefixFrom(outside, min(own.Bits(), usualBits)))
+	if evidence == nil {
+		return report
+	}
+	for _, subnet := range slices.Concat(parseSubnets(m.EtcdSubnets), parseSubnets(m.KubeletSubnets)) {
+		if subnet.Overlaps(netip.PrefixFrom(outside, usualBits)) && !subnet.Contains(own.Addr()) {
+			evidence = text.AppendUnique(evidence, "the allowed subnet "+subnet.String())
+		}
+	}
+	if len(evidence) < 2 {
+		return report
+	}
+	return func(_ *tree.Node, severity finding.Severity, _, _ string, _ ...any) {
+		report(own.At, severity, "Correct the address or its prefix length.", "node address %s is not in the same subnet as %s", own.Prefix, text.List(evidence))
+	}
 }
 
-// findMisplacedAddress returns the link's only IPv4 address if the address is misplaced, and nil otherwise.
-func findMisplacedAddress(m *model.Machine, l *model.Link) *misplacedAddress {
-	own := l.IPv4Addresses()
-	if len(own) != 1 || l.HasDHCP() || l.HasUnknownSubnets() {
-		return nil
-	}
-	found := &misplacedAddress{Address: own[0]}
-	consider := func(name string, addr netip.Addr) {
-		if !addr.Is4() || isOnLink(l, addr) {
-			return
-		}
-		if !found.expected.IsValid() {
-			found.expected = netip.PrefixFrom(addr, min(found.Bits(), usualBits)).Masked()
-		}
-		if found.expected.Contains(addr) {
-			found.evidence = text.AppendUnique(found.evidence, name+" "+addr.String())
+// listSettingsInSubnet describes the VIPs and gateways of a link that are in the subnet but unreachable from the link.
+func listSettingsInSubnet(m *model.Machine, l *model.Link, subnet netip.Prefix) (settings []string) {
+	add := func(name string, addr netip.Addr) {
+		if subnet.Contains(addr) && !isOnLink(l, addr) {
+			settings = text.AppendUnique(settings, name+" "+addr.String())
 		}
 	}
 	for _, v := range m.VIPs {
 		if v.Link == l && !v.Cloud && findOtherLinkInSubnet(m, v) == nil {
-			consider("VIP", v.Addr)
+			add("VIP", v.Addr)
 		}
 	}
 	for _, r := range l.Routes {
-		consider("gateway", r.Gateway)
+		add("gateway", r.Gateway)
 	}
-	for _, at := range slices.Concat(m.EtcdSubnets.AsList(), m.KubeletSubnets.AsList()) {
-		subnet, _ := netip.ParsePrefix(at.Text())
-		if subnet.Overlaps(found.expected) && !subnet.Contains(found.Addr()) {
-			found.evidence = text.AppendUnique(found.evidence, "the allowed subnet "+subnet.String())
-		}
-	}
-	if len(found.evidence) < 2 {
-		return nil
-	}
-	return found
-}
-
-// redirectIfAddressMisplaced returns the function with which a rule reports that addr is outside the subnets of a link. If the link's
-// own address is the cause, the function reports that address instead.
-func redirectIfAddressMisplaced(m *model.Machine, l *model.Link, addr netip.Addr, report reportFunc) reportFunc {
-	found := findMisplacedAddress(m, l)
-	if found == nil || !found.expected.Contains(addr) {
-		return report
-	}
-	return found.redirectFindings(report)
-}
-
-// redirectFindings returns a reportFunc that replaces any finding with a finding at the misplaced address.
-func (a *misplacedAddress) redirectFindings(report reportFunc) reportFunc {
-	return func(_ *tree.Node, severity finding.Severity, _, _ string, _ ...any) {
-		report(a.At, severity, "Correct the address or its prefix length.", "node address %s is not in the same subnet as %s", a.Prefix, text.List(a.evidence))
-	}
+	return settings
 }

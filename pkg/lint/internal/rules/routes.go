@@ -11,15 +11,7 @@ import (
 // isDefaultRoute reports whether the route is an IPv4 default route. A route without a destination is a default route.
 func isDefaultRoute(r model.Route) bool { return r.Gateway.Is4() && r.Network.Bits() <= 0 }
 
-// checkDefaultRoutes reports default routes that lead nowhere.
-func checkDefaultRoutes(_ *model.Cluster, m *model.Machine, report reportFunc) {
-	for _, l := range m.Links {
-		for _, r := range l.Routes {
-			checkDefaultRouteTarget(m, l, r, report)
-		}
-	}
-}
-
+// checkDefaultRouteTarget reports a default route that leads nowhere.
 func checkDefaultRouteTarget(m *model.Machine, l *model.Link, r model.Route, report reportFunc) {
 	const narrowestSplit = 8 // VPNs split the default route into wider routes, such as 0.0.0.0/1
 	isOwn := slices.ContainsFunc(l.Addresses, func(a model.Address) bool { return a.Addr() == r.Gateway })

@@ -44,8 +44,11 @@ type Rule struct {
 	ID string
 	// Title is a statement that is true when the rule has no findings.
 	Title string
-	check func(*model.Inventory, reportFunc)
+	check checkFunc
 }
+
+// checkFunc evaluates a rule, or a part of a rule.
+type checkFunc func(*model.Inventory, reportFunc)
 
 // reportFunc records a finding of the current rule. fix is the suggested correction, or "". message is a
 // format string for values.
@@ -66,7 +69,7 @@ var All = []Rule{
 	{"vip-taken", "the VIP does not conflict with another address", combineChecks(forEachCluster(checkVIPConflicts), checkServiceConflicts, checkCrossClusterConflicts)},
 	{"vip-cluster-network", "the VIP and node addresses are outside the pod and service subnets", forEachCluster(checkKubernetesSubnets)},
 	{"address-prefix", "every address has a prefix length", forEachMachine(checkPrefixLength)},
-	{"gateway-unreachable", "every gateway is reachable from its interface", combineChecks(forEachMachine(checkGateways), forEachMachine(checkDefaultRoutes))},
+	{"gateway-unreachable", "every gateway is reachable from its interface", forEachMachine(checkGateways)},
 
 	{"vip-alike", "all control plane nodes have the same VIPs", combineChecks(forEachCluster(checkVIPsMatch), checkLoneVIPs)},
 	{"vip-links-alike", "the VIP uses the same interface on all nodes", combineChecks(forEachCluster(checkVIPVLANs), forEachCluster(checkVIPLinksMatch))},
@@ -94,7 +97,7 @@ var All = []Rule{
 }
 
 // combineChecks returns a check that runs the given checks in order.
-func combineChecks(checks ...func(*model.Inventory, reportFunc)) func(*model.Inventory, reportFunc) {
+func combineChecks(checks ...checkFunc) checkFunc {
 	return func(inv *model.Inventory, report reportFunc) {
 		for _, check := range checks {
 			check(inv, report)
@@ -102,7 +105,7 @@ func combineChecks(checks ...func(*model.Inventory, reportFunc)) func(*model.Inv
 	}
 }
 
-func forEachCluster(check func(*model.Cluster, reportFunc)) func(*model.Inventory, reportFunc) {
+func forEachCluster(check func(*model.Cluster, reportFunc)) checkFunc {
 	return func(inv *model.Inventory, report reportFunc) {
 		for _, c := range inv.Clusters {
 			check(c, report)
@@ -110,7 +113,7 @@ func forEachCluster(check func(*model.Cluster, reportFunc)) func(*model.Inventor
 	}
 }
 
-func forEachMachine(check func(*model.Cluster, *model.Machine, reportFunc)) func(*model.Inventory, reportFunc) {
+func forEachMachine(check func(*model.Cluster, *model.Machine, reportFunc)) checkFunc {
 	return forEachCluster(func(c *model.Cluster, report reportFunc) {
 		for _, m := range c.Machines {
 			check(c, m, report)
@@ -118,7 +121,7 @@ func forEachMachine(check func(*model.Cluster, *model.Machine, reportFunc)) func
 	})
 }
 
-func forEachVIP(check func(*model.Machine, *model.VIP, reportFunc)) func(*model.Inventory, reportFunc) {
+func forEachVIP(check func(*model.Machine, *model.VIP, reportFunc)) checkFunc {
 	return forEachMachine(func(_ *model.Cluster, m *model.Machine, report reportFunc) {
 		for _, v := range m.VIPs {
 			check(m, v, report)

@@ -86,9 +86,7 @@ func (n nodeNetwork) checkSubnetList(c *model.Cluster, m *model.Machine, compone
 	case n.hasUnknownAddress || slices.ContainsFunc(subnets, n.hasAddressIn):
 	case n.isStatic() && !m.HasUnreadParts && !slices.ContainsFunc(subnets, mayBeAutoconfigured):
 		for _, l := range m.Links {
-			if misplaced := findMisplacedAddress(m, l); misplaced != nil {
-				report = misplaced.redirectFindings(report)
-			}
+			report = redirectIfAddressMisplaced(m, l, subnets[0].Addr(), report)
 		}
 		report(list, finding.Error, fix, "%s has no address in these subnets, so %s will not start", m.Name, component)
 	case n.isStatic() || n.contradicts(c, subnets):
