@@ -39,6 +39,7 @@ func run(talos string, inputs, patches []File, read func(name string) ([]byte, e
 	checked, skipped := files.Summarize()
 	findings := finding.Sort(log.Findings, log.Rejections, checked)
 	demoteUnusedFiles(findings, unused)
+	findings = finding.Sort(findings, nil, checked) // moves the new notes to the end
 	result := newResult(findings, superseded)
 	result.Judged = checked
 	for _, file := range skipped {
@@ -81,10 +82,6 @@ func demoteUnusedFiles(findings []finding.Finding, unused map[string]string) {
 			findings[i].What += text.Printable(" (" + path.Base(generator) + " does not reference this file)")
 		}
 	}
-	slices.SortStableFunc(findings, func(a, b finding.Finding) int {
-		rank := map[finding.Severity]int{finding.Note: 1}
-		return rank[a.Severity] - rank[b.Severity]
-	})
 }
 
 // checkNextRelease adds a note to each generator file that has keys that the next Talos release rejects, if that

@@ -97,11 +97,7 @@ func (n *Node) EmptyCopy() *Node {
 }
 
 // WithoutEntry returns a copy of a mapping without the entry at the given index.
-func (n *Node) WithoutEntry(at int) *Node {
-	rest := n.EmptyCopy()
-	rest.Keys, rest.Children = slices.Concat(n.Keys[:at], n.Keys[at+1:]), slices.Concat(n.Children[:at], n.Children[at+1:])
-	return rest
-}
+func (n *Node) WithoutEntry(at int) *Node { return n.WithChild(at, nil) }
 
 // Index returns the index of a key in a mapping, or -1.
 func (n *Node) Index(key string) int {

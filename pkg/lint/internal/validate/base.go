@@ -2,7 +2,6 @@ package validate
 
 import (
 	"encoding/base64"
-	"slices"
 
 	"go.yaml.in/yaml/v4"
 
@@ -16,19 +15,6 @@ import (
 func minimalBaseConfig(role string) []*tree.Node {
 	d := build.LoadBaseConfig(role, schema.OldestRelease).LegacyDocument()
 	return []*tree.Node{d.WithValueAt([]string{"machine", "features"}, d, nil, true)}
-}
-
-// mergeIntoBase applies documents to a base configuration as a strategic merge patch.
-func mergeIntoBase(base, documents []*tree.Node) []*tree.Node {
-	merged := slices.Clone(base)
-	for _, d := range documents {
-		if i := slices.IndexFunc(base, d.HasSameKindAndName); i >= 0 {
-			merged[i] = tree.Merge("", merged[i], d, func(*tree.Node) {})
-		} else {
-			merged = append(merged, d)
-		}
-	}
-	return merged
 }
 
 // secretStandIn represents every secret in a base configuration. Certificates and keys have it in Base64.
@@ -47,20 +33,9 @@ func withBaseSecretsAndEndpoint(n, base *tree.Node) *tree.Node {
 		return n
 	}
 	for key, baseValue := range base.Pairs() {
-		i, value := n.Index(key.Value), n.Get(key.Value)
-		filled := withBaseSecretsAndEndpoint(value, baseValue)
-		switch {
-		case filled == value:
-		case i >= 0:
-			n = n.WithChild(i, filled)
-		default:
-			extended := base.EmptyCopy()
-			if n.Exists() {
-				extended = n.EmptyCopy()
-				extended.AppendAll(n)
-			}
-			extended.Append(key, filled)
-			n = extended
+		value := n.Get(key.Value)
+		if filled := withBaseSecretsAndEndpoint(value, baseValue); filled != value {
+			n = n.WithValueAt([]string{key.Value}, key, filled, true)
 		}
 	}
 	return n

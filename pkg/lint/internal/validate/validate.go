@@ -77,7 +77,8 @@ func (v *validator) validate() {
 // validatePatch validates settings whose base configuration is unknown. An error must hold for every base.
 func (v *validator) validatePatch(own []*tree.Node) {
 	isReported := make(map[string]bool)
-	for _, d := range v.diagnose(mergeIntoBase(minimalBaseConfig(v.role()), own)) {
+	merged := build.ApplyPatchesSilently(minimalBaseConfig(v.role()), []*build.Patch{build.NewPatch(v.m.At, own...)})
+	for _, d := range v.diagnose(merged) {
 		isReported[d.message] = true
 		switch {
 		case v.m.HasOmittedBlocks && d.valueMentionIndex(d.message) < 0 && (d.document == nil || isLegacyDocument(d.document)):
@@ -270,7 +271,7 @@ func (v *validator) suggestFix(d diagnosis) string {
 			return v.m.RenderHostnameDocument()
 		}
 	case d.parentKey == "endpoint" && d.value.Equal(v.m.Endpoint) && len(v.m.VIPs) > 0 && v.m.VIPs[0].Addr.IsValid():
-		candidate = "https://" + netip.AddrPortFrom(v.m.VIPs[0].Addr, 6443).String()
+		candidate = model.HTTPSURL(v.m.VIPs[0].Addr.String(), "6443")
 	case err == nil && prefix != prefix.Masked():
 		candidate = prefix.Addr().String()
 	}
