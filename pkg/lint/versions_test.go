@@ -177,7 +177,7 @@ func TestEmbeddedDataMatchesTalos(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			documents := build.LoadBaseConfig(kind.String(), release).Documents
+			documents := build.LoadBaseConfig(kind.String(), release)
 			if got, want := listKeyPaths("", documents), listKeyPaths("", written); !slices.Equal(got, want) {
 				t.Errorf("Talos 1.%d, %s: got\n%s\nwant\n%s", release, kind, strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}

@@ -1,71 +1,41 @@
 package build
 
 import (
+	"cmp"
 	"fmt"
-	"sync"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/input"
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// BaseConfig is a configuration that talosctl generates, without any patches. Base configurations are shared and must
-// not be modified. Their nodes have no file name.
-type BaseConfig struct{ Documents []*tree.Node }
-
-// baseConfigs caches each base configuration by role and release.
-var baseConfigs sync.Map
-
-// LoadBaseConfig returns the base configuration for a Talos 1.x minor version, or for the closest known version. Any
-// role other than worker selects the control plane.
-func LoadBaseConfig(role string, release int) *BaseConfig {
-	type key struct {
-		role    string
-		release int
-	}
+// LoadBaseConfig returns the documents that talosctl generates for a Talos 1.x minor version, or for the closest known
+// version. Any role other than worker selects the control plane. The v1alpha1 document comes first, and the nodes have
+// no file name.
+func LoadBaseConfig(role string, release int) []*tree.Node {
 	if role != schema.Worker {
 		role = schema.ControlPlane
 	}
 	release = min(max(release, schema.OldestRelease), schema.LatestRelease())
-	if cached, ok := baseConfigs.Load(key{role, release}); ok {
-		return cached.(*BaseConfig) //nolint:forcetypeassert // the map holds no other type
-	}
 	var data []byte
-	for r := release; data == nil; r-- { // each file also covers later releases, up to the next file
-		data, _ = schema.Data.ReadFile(fmt.Sprintf("talos/%s-1.%d.yaml", role, r))
+	for ; data == nil; release-- { // each file also covers later releases, up to the next file
+		data, _ = schema.Data.ReadFile(fmt.Sprintf("talos/%s-1.%d.yaml", role, release))
 	}
-	base := &BaseConfig{}
-	base.Documents, _ = input.Parse("", data)
-	baseConfigs.Store(key{role, release}, base)
-	return base
+	documents, _ := input.Parse("", data)
+	return documents
 }
-
-// LegacyDocument returns the v1alpha1 document, which talosctl writes first.
-func (b *BaseConfig) LegacyDocument() *tree.Node { return b.Documents[0] }
 
 // generateDefaultConfig returns the unpatched configuration that talosctl generates for a machine. The generated
 // values get the position of at.
 func generateDefaultConfig(at *tree.Node, version, kind string, endpoint *tree.Node) (documents []*tree.Node) {
-	var instantiate func(n *tree.Node) *tree.Node
-	instantiate = func(n *tree.Node) *tree.Node {
-		clone := *n
-		clone.Position, clone.Keys, clone.Children = at.Position, nil, nil
-		switch {
-		case n.Value == PlaceholderEndpoint && endpoint != nil:
-			return endpoint
-		case n.Value == PlaceholderEndpoint:
-			clone.Tag, clone.Value = "!!null", ""
+	documents = LoadBaseConfig(kind, schema.ParseMinorVersion(version))
+	for _, d := range documents {
+		d.Walk(func(n *tree.Node) { n.Position = at.Position })
+		for _, n := range d.Scalars() {
+			if n.Value == PlaceholderEndpoint {
+				*n = *cmp.Or(endpoint, &tree.Node{Position: at.Position, Kind: n.Kind, Tag: "!!null"})
+			}
 		}
-		for _, key := range n.Keys {
-			clone.Keys = append(clone.Keys, instantiate(key))
-		}
-		for _, child := range n.Children {
-			clone.Children = append(clone.Children, instantiate(child))
-		}
-		return &clone
-	}
-	for _, d := range LoadBaseConfig(kind, schema.ParseMinorVersion(version)).Documents {
-		documents = append(documents, instantiate(d))
 	}
 	documents[0].Get("machine", "type").Value = kind
 	if schema.ParseMinorVersion(version) < schema.MultiDocumentRelease {

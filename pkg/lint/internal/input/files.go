@@ -130,17 +130,15 @@ func (files *Files) FindOriginalGeneratorFile(s *Source, patchName string) *Sour
 		return s.FirstDocument().Get("clusterName").Or(s.FirstDocument().Get("name")).Text()
 	}
 	name := clusterName(s)
-	i := slices.IndexFunc(files.Sources, func(other *Source) bool {
-		if other == s || name == "" || clusterName(other) != name {
-			return false
+	for _, other := range files.Sources {
+		if name == "" || clusterName(other) != name {
+			continue
 		}
-		_, err := files.OpenReferencedFile(path.Join(path.Dir(other.Name), patchName))
-		return err == nil
-	})
-	if i < 0 {
-		return nil
+		if _, err := files.OpenReferencedFile(path.Join(path.Dir(other.Name), patchName)); err == nil {
+			return other
+		}
 	}
-	return files.Sources[i]
+	return nil
 }
 
 var (

@@ -20,9 +20,6 @@ func (files *Files) RenderForRole(s *Source, role string) *Source {
 	if !s.IsMasked {
 		return s
 	}
-	if rendering := s.renderings[role]; rendering != nil {
-		return rendering
-	}
 	data := roleBlockPattern().ReplaceAllFunc(s.Data, func(block []byte) []byte {
 		branches := roleBlockPattern().FindSubmatch(block)
 		blank := func(branch []byte) []byte { return bytes.Repeat([]byte("\n"), bytes.Count(branch, []byte("\n"))) }
@@ -36,9 +33,6 @@ func (files *Files) RenderForRole(s *Source, role string) *Source {
 		return s
 	}
 	files.ReserveMemoryForSource(rendering)
-	if s.renderings == nil {
-		s.renderings = make(map[string]*Source)
-	}
-	s.renderings[role], s.PartialReason = rendering, rendering.PartialReason
+	s.PartialReason = rendering.PartialReason
 	return rendering
 }

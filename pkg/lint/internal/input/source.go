@@ -23,7 +23,6 @@ type Source struct {
 	IsMasked   bool   // the file is a template, and Documents holds what remains after masking
 	// PartialReason is why parts of the file are skipped, in the form of Skipped.Why.
 	PartialReason string
-	renderings    map[string]*Source // see RenderForRole
 }
 
 // FirstDocument returns the first document, or nil if the file is empty.

@@ -13,7 +13,7 @@ import (
 // minimalBaseConfig returns a valid configuration that conflicts with no patch. It has the oldest layout and omits the
 // features, which later releases move to other documents.
 func minimalBaseConfig(role string) []*tree.Node {
-	d := build.LoadBaseConfig(role, schema.OldestRelease).LegacyDocument()
+	d := build.LoadBaseConfig(role, schema.OldestRelease)[0]
 	return []*tree.Node{d.WithValueAt([]string{"machine", "features"}, d, nil, true)}
 }
 

@@ -7,7 +7,6 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/pkg/lint/internal/build"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
@@ -31,7 +30,7 @@ type cause struct {
 
 // causeSearch finds the causes of the violations in one configuration.
 type causeSearch struct {
-	base      *build.BaseConfig
+	base      []*tree.Node
 	mode      runtimeMode
 	usedBytes int
 	message   string // the current message
@@ -52,7 +51,7 @@ func (s *causeSearch) findCauses(v violation, documents []*tree.Node, all verdic
 	list := tree.Sequence(documents[0], documents...)
 	for i, d := range documents {
 		c := cause{value: d, replace: func(n *tree.Node) []*tree.Node { return list.WithChild(i, n).Children }}
-		base := model.Find(s.base.Documents, d.HasSameKindAndName)
+		base := model.Find(s.base, d.HasSameKindAndName)
 		if v.document != nil || s.isResolvedIn(c.replace(base)) {
 			causes = append(causes, s.findSmallestCauses(c, base)...)
 		}

@@ -121,7 +121,7 @@ func (v *validator) validateWithGeneratedBase(s *input.Source, isReported map[st
 	if v.m.HasJSONPatch { // later releases generate several documents, to which a JSON patch does not apply
 		severity, release = finding.Warning, min(release, schema.MultiDocumentRelease-1)
 	}
-	patched := build.ApplyPatchesSilently(build.LoadBaseConfig(v.role(), release).Documents, patches)
+	patched := build.ApplyPatchesSilently(build.LoadBaseConfig(v.role(), release), patches)
 	for _, d := range v.diagnose(patched) {
 		if !isReported[d.message] {
 			v.report(d, severity, fmt.Sprintf(" (if the patch is applied to a configuration generated for Talos 1.%d)", release))
@@ -153,9 +153,14 @@ func selectLoadable(documents []*tree.Node) []*tree.Node {
 func (v *validator) diagnose(documents []*tree.Node) (list []diagnosis) {
 	documents = v.prepareValidation(documents)
 	result := runTalosValidation(documents, v.search.mode)
+	if len(result.violations) == 0 {
+		return nil
+	}
+	// The linked Talos module reports some errors in the base configuration of a later release.
+	unpatched := runTalosValidation(selectLoadable(v.search.base), runtimeMode{requiresInstall: true})
 	isDone := make(map[violation]bool)
 	for _, found := range result.violations {
-		if isDone[found] || len(isDone) == maxViolations || baseVerdict(v.search.base).countViolations(found.message) > 0 {
+		if isDone[found] || len(isDone) == maxViolations || unpatched.countViolations(found.message) > 0 {
 			continue
 		}
 		isDone[found] = true
@@ -189,7 +194,7 @@ func (v *validator) prepareValidation(documents []*tree.Node) []*tree.Node {
 			}
 		}
 	}
-	documents[i] = withBaseSecretsAndEndpoint(legacy, v.search.base.LegacyDocument())
+	documents[i] = withBaseSecretsAndEndpoint(legacy, v.search.base[0])
 	return documents
 }
 

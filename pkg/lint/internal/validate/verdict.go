@@ -3,14 +3,12 @@ package validate
 import (
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
 	"github.com/siderolabs/talos/pkg/machinery/config/validation"
 
-	"github.com/vipctl/vipctl/pkg/lint/internal/build"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
@@ -102,17 +100,4 @@ func (v verdict) countViolations(message string) (n int) {
 		}
 	}
 	return n
-}
-
-// baseVerdicts caches the result of baseVerdict.
-var baseVerdicts sync.Map
-
-// baseVerdict returns the messages that no user caused. The linked Talos module reports some for a later release.
-func baseVerdict(base *build.BaseConfig) verdict {
-	cached, ok := baseVerdicts.Load(base)
-	if !ok {
-		cached = runTalosValidation(selectLoadable(base.Documents), runtimeMode{requiresInstall: true})
-		baseVerdicts.Store(base, cached)
-	}
-	return cached.(verdict) //nolint:forcetypeassert // the map holds no other type
 }
