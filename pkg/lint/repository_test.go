@@ -490,7 +490,7 @@ func TestFollowingAdviceFixesFile(t *testing.T) {
 		{
 			name:    "a mapping for a list",
 			text:    strings.Replace(cp, "vip:", "bond: {mode: active-backup, deviceSelector: {driver: igc}}\n        vip:", 1),
-			instead: "deviceSelectors:\n  - {driver: igc}",
+			instead: "deviceSelectors:\n  - driver: igc",
 		},
 	} {
 		_, before := lintDirectory(files{"a.yaml": tt.text})

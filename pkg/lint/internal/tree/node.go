@@ -167,7 +167,7 @@ func (n *Node) KnownText() string {
 // unknown value is neither true nor false.
 func (n *Node) EqualsBool(value bool) bool {
 	var is bool
-	return n.KnownText() != "" && n.toYAMLWithStandIns().Decode(&is) == nil && is == value
+	return n.KnownText() != "" && n.toYAML(true).Decode(&is) == nil && is == value
 }
 
 // Exists reports whether n is present and not null.
@@ -223,11 +223,10 @@ func (n *Node) Equal(other *Node) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// toYAMLWithStandIns converts n to a node of the YAML library and substitutes stand-ins for unknown values.
-func (n *Node) toYAMLWithStandIns() *yaml.Node { return n.toYAML(true) }
-
+// toYAML converts n to a node of the YAML library, optionally with stand-ins for unknown values. It uses block style,
+// because the library encodes an empty value in flow style as a string.
 func (n *Node) toYAML(standIns bool) *yaml.Node {
-	y := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Style: n.Style, Value: n.Value}
+	y := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Style: n.Style &^ yaml.FlowStyle, Value: n.Value}
 	if standIns {
 		y.Value = cmp.Or(n.StandIn, n.Value)
 	}
@@ -246,23 +245,11 @@ func Encode(documents ...*Node) []byte {
 	encoder := yaml.NewEncoder(&text)
 	encoder.SetIndent(2)
 	for _, d := range documents {
-		y := d.toYAMLWithStandIns()
-		spellOutNulls(y, false)
-		if encoder.Encode(y) != nil {
+		if encoder.Encode(d.toYAML(true)) != nil {
 			return nil
 		}
 	}
 	return text.Bytes()
-}
-
-// spellOutNulls replaces empty values in flow style with null, because the YAML library would encode them as strings.
-func spellOutNulls(y *yaml.Node, inFlow bool) {
-	if inFlow && y.Tag == "!!null" {
-		y.Value = "null"
-	}
-	for _, child := range y.Content {
-		spellOutNulls(child, inFlow || y.Style&yaml.FlowStyle != 0)
-	}
 }
 
 // CheckDecodesAs decodes n as a value of type t, as Talos does. It ignores unknown keys.
@@ -273,7 +260,7 @@ func (n *Node) CheckDecodesAs(t reflect.Type) error {
 		}
 		t = reflect.TypeFor[string]()
 	}
-	return n.toYAMLWithStandIns().Decode(reflect.New(t).Interface())
+	return n.toYAML(true).Decode(reflect.New(t).Interface())
 }
 
 // placeholderPattern matches text that a tool or a user replaces before Talos reads the value: variables,
