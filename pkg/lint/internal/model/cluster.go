@@ -42,7 +42,7 @@ type Cluster struct {
 
 // SharesIdentifier reports whether a machine of the cluster has the hostname or an address of m.
 func (c *Cluster) SharesIdentifier(m *Machine) bool {
-	return c.Index.contains(m.Traits.nodeKeys, m.sharesIdentifier)
+	return slices.ContainsFunc(c.Index.Lookup(m.Traits.nodeKeys...), m.sharesIdentifier)
 }
 
 // IsSharedPatch reports whether m is a patch that is not specific to one node.

@@ -127,10 +127,7 @@ func (m *Machine) hasSameClusterSettings(o *Machine) bool {
 	if m.GeneratorFile != o.GeneratorFile || m.clusterID != o.clusterID || m.ClusterName != o.ClusterName {
 		return false
 	}
-	if m.Traits.host != o.Traits.host || m.Traits.hasPlaceholderID != o.Traits.hasPlaceholderID {
-		return false
-	}
-	return slices.EqualFunc(m.VIPs, o.VIPs, func(a, b *VIP) bool { return a.Text == b.Text })
+	return m.Traits.hasPlaceholderID == o.Traits.hasPlaceholderID && len(m.VIPs) == len(o.VIPs) && slices.Equal(m.Traits.hosts, o.Traits.hosts)
 }
 
 // findOrCreateClusters returns the clusters that a machine belongs to. It prefers a cluster with the same ID,
@@ -179,7 +176,7 @@ func (inv *Inventory) findClosestClusters(m *Machine, keys []IndexKey, want rela
 }
 
 func (c *Cluster) conflictsWith(m *Machine) bool {
-	return slices.ContainsFunc(c.variants, m.conflictsWith) || c.Index.contains(m.Traits.nodeKeys, m.conflictsWith)
+	return slices.ContainsFunc(c.variants, m.conflictsWith) || slices.ContainsFunc(c.Index.Lookup(m.Traits.nodeKeys...), m.conflictsWith)
 }
 
 // conflictsWith reports whether two machines cannot be in the same cluster. This is the case if they come from different
@@ -204,7 +201,7 @@ const (
 )
 
 func (c *Cluster) classifyMembership(m *Machine) (is relation) {
-	if c.Index.contains(m.Traits.ClusterKeys, func(o *Machine) bool { return m.classifyClusterRelation(o) == sameCluster }) {
+	if slices.ContainsFunc(c.Index.Lookup(m.Traits.ClusterKeys...), func(o *Machine) bool { return m.classifyClusterRelation(o) == sameCluster }) {
 		return sameCluster
 	}
 	for _, o := range c.variants {

@@ -100,11 +100,9 @@ func LimitCandidates[T any](list []T) []T { return slices.Clip(list[:min(len(lis
 // machineIndex finds the machines of a cluster by key.
 type machineIndex map[IndexKey][]*Machine
 
-func (index machineIndex) add(m *Machine, keys ...IndexKey) {
-	for _, key := range keys {
-		if len(index[key]) < MaxCandidates {
-			index[key] = append(index[key], m)
-		}
+func (index machineIndex) add(m *Machine, key IndexKey) {
+	if len(index[key]) < MaxCandidates {
+		index[key] = append(index[key], m)
 	}
 }
 
@@ -114,11 +112,6 @@ func (index machineIndex) Lookup(keys ...IndexKey) (list []*Machine) {
 		list = append(list, index[key]...)
 	}
 	return list
-}
-
-// contains reports whether a machine with any of the keys satisfies the predicate.
-func (index machineIndex) contains(keys []IndexKey, is func(*Machine) bool) bool {
-	return slices.ContainsFunc(keys, func(key IndexKey) bool { return slices.ContainsFunc(index[key], is) })
 }
 
 // sortMachines sorts machines into the order of cluster.machines, and removes duplicates.
@@ -188,14 +181,10 @@ func sortClusters(list []*Cluster) []*Cluster {
 	return slices.Compact(list)
 }
 
-// FindOverlappingClusters returns the earlier clusters that may share a VIP with c.
-func (inv *Inventory) FindOverlappingClusters(c *Cluster) []*Cluster {
-	var keys []IndexKey
-	for _, addr := range c.VIPs {
-		keys = append(keys, hostKey(addr.String()))
-	}
+// FindEarlierClusters returns the clusters that precede c and may use the VIP.
+func (inv *Inventory) FindEarlierClusters(c *Cluster, vip netip.Addr) []*Cluster {
 	isNotEarlier := func(o *Cluster) bool { return o.Machines[0].Traits.order >= c.Machines[0].Traits.order }
-	return LimitCandidates(slices.DeleteFunc(inv.ClusterIndex.Lookup(c.Location(), keys...), isNotEarlier))
+	return slices.DeleteFunc(inv.ClusterIndex.Lookup(c.Location(), hostKey(vip.String())), isNotEarlier)
 }
 
 // FindClusterByHost returns the first cluster in which the host of an endpoint is a VIP or a node address, or nil.

@@ -172,13 +172,14 @@ func checkCrossClusterConflicts(inv *model.Inventory, report reportFunc) {
 		if slices.ContainsFunc(c.Machines, isUnmarked) {
 			continue
 		}
-		for _, o := range inv.FindOverlappingClusters(c) {
-			name, other := c.Name(), o.Name()
-			if name == "" || other == "" || name == other || slices.ContainsFunc(c.Machines, o.SharesIdentifier) {
-				continue
-			}
-			for _, addr := range c.VIPs {
-				if with, _ := partitionByVIP(c, addr); len(with) > 0 && hasVIP(o, addr.String()) {
+		for _, addr := range c.VIPs {
+			with, _ := partitionByVIP(c, addr)
+			for _, o := range inv.FindEarlierClusters(c, addr) {
+				name, other := c.Name(), o.Name()
+				if name == "" || other == "" || name == other || slices.ContainsFunc(c.Machines, o.SharesIdentifier) {
+					continue
+				}
+				if len(with) > 0 && o.MachinesByVIP[addr] != nil {
 					report(with[0].FindVIP(addr).At, finding.Warning, "", "VIP %s is also used by cluster %s and will conflict if the clusters share a network", addr, other)
 				}
 			}

@@ -67,7 +67,7 @@ func checkEndpointsMatch(c *model.Cluster, report reportFunc) {
 	}
 	for _, m := range c.Machines {
 		text := m.Endpoint.KnownText()
-		host, _ := model.SplitEndpoint(text)
+		host := m.EndpointHost()
 		differs := m.Role == schema.Worker && text != "" && text != commonEndpoint && commonEndpoint != "" && len(c.VIPs) == 0 // with a VIP, checkEndpointTarget gives a more specific finding
 		if differs && (host == model.ExtractHost(commonEndpoint) || c.LookupNodeName(host) == "") {
 			report(m.Endpoint, finding.Warning, commonEndpoint, "%s has a different cluster endpoint than the control plane nodes", m.Name)

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -9,36 +10,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
 )
 
-// checkInstallerSupport reports documents that are newer than the installer image in the same patch. It skips whole
-// configurations, which often keep the image of the first installation.
-func checkInstallerSupport(_ *model.Cluster, m *model.Machine, report reportFunc) {
-	image := m.InstallerImage()
-	_, version, _ := strings.Cut(image.KnownText(), ":v")
-	release := schema.ParseMinorVersion(version)
-	isWhole := !m.IsPatch && !m.IsLayered
-	if isWhole || m.Version != "" || release == 0 || strings.Contains(version, "-") {
-		return
-	}
-	for _, d := range m.Documents {
-		kind := d.Get("kind")
-		if since := schema.Latest.Kinds[kind.Text()]; since > max(release, schema.OldestAssumedRelease) && kind.File == image.File {
-			report(kind, finding.Warning, "", "%s requires Talos 1.%d or later, but this patch installs Talos 1.%d%s", kind.Text(), since, release, finding.UnlessUpgraded)
-		}
-	}
-}
-
 // CheckTalosVersionSupport reports documents that the target Talos release does not support, and legacy keys
-// that conflict with a document. It relies only on an explicitly stated release, because an installer image
-// may still name the release that was first installed.
+// that conflict with a document.
 func CheckTalosVersionSupport(_ *model.Cluster, m *model.Machine, report reportFunc) {
-	for _, d := range m.Documents {
-		kind := d.Get("kind")
-		since := schema.Latest.Kinds[kind.Text()]
-		stated := m.Release > 0 && m.Version != "" && (m.IsPerNode || m.GeneratorFile == "")
-		if stated && since > max(m.Release, 10) && !strings.Contains(m.Version, "-") {
-			report(kind, finding.Error, "", "%s requires Talos 1.%d or later, but the configuration is for Talos 1.%d", kind.Text(), since, m.Release)
-		}
-	}
+	checkDocumentKinds(m, report)
 	severity, unless := finding.Error, ""
 	if m.KeepsOriginalLayout {
 		severity, unless = finding.Note, " (ignore this if the cluster was created with an older Talos version)"
@@ -53,5 +28,29 @@ func CheckTalosVersionSupport(_ *model.Cluster, m *model.Machine, report reportF
 		}
 		report(c.At, severity, fix, "%s cannot be combined with its %s, %s%s",
 			c.Path, text.SingularOrPlural(c.Replacements, "replacement", "replacements"), text.List(c.Replacements), unless)
+	}
+}
+
+// checkDocumentKinds reports documents that are newer than the stated release, or else than the installer image in the
+// same patch. The image of a whole configuration is ignored, because it often dates from the first installation.
+func checkDocumentKinds(m *model.Machine, report reportFunc) {
+	image := m.InstallerImage()
+	_, installed, _ := strings.Cut(image.KnownText(), ":v")
+	version := cmp.Or(m.Version, installed)
+	release := schema.ParseMinorVersion(version)
+	if release == 0 || strings.Contains(version, "-") {
+		return
+	}
+	for _, d := range m.Documents {
+		kind := d.Get("kind")
+		switch since := schema.Latest.Kinds[kind.Text()]; {
+		case since <= max(release, schema.OldestAssumedRelease):
+		case m.Version != "":
+			if m.IsPerNode || m.GeneratorFile == "" {
+				report(kind, finding.Error, "", "%s requires Talos 1.%d or later, but the configuration is for Talos 1.%d", kind.Text(), since, release)
+			}
+		case (m.IsPatch || m.IsLayered) && kind.File == image.File:
+			report(kind, finding.Warning, "", "%s requires Talos 1.%d or later, but this patch installs Talos 1.%d%s", kind.Text(), since, release, finding.UnlessUpgraded)
+		}
 	}
 }

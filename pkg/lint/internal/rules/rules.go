@@ -59,7 +59,7 @@ var All = []Rule{
 	{finding.Syntax, "the file is valid YAML", nil},
 	{finding.Invalid, "Talos accepts the configuration", nil},
 
-	{"release", "the Talos version supports all documents and keys", combineChecks(forEachMachine(CheckTalosVersionSupport), forEachMachine(checkInstallerSupport))},
+	{"release", "the Talos version supports all documents and keys", forEachMachine(CheckTalosVersionSupport)},
 	{"vip-address", "the VIP is a valid host address", forEachVIP(checkVIPAddress)},
 	{"vip-subnet", "the VIP is in a subnet of its interface", forEachVIP(checkVIPSubnet)},
 	{"vip-link", "the VIP is configured on the interface that is connected to the VIP's subnet", combineChecks(forEachVIP(checkVIPLink), forEachCluster(checkSharedVIPLink))},
