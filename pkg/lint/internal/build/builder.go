@@ -29,19 +29,6 @@ type Builder struct {
 	patchReferences []patchReference // from the generator file that is being read
 }
 
-// readers lists the function that reads each format.
-var readers = map[input.Format]func(*Builder, *input.Source){
-	input.Talconfig:             (*Builder).readTalconfig,
-	input.Topf:                  (*Builder).readTopf,
-	input.Omni:                  (*Builder).readOmni,
-	input.ClusterAPI:            (*Builder).readClusterAPI,
-	input.MachineConfigResource: (*Builder).readMachineConfigResources,
-	input.Kubeconfig:            (*Builder).readKubeconfig,
-	input.Talosconfig:           (*Builder).readTalosconfig,
-	input.NodeLayer:             (*Builder).readNodeLayers,
-	input.MachineConfig:         (*Builder).readMachineConfig,
-}
-
 // ReadAll reads the files in the order of their formats. It skips a file that an earlier file has referenced.
 func (b *Builder) ReadAll() {
 	byFormat := func(one, other *input.Source) int { return cmp.Compare(one.Format, other.Format) }
@@ -56,15 +43,26 @@ func (b *Builder) ReadAll() {
 // Read adds the machines or client configurations of a file that has a known format.
 func (b *Builder) Read(s *input.Source) {
 	s.Consumed = true
-	readers[s.Format](b, s)
-}
-
-func (b *Builder) readKubeconfig(s *input.Source) {
-	b.Inventory.KubeClusters = append(b.Inventory.KubeClusters, s.FirstDocument().Get("clusters").Items()...)
-}
-
-func (b *Builder) readTalosconfig(s *input.Source) {
-	b.Inventory.Contexts = append(b.Inventory.Contexts, s.FirstDocument().Get("contexts").Values()...)
+	switch s.Format {
+	case input.Talconfig:
+		b.readTalconfig(s)
+	case input.Topf:
+		b.readTopf(s)
+	case input.Omni:
+		b.readOmni(s)
+	case input.ClusterAPI:
+		b.readClusterAPI(s)
+	case input.MachineConfigResource:
+		b.readMachineConfigResources(s)
+	case input.NodeLayer:
+		b.readNodeLayers(s)
+	case input.MachineConfig:
+		b.readMachineConfig(s)
+	case input.Kubeconfig:
+		b.Inventory.KubeClusters = append(b.Inventory.KubeClusters, s.FirstDocument().Get("clusters").Items()...)
+	case input.Talosconfig:
+		b.Inventory.Contexts = append(b.Inventory.Contexts, s.FirstDocument().Get("contexts").Values()...)
+	}
 }
 
 // AddPatch loads a patch that applies to all machines, or to all machines of one type.

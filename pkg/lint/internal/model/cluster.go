@@ -16,7 +16,6 @@ import (
 type Cluster struct {
 	Machines, ControlPlanes []*Machine
 	VIPs                    []netip.Addr            // VIPs of all machines, at most MaxCandidates
-	UniqueAddressSubnets    map[netip.Prefix]bool   // subnets in which node addresses should be unique
 	Subnets                 map[string][]*tree.Node // pod and service subnets, from the first machine that sets them
 	MachinesByVIP           map[netip.Addr][]*Machine
 	// IsBaseConfig marks the generic configurations from talosctl gen config from which the per-node files were
@@ -61,23 +60,23 @@ func (c *Cluster) Name() (name string) {
 
 // hostnameAndAddresses returns the hostname and the primary addresses of the machine. It returns nil for a
 // patch without addresses.
-func (m *Machine) hostnameAndAddresses() (list []any) {
+func (m *Machine) hostnameAndAddresses() (list []IndexKey) {
 	if m.IsPatch && len(m.KnownAddresses()) == 0 {
 		return nil
 	}
 	if name := m.Hostname.KnownText(); name != "" {
-		list = append(list, name)
+		list = append(list, identifierKey(name))
 	} else if m.GeneratorFile != "" && m.IsPerNode {
-		list = append(list, m.Name)
+		list = append(list, identifierKey(m.Name))
 	}
 	for _, a := range m.PrimaryAddresses() {
-		list = append(list, a.Addr())
+		list = append(list, identifierKey(a.Addr()))
 	}
 	return list
 }
 
 func (m *Machine) sharesIdentifier(o *Machine) bool {
-	return slices.ContainsFunc(m.Identifiers, func(mark any) bool { return slices.Contains(o.Identifiers, mark) })
+	return slices.ContainsFunc(m.Identifiers, func(mark IndexKey) bool { return slices.Contains(o.Identifiers, mark) })
 }
 
 // MayBeSameNode reports whether m and o may apply to the same node. A node has only one base configuration,
@@ -121,7 +120,6 @@ var DigitStripper = strings.NewReplacer("0", "", "1", "", "2", "", "3", "", "4",
 func (c *Cluster) deriveSettingsFromMachines() {
 	c.Subnets = make(map[string][]*tree.Node)
 	c.MachinesByVIP = make(map[netip.Addr][]*Machine)
-	c.markSubnetsWithUniqueAddresses()
 	c.inferRolesFromSiblings()
 	c.markBaseConfigs()
 	for _, m := range c.Machines {
@@ -277,7 +275,7 @@ func (m *Machine) hasNumberedFileName() bool {
 // FindMachineByAddress returns the machine that has host as a node address, or nil.
 func (c *Cluster) FindMachineByAddress(host string) *Machine {
 	addr, _ := netip.ParseAddr(host)
-	if machines := c.Index[addressKey(addr)]; len(machines) > 0 {
+	if machines := c.Index[identifierKey(addr)]; len(machines) > 0 {
 		return machines[0]
 	}
 	return nil
@@ -293,24 +291,4 @@ func (c *Cluster) LookupNodeName(host string) string {
 		return host
 	}
 	return ""
-}
-
-// markSubnetsWithUniqueAddresses marks the subnets in which node addresses are expected to be unique: those
-// with at least three addresses and at most one duplicate. In other subnets, such as on a link that is
-// private to each node, all nodes may use the same address.
-func (c *Cluster) markSubnetsWithUniqueAddresses() {
-	all := map[netip.Prefix][]netip.Addr{}
-	for _, m := range c.Machines {
-		for _, a := range m.KnownAddresses() {
-			if !a.IsSingleIP() {
-				all[a.Masked()] = append(all[a.Masked()], a.Addr())
-			}
-		}
-	}
-	c.UniqueAddressSubnets = map[netip.Prefix]bool{}
-	for subnet, addresses := range all {
-		slices.SortFunc(addresses, netip.Addr.Compare)
-		count := len(addresses)
-		c.UniqueAddressSubnets[subnet] = count > 2 && len(slices.Compact(addresses)) >= count-1
-	}
 }

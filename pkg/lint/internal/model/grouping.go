@@ -6,22 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
 	"github.com/vipctl/vipctl/pkg/lint/internal/services"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
-
-// listTalosconfigHosts returns the hosts that talosconfigs list as endpoints or nodes.
-func (inv *Inventory) listTalosconfigHosts() (hosts []string) {
-	for _, context := range inv.Contexts {
-		for _, at := range slices.Concat(context.Get("endpoints").Items(), context.Get("nodes").Items()) {
-			hosts = append(hosts, ExtractHost(at.Text()))
-		}
-	}
-	return hosts
-}
 
 // Inventory holds everything that the rules check.
 type Inventory struct {
@@ -60,7 +49,12 @@ func (inv *Inventory) GroupIntoClusters(log *finding.Log, unreadableFiles []stri
 			inv.addToCluster(c, m)
 		}
 	}
-	unread, listed := listEnclosingDirectories(unreadableFiles), text.SetOf(inv.listTalosconfigHosts())
+	unread, listed := listEnclosingDirectories(unreadableFiles), make(map[string]bool)
+	for _, context := range inv.Contexts {
+		for _, at := range slices.Concat(context.Get("endpoints").Items(), context.Get("nodes").Items()) {
+			listed[ExtractHost(at.Text())] = true
+		}
+	}
 	requested := make(map[netip.Addr]bool)
 	for _, a := range inv.Services {
 		requested[a.Addr()] = true

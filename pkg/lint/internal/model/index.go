@@ -21,7 +21,8 @@ type IndexKey struct {
 
 func hostKey(host string) IndexKey { return IndexKey{Kind: "host", Value: host} }
 
-func addressKey(addr netip.Addr) IndexKey { return IndexKey{Kind: "identifier", Value: addr} }
+// identifierKey returns the key for a hostname or a node address.
+func identifierKey(value any) IndexKey { return IndexKey{Kind: "identifier", Value: value} }
 
 // traits caches the values by which a machine is compared with other machines.
 type traits struct {
@@ -73,12 +74,9 @@ func (m *Machine) cacheTraits(order int) {
 			IndexKey{Kind: "name series", Value: [2]string{m.Location, t.nameSeries}},
 			IndexKey{Kind: "file series", Value: [2]string{m.Location, t.stemSeries}})
 	}
-	t.nodeKeys = []IndexKey{{Kind: "name", Value: m.Name}}
-	for _, identifier := range m.Identifiers {
-		t.nodeKeys = append(t.nodeKeys, IndexKey{Kind: "identifier", Value: identifier})
-	}
+	t.nodeKeys = append([]IndexKey{{Kind: "name", Value: m.Name}}, m.Identifiers...)
 	for _, a := range t.addresses {
-		t.nodeKeys = append(t.nodeKeys, addressKey(a.Addr()))
+		t.nodeKeys = append(t.nodeKeys, identifierKey(a.Addr()))
 	}
 	t.ClusterKeys, t.nodeKeys = Unique(t.ClusterKeys), Unique(t.nodeKeys)
 	m.Traits = t
@@ -192,7 +190,7 @@ func (inv *Inventory) FindEarlierClusters(c *Cluster, vip netip.Addr) []*Cluster
 func (inv *Inventory) FindClusterByHost(endpoint string) (c *Cluster, isVIP bool, node *Machine) {
 	host := ExtractHost(endpoint)
 	addr, _ := netip.ParseAddr(host)
-	for _, c := range inv.ClusterIndex.Lookup("", hostKey(addr.String()), addressKey(addr)) {
+	for _, c := range inv.ClusterIndex.Lookup("", hostKey(addr.String()), identifierKey(addr)) {
 		isVIP, node := len(c.MachinesByVIP[addr]) > 0, c.FindMachineByAddress(host)
 		if isVIP || node != nil {
 			return c, isVIP, node

@@ -83,7 +83,7 @@ type Machine struct {
 
 	At          *tree.Node // start of the configuration
 	Location    string     // the directory or generator file that contains the cluster's machines
-	Identifiers []any      // the hostname and addresses that identify the machine
+	Identifiers []IndexKey // the hostname and addresses that identify the machine
 	Traits      traits     // set when the machine is assigned to a cluster
 	Documents   []*tree.Node
 	// IsFullyKnown is true if documents is the configuration that Talos receives. Otherwise, OwnSettings holds the

@@ -227,13 +227,30 @@ type claim struct {
 	at          *tree.Node
 }
 
+// findUniqueAddressSubnets returns the subnets in which node addresses are expected to be unique: those with at least
+// three addresses and at most one duplicate. In other subnets, such as on a link that is private to each node, all
+// nodes may use the same address.
+func findUniqueAddressSubnets(c *model.Cluster) map[netip.Prefix]bool {
+	all := make(map[netip.Prefix][]netip.Addr)
+	for _, m := range c.Machines {
+		for _, a := range m.StaticAddresses() {
+			all[a.Masked()] = append(all[a.Masked()], a.Addr())
+		}
+	}
+	isUnique := make(map[netip.Prefix]bool)
+	for subnet, addresses := range all {
+		isUnique[subnet] = len(addresses) > 2 && len(model.Unique(addresses)) >= len(addresses)-1
+	}
+	return isUnique
+}
+
 // listIdentifierClaims returns the hostname, addresses and MAC addresses of a machine. VIPs are excluded
 // because checkVIPConflicts covers them.
-func listIdentifierClaims(c *model.Cluster, m *model.Machine) (list []claim) {
+func listIdentifierClaims(c *model.Cluster, m *model.Machine, isUnique map[netip.Prefix]bool) (list []claim) {
 	if name := m.Hostname.KnownText(); name != "" && len(m.ToolAddresses) < 2 {
 		list = append(list, claim{"hostname " + name, m.Hostname})
 	}
-	for _, a := range append(m.PrimaryAddresses(), slices.DeleteFunc(m.KnownAddresses(), func(a model.Address) bool { return !c.UniqueAddressSubnets[a.Masked()] })...) {
+	for _, a := range append(m.PrimaryAddresses(), slices.DeleteFunc(m.KnownAddresses(), func(a model.Address) bool { return !isUnique[a.Masked()] })...) {
 		if len(c.MachinesByVIP[a.Addr()]) == 0 {
 			list = append(list, claim{"address " + a.Addr().String(), a.At})
 		}
@@ -255,12 +272,13 @@ func listIdentifierClaims(c *model.Cluster, m *model.Machine) (list []claim) {
 // use. It ignores shared files, and pairs of files that may apply to the same node.
 func checkDuplicateHostnamesAndAddresses(c *model.Cluster, report reportFunc) {
 	owners := make(map[string][]*model.Machine)
+	isUnique := findUniqueAddressSubnets(c)
 	var more []claim
 	for _, m := range c.Machines {
 		if !m.IsPerNode {
 			continue
 		}
-		for _, claim := range listIdentifierClaims(c, m) {
+		for _, claim := range listIdentifierClaims(c, m, isUnique) {
 			others := owners[claim.description]
 			isRepeated := len(others) > 0 && others[len(others)-1] == m
 			if isRepeated || slices.ContainsFunc(model.LimitCandidates(others), m.MayBeSameNode) {

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/util/typo"
@@ -85,14 +86,14 @@ func checkSharedVIPLink(c *model.Cluster, report reportFunc) {
 
 // checkRepeatedAddress reports an address that is assigned to two links of the same machine.
 func checkRepeatedAddress(_ *model.Cluster, m *model.Machine, report reportFunc) {
-	for i, l := range m.Links {
-		for _, other := range m.Links[:i] {
-			for _, a := range l.Addresses {
-				isRepeated := slices.ContainsFunc(other.Addresses, func(b model.Address) bool { return a.Addr() == b.Addr() })
-				isPointToPoint := a.IsSingleIP() || a.Bits() == a.Addr().BitLen()-1 // point-to-point links may share an address
-				if isRepeated && !isPointToPoint && m.IsPerNode && !slices.Contains(l.Equivalents, other) {
-					report(a.At, finding.Error, "", "%s has address %s on both %s and %s", m.Name, a.Addr(), other, l)
-				}
+	links := make(map[netip.Addr]*model.Link)
+	for _, l := range m.Links {
+		for _, a := range l.Addresses {
+			isPointToPoint := a.Bits() >= a.Addr().BitLen()-1 // point-to-point links may share an address
+			if other := links[a.Addr()]; other == nil {
+				links[a.Addr()] = l
+			} else if !isPointToPoint && m.IsPerNode && !slices.Contains(l.Equivalents, other) {
+				report(a.At, finding.Error, "", "%s has address %s on both %s and %s", m.Name, a.Addr(), other, l)
 			}
 		}
 	}
