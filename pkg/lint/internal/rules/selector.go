@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -97,14 +98,10 @@ func canMatchMAC(pattern string) bool {
 func normalizeMAC(pattern string) string {
 	pattern = strings.ToLower(strings.NewReplacer("-", ":", " ", "").Replace(pattern))
 	digits := strings.NewReplacer(":", "", ".", "").Replace(pattern)
-	if strings.Contains(digits, "*") || !canMatchShape(digits, "hhhhhhhhhhhh") {
-		return pattern
+	if mac, err := hex.DecodeString(digits); err == nil {
+		return strings.ReplaceAll(fmt.Sprintf("% x", mac), " ", ":")
 	}
-	var pairs []string
-	for i := 0; i < len(digits); i += 2 {
-		pairs = append(pairs, digits[i:i+2])
-	}
-	return strings.Join(pairs, ":")
+	return pattern
 }
 
 var pciAddressPattern = text.LazyRegexp(`(?i)^(?:pci[@-])?([0-9a-f]{4}:)?([0-9a-f]{2}:[0-9a-f]{2}\.[0-7*])$`)
@@ -143,7 +140,7 @@ func canMatchShape(pattern, shape string) bool {
 			if r == '*' {
 				next[i] = matched[i] || (i > 0 && next[i-1])
 			} else {
-				next[i] = i > 0 && matched[i-1] && matchesCharClass(r, shape[i-1])
+				next[i] = i > 0 && matched[i-1] && strings.ContainsRune(charClasses[shape[i-1]], r)
 			}
 		}
 		matched = next
@@ -151,15 +148,8 @@ func canMatchShape(pattern, shape string) bool {
 	return matched[len(shape)]
 }
 
-func matchesCharClass(r rune, class byte) bool {
-	switch class {
-	case 'h':
-		return strings.ContainsRune("0123456789abcdef", r)
-	case 'H':
-		return strings.ContainsRune("0123456789ABCDEF", r)
-	}
-	return r == rune(class)
-}
+// charClasses lists the characters that each character of a shape stands for.
+var charClasses = map[byte]string{'h': "0123456789abcdef", 'H': "0123456789ABCDEF", ':': ":"}
 
 // findSelectorMismatch returns the reason why a deviceSelector cannot match any NIC, or nil.
 func findSelectorMismatch(selector *tree.Node) *mismatch {
@@ -246,7 +236,7 @@ func findInvalidInterfaceName(at *tree.Node) *mismatch {
 		return &mismatch{at: at, reason: name + " is a MAC address, not an interface name", fix: "enx" + strings.ReplaceAll(normalizeMAC(name), ":", "")}
 	case strings.ContainsAny(name, "*,/ "):
 		return &mismatch{at: at, reason: fmt.Sprintf("no interface can be named %q, because Talos expects one exact name", name)}
-	case macNamePattern().MatchString(name) && !canMatchShape(name, "enxhhhhhhhhhhhh"):
+	case macNamePattern().MatchString(name) && !canMatchShape(name[len("enx"):], "hhhhhhhhhhhh"):
 		return &mismatch{at: at, reason: "no interface can be named " + name + ", because enx is followed by 12 lower-case hexadecimal digits"}
 	}
 	return nil
