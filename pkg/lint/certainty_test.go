@@ -138,3 +138,12 @@ func TestMistypedVIPIsNotAnotherCluster(t *testing.T) {
 	}
 	expectDirectory(t, nodes("dev/cp-1.yaml", "prod/cp-1.yaml", "prod/cp-2.yaml"))
 }
+
+func TestMissingVIPInNodeDirectory(t *testing.T) {
+	const patch = "machine: {network: {interfaces: [{interface: eth0, addresses: [10.5.0.%d/24]%s}]}}"
+	expectDirectory(t, files{
+		"cp-1/network.yaml": fmt.Sprintf(patch, 2, ", vip: {ip: 10.5.0.50}"),
+		"cp-2/network.yaml": fmt.Sprintf(patch, 3, ", vip: {ip: 10.5.0.50}"),
+		"cp-3/network.yaml": fmt.Sprintf(patch, 4, ""),
+	}, "cp-3/network.yaml:1: warning: vip-alike")
+}

@@ -48,7 +48,7 @@ func checkVIPsMatch(c *model.Cluster, report reportFunc) {
 		for _, m := range without {
 			// A partial file may lack the settings that would show that it belongs to another cluster.
 			isOfCluster := func(other *model.Machine) bool {
-				if m.Complete || path.Dir(other.At.File) == path.Dir(m.At.File) {
+				if m.Complete || path.Dir(other.At.File) == path.Dir(m.At.File) || isInFileSeries(m, other) {
 					return true
 				}
 				return m.Endpoint.Exists() && m.EndpointHost() == other.EndpointHost()
@@ -72,8 +72,12 @@ func checkVIPsMatch(c *model.Cluster, report reportFunc) {
 			if m.IsPatch {
 				caveat, severity = finding.UnlessSetElsewhere, finding.Warning
 			}
+			name, owners := m.Name, text.List(others)
+			if slices.Contains(others, name) { // each node has a directory with the same file names
+				name, owners = "this node", "other nodes"
+			}
 			at, fix := suggestAddingVIP(m, addr, with[0])
-			report(at, severity, fix, "%[3]s cannot take over %[4]s because VIP %[1]s is configured only on %[2]s%[5]s", addr, text.List(others), m.Name, role, caveat)
+			report(at, severity, fix, "%[3]s cannot take over %[4]s because VIP %[1]s is configured only on %[2]s%[5]s", addr, owners, name, role, caveat)
 		}
 	}
 }
@@ -113,8 +117,12 @@ func isSiblingOfVIPNodes(m *model.Machine, vip netip.Addr, c *model.Cluster) boo
 	isCopy := slices.ContainsFunc(nodes, func(o *model.Machine) bool {
 		return model.HaveCommonAddress(m.PrimaryAddresses(), o.PrimaryAddresses())
 	})
-	isInSeries := model.DigitStripper.Replace(m.At.File) == model.DigitStripper.Replace(first.At.File)
-	return hasSameLayout && !isCopy && (isInSeries || netip.PrefixFrom(vip, usualBits).Contains(c.VIPs[0]))
+	return hasSameLayout && !isCopy && (isInFileSeries(m, first) || netip.PrefixFrom(vip, usualBits).Contains(c.VIPs[0]))
+}
+
+// isInFileSeries reports whether the paths of two files differ only in digits, such as cp-1/a.yaml and cp-2/a.yaml.
+func isInFileSeries(m, other *model.Machine) bool {
+	return model.DigitStripper.Replace(m.At.File) == model.DigitStripper.Replace(other.At.File)
 }
 
 // findDivergentVIP returns a VIP of m that is in the address family of addr and that none of the other
