@@ -154,10 +154,10 @@ func (a *Analysis) Grids(bool) []Grid {
 	}
 	g := Grid{Title: "These results differ from the report written by " + by + ":", Header: []string{"DRILL", "PROBE", "REPORTED", "RECALCULATED"}}
 	for _, d := range a.Differences {
-		g.Rows = append(g.Rows, []string{fmt.Sprint(d.Drill), d.Probe, d.Was.String(), d.Is.String()})
+		g.addRow(fmt.Sprint(d.Drill), d.Probe, d.Was.String(), d.Is.String())
 	}
 	for _, reason := range a.Reasons {
-		g.Footer = append(g.Footer, "Changed since that version: "+reason)
+		g.addFooter("Changed since that version: " + reason)
 	}
 	return []Grid{g}
 }

@@ -81,20 +81,20 @@ func (c *Comparison) Unclear() bool {
 
 // Grids renders a row for each mode.
 func (c *Comparison) Grids(wide bool) []Grid {
-	g := Grid{Header: []string{"MODE", "BEFORE", "ROUNDS", "AFTER", "ROUNDS", "CHANGE", "BOUNDS BEFORE", "BOUNDS AFTER"}}
+	g := newGrid("MODE", "BEFORE", "ROUNDS", "AFTER", "ROUNDS", "CHANGE", "BOUNDS BEFORE", "BOUNDS AFTER")
 	for _, m := range c.Modes {
-		g.Rows = append(g.Rows, []string{m.Mode, m.Before.Median.formatShort(), strconv.Itoa(m.Before.Rounds), m.After.Median.formatShort(),
-			strconv.Itoa(m.After.Rounds), string(m.Change), m.Before.String(), m.After.String()})
+		g.addRow(m.Mode, m.Before.Median.formatShort(), strconv.Itoa(m.Before.Rounds), m.After.Median.formatShort(),
+			strconv.Itoa(m.After.Rounds), string(m.Change), m.Before.String(), m.After.String())
 	}
 	if len(c.Modes) == 0 {
 		return []Grid{{Title: "Nothing to compare: no drill mode was measured in both runs."}}
 	}
 	if !wide {
 		g = g.withoutColumns("BOUNDS BEFORE", "BOUNDS AFTER")
-		g.Footer = append(g.Footer, "Downtimes are medians. CHANGE is based on their lower and upper bounds (-o wide).")
+		g.addFooter("Downtimes are medians. CHANGE is based on their lower and upper bounds (-o wide).")
 	}
 	for _, mode := range c.Missing {
-		g.Footer = append(g.Footer, "Mode "+mode+" was measured in only one of the runs.")
+		g.addFooter("Mode " + mode + " was measured in only one of the runs.")
 	}
 	return []Grid{g}
 }

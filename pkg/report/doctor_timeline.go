@@ -23,7 +23,7 @@ func (d *DoctorReport) timelineGrids() []Grid {
 	since := d.Timeline.Since.Local().Format(time.DateTime + " MST")
 	events := Grid{Title: "Timeline since " + since + ":", Header: []string{"TIME", "EVENT"}}
 	for _, e := range d.Timeline.Entries {
-		events.Rows = append(events.Rows, []string{formatLocalTimestamp(e.At), formatTimelineEntry(e, nodes)})
+		events.addRow(formatLocalTimestamp(e.At), formatTimelineEntry(e, nodes))
 	}
 	if len(events.Rows) == 0 {
 		events.Title = "No events or log messages found since " + since + "."
@@ -103,9 +103,9 @@ func coverageGrid(coverage []checks.LogCoverage, allNodes []string) Grid {
 		nodes[r] = text.AppendUnique(nodes[r], c.Node)
 	}
 	slices.SortStableFunc(rows, func(a, b row) int { return slices.Index(logs, a.log) - slices.Index(logs, b.log) })
-	g := Grid{Header: []string{"LOG", "COVERAGE"}}
+	g := newGrid("LOG", "COVERAGE")
 	for _, r := range rows {
-		g.Rows = append(g.Rows, []string{r.log, formatNodeSet(nodes[r], allNodes) + ": " + r.coverage})
+		g.addRow(r.log, formatNodeSet(nodes[r], allNodes)+": "+r.coverage)
 	}
 	return g
 }

@@ -68,7 +68,7 @@ func (r *DrillReport) resultGrid() Grid {
 	if r.Roll != nil {
 		return r.rollResultGrid()
 	}
-	g := Grid{Header: []string{"DRILL", "MODE", "FAILOVER", "DOWNTIME", "EXPECTED", "RESULT"}}
+	g := newGrid("DRILL", "MODE", "FAILOVER", "DOWNTIME", "EXPECTED", "RESULT")
 	for i, d := range r.Drills {
 		failover, downtime := "-", "-"
 		if d.faultInjected() {
@@ -77,7 +77,7 @@ func (r *DrillReport) resultGrid() Grid {
 		if d.faultInjected() && d.NewOwner == d.OldOwner {
 			failover = "none (" + d.OldOwner + ")"
 		}
-		g.Rows = append(g.Rows, []string{strconv.Itoa(i + 1), d.Mode, failover, downtime, formatPrediction(d.Predicted), formatResult(d.Result, r.DryRun)})
+		g.addRow(strconv.Itoa(i+1), d.Mode, failover, downtime, formatPrediction(d.Predicted), formatResult(d.Result, r.DryRun))
 	}
 	if len(r.Drills) == 1 {
 		return g.withoutColumns("DRILL")
@@ -277,26 +277,25 @@ func (d Drill) clusterGrid() Grid {
 
 // clientGrid renders the downtime for each kind of client.
 func (d Drill) clientGrid() Grid {
-	g := Grid{Header: []string{"CLIENT", "DOWNTIME"}, Rows: [][]string{
-		{"kubectl and other new connections", d.formatDowntime() + d.Outage.formatInterruptions()},
-	}}
+	g := newGrid("CLIENT", "DOWNTIME")
+	g.addRow("kubectl and other new connections", d.formatDowntime()+d.Outage.formatInterruptions())
 	g.Footer = []string{
 		"A busy connection sends a request every second, like a controller.",
 		"An idle watch only receives events, like kubectl get --watch.",
 	}
 	if p := d.findProbe(chaos.Reused); p != nil {
-		g.Rows = append(g.Rows, []string{"busy connections", p.Outage.String() + p.Outage.formatInterruptions()})
+		g.addRow("busy connections", p.Outage.String()+p.Outage.formatInterruptions())
 		wasWatched := !slices.ContainsFunc(d.Unwatched, func(u Unwatched) bool { return u.Name == chaos.WatchOpen })
 		if d.IdleWatch == nil && wasWatched {
-			g.Rows = append(g.Rows, []string{"watches on a busy connection", d.describeBusyWatch()})
+			g.addRow("watches on a busy connection", d.describeBusyWatch())
 		}
 	}
-	g.Rows = append(g.Rows, []string{"idle watches", d.formatIdleWatch()})
+	g.addRow("idle watches", d.formatIdleWatch())
 	switch d.KubePrism {
 	case chaos.KubePrismOn:
-		g.Rows = append(g.Rows, []string{"KubePrism clients", "not measured (can stall for about 45s)"})
+		g.addRow("KubePrism clients", "not measured (can stall for about 45s)")
 	case chaos.KubePrismOff:
-		g.Rows = append(g.Rows, []string{"kubelets", "same as kubectl if they use the VIP (KubePrism is off)"})
+		g.addRow("kubelets", "same as kubectl if they use the VIP (KubePrism is off)")
 	}
 	return g
 }
@@ -354,33 +353,33 @@ func (d Drill) detailGrids(title string) []Grid {
 		{"Expected:", formatPrediction(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Probe resolution:", formatSeconds(d.ResolutionSeconds) + " (shorter outages may go undetected)"},
 	}}
 	if d.Outage.isMeasured() {
-		about.Rows = append(about.Rows, []string{"Measured:", formatBounds(d.Outage.LowerSeconds, *d.Outage.UpperSeconds)})
+		about.addRow("Measured:", formatBounds(d.Outage.LowerSeconds, *d.Outage.UpperSeconds))
 	}
 	if d.Outage != nil && d.Outage.Flapping {
-		about.Rows = append(about.Rows, []string{"Flapping:", fmt.Sprintf("%d periods of failed probes", len(d.Outage.Windows)-len(d.Outage.Interruptions))})
+		about.addRow("Flapping:", fmt.Sprintf("%d periods of failed probes", len(d.Outage.Windows)-len(d.Outage.Interruptions)))
 	}
 	if d.Outage != nil && d.Outage.Partial {
-		about.Rows = append(about.Rows, []string{"Partial:", "some probes succeeded during the outage"})
+		about.addRow("Partial:", "some probes succeeded during the outage")
 	}
 	if !d.faultInjected() {
 		return []Grid{about}
 	}
-	phases := Grid{Header: []string{"TIME", "EVENT", "NODE"}}
+	phases := newGrid("TIME", "EVENT", "NODE")
 	for _, p := range d.Phases {
-		phases.Rows = append(phases.Rows, []string{formatPreciseOffset(p.AtSeconds), phaseTitle(p.Name), p.Node})
+		phases.addRow(formatPreciseOffset(p.AtSeconds), phaseTitle(p.Name), p.Node)
 	}
 	for _, u := range d.Unwatched {
-		phases.Footer = append(phases.Footer, fmt.Sprintf("Could not observe %q: %s", phaseTitle(u.Name), u.Why))
+		phases.addFooter(fmt.Sprintf("Could not observe %q: %s", phaseTitle(u.Name), u.Why))
 	}
-	probes := Grid{Header: []string{"PROBE", "TARGET", "DOWNTIME", "SAMPLES", "LOST", "LATE", "SUSPECT"}}
+	probes := newGrid("PROBE", "TARGET", "DOWNTIME", "SAMPLES", "LOST", "LATE", "SUSPECT")
 	probes.Footer = []string{"LATE: responses that arrived after the probe timeout", "SUSPECT: probes that are excluded because of scheduling delays on this machine"}
 	for _, p := range d.Probes {
 		lost := 0
 		if p.Outage != nil {
 			lost = p.Outage.Lost
 		}
-		probes.Rows = append(probes.Rows, []string{p.Name, p.Target, p.Outage.String(), strconv.Itoa(p.Samples),
-			strconv.Itoa(lost), strconv.Itoa(p.Late), strconv.Itoa(p.Suspect)})
+		probes.addRow(p.Name, p.Target, p.Outage.String(), strconv.Itoa(p.Samples),
+			strconv.Itoa(lost), strconv.Itoa(p.Late), strconv.Itoa(p.Suspect))
 	}
 	return []Grid{about, d.clusterGrid(), d.clientGrid(), phases, {Drawing: d.timeline().renderText(), Footer: []string{"Legend: - up, x down, = VIP owner or etcd leader"}}, probes}
 }

@@ -12,17 +12,17 @@ import (
 // Grids renders the status of the cluster, its members, and any problems and notes. If wide is set, it also shows the member
 // list that each node reports.
 func (e *EtcdReport) Grids(wide bool) []Grid {
-	views := Grid{Header: []string{"LISTED BY", "MEMBERS", "ERROR"}}
+	views := newGrid("LISTED BY", "MEMBERS", "ERROR")
 	for _, v := range e.Views {
 		if wide || e.Voters == 0 {
-			views.Rows = append(views.Rows, []string{v.Node, strings.Join(v.Members, ", "), v.Error})
+			views.addRow(v.Node, strings.Join(v.Members, ", "), v.Error)
 		}
 	}
 	var notes Grid
 	for _, n := range e.Notes {
 		if !n.Quiet {
-			notes.Footer = append(notes.Footer, "NOTE  "+n.Message)
-			notes.Footer = append(notes.Footer, renderSection("Fix", addPromptIfCommand(n.Hint))...)
+			notes.addFooter("NOTE  " + n.Message)
+			notes.addFooter(renderSection("Fix", addPromptIfCommand(n.Hint))...)
 		}
 	}
 	return slices.Concat([]Grid{e.overviewGrid(), memberLossGrid(e.Without), e.memberGrid(wide), views}, problemGrids(e.Problems), []Grid{notes})
@@ -43,22 +43,20 @@ func (e *EtcdReport) overviewGrid() Grid {
 	}
 	g := Grid{Rows: [][]string{{"Status:", verdict}}}
 	if e.Voters > 0 {
-		g.Rows = append(g.Rows,
-			[]string{"Members:", fmt.Sprintf("%d/%d healthy (quorum %d)", e.Healthy, e.Voters, e.Quorum)},
-			[]string{"Fault tolerance:", fmt.Sprint(e.Tolerance)})
+		g.addRow("Members:", fmt.Sprintf("%d/%d healthy (quorum %d)", e.Healthy, e.Voters, e.Quorum))
+		g.addRow("Fault tolerance:", fmt.Sprint(e.Tolerance))
 	}
 	if len(e.Indispensable) > 0 {
-		g.Rows = append(g.Rows, []string{"Quorum requires:", strings.Join(e.Indispensable, ", ")})
+		g.addRow("Quorum requires:", strings.Join(e.Indispensable, ", "))
 	}
 	if len(e.Doubtful) > 0 {
-		g.Rows = append(g.Rows, []string{"Quorum may require:", strings.Join(e.Doubtful, ", ")})
+		g.addRow("Quorum may require:", strings.Join(e.Doubtful, ", "))
 	}
 	return g
 }
 
 func (e *EtcdReport) memberGrid(wide bool) Grid {
-	g := Grid{Header: []string{"MEMBER", "ROLE", "HEALTH", "VERSION", "DB SIZE", "ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA", "ERROR"}}
-	hasErrors := len(e.Outsiders) > 0
+	g := newGrid("MEMBER", "ROLE", "HEALTH", "VERSION", "DB SIZE", "ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA", "ERROR")
 	for _, m := range e.Members {
 		health, size := upperFirst(m.Health), ""
 		if m.Health == checks.MemberUnknown && slices.Contains(e.unreachable, m.Node) {
@@ -67,20 +65,16 @@ func (e *EtcdReport) memberGrid(wide bool) Grid {
 		if m.DBSize > 0 {
 			size = fmt.Sprintf("%.1f MiB", float64(m.DBSize)/(1<<20))
 		}
-		hasErrors = hasErrors || m.Error != ""
-		g.Rows = append(g.Rows, []string{m.Label(), memberRole(m), health, m.Version, size, m.ID, m.Node, m.TalosVersion,
-			fmt.Sprint(m.Term), fmt.Sprint(m.Index), fmt.Sprint(m.Lag), fmt.Sprint(m.Behind), m.Via, m.Error})
+		g.addRow(m.Label(), memberRole(m), health, m.Version, size, m.ID, m.Node, m.TalosVersion,
+			fmt.Sprint(m.Term), fmt.Sprint(m.Index), fmt.Sprint(m.Lag), fmt.Sprint(m.Behind), m.Via, m.Error)
 	}
 	for _, o := range e.Outsiders {
-		g.Rows = append(g.Rows, []string{o.Node, "non-member", "", "", "", o.ID, "", "", "", "", "", "", "", o.Error})
+		g.addRow(o.Node, "non-member", "", "", "", o.ID, "", "", "", "", "", "", "", o.Error)
 	}
 	if wide {
 		return g
 	}
-	if !hasErrors {
-		g = g.withoutColumns("ERROR")
-	}
-	return g.withoutColumns("ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA")
+	return g.withoutColumnIfEmpty("ERROR").withoutColumns("ID", "NODE", "TALOS", "TERM", "INDEX", "LAG", "BEHIND", "READ VIA")
 }
 
 // memberRole returns the raft role, or "" for a voting member that reported no status or no leader.
@@ -114,9 +108,9 @@ func memberLossGrid(loss *checks.EtcdLoss) Grid {
 	for _, v := range loss.VIPs {
 		switch {
 		case v.Predicted != nil:
-			g.Footer = append(g.Footer, fmt.Sprintf("Expected downtime of %s if %s crashes: %s", v.VIP, v.Owner, formatPrediction(*v.Predicted)))
+			g.addFooter(fmt.Sprintf("Expected downtime of %s if %s crashes: %s", v.VIP, v.Owner, formatPrediction(*v.Predicted)))
 		case loss.Quorum == checks.Fail:
-			g.Footer = append(g.Footer, fmt.Sprintf("%s cannot fail over from %s without quorum.", v.VIP, v.Owner))
+			g.addFooter(fmt.Sprintf("%s cannot fail over from %s without quorum.", v.VIP, v.Owner))
 		}
 	}
 	return g

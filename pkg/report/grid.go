@@ -35,6 +35,13 @@ type Grid struct {
 	Drawing [][]stroke // preformatted lines, which are never wrapped
 }
 
+// newGrid returns a table with the given columns and no rows.
+func newGrid(header ...string) Grid { return Grid{Header: header} }
+
+func (g *Grid) addRow(cells ...string) { g.Rows = append(g.Rows, cells) }
+
+func (g *Grid) addFooter(lines ...string) { g.Footer = append(g.Footer, lines...) }
+
 func (g Grid) isEmpty() bool { return g.Title == "" && len(g.Rows)+len(g.Footer)+len(g.Drawing) == 0 }
 
 // A single long cell widens every row, so a damaged record could exhaust the memory. A table is refused if it exceeds
@@ -78,6 +85,17 @@ func (g Grid) withoutColumns(names ...string) Grid {
 	}
 	g.Header = keep(g.Header)
 	return g
+}
+
+// withoutColumnIfEmpty returns g without the named column if no row has a value in that column.
+func (g Grid) withoutColumnIfEmpty(name string) Grid {
+	column := slices.Index(g.Header, name)
+	for _, row := range g.Rows {
+		if row[column] != "" {
+			return g
+		}
+	}
+	return g.withoutColumns(name)
 }
 
 // stroke is a segment of a preformatted line. An empty Hue means no color.

@@ -51,7 +51,7 @@ func NewHistory(a *checks.Assessment, logs []vip.Log) *OwnershipHistory {
 			doc.Nodes[i].Error = "cannot read the log: " + l.Error
 		}
 	}
-	lease := time.Duration(a.Snapshot.LeaseTTL * float64(time.Second))
+	lease := toDuration(a.Snapshot.LeaseTTL)
 	for _, v := range a.VIPs {
 		h := VIPHistory{VIP: v.Addr, Verdict: v.Verdict, Owner: v.Owner, Moves: vip.Moves(v.Addr, v.Owner, logs, lease, a.Snapshot.TakenAt)}
 		for i, m := range h.Moves {
@@ -72,7 +72,7 @@ func wereAllIsolated(nodes []*cluster.Node, m vip.Move) bool {
 	if downtime == nil || m.To == "" || len(nodes) < 2 {
 		return false
 	}
-	began := m.At.Add(-time.Duration(*downtime * float64(time.Second)))
+	began := m.At.Add(-toDuration(*downtime))
 	for _, n := range nodes {
 		for _, peer := range nodes {
 			isLossOfPeer := func(e cluster.Event) bool {
@@ -99,10 +99,10 @@ func optionalTime(t time.Time) *time.Time {
 // read. If wide is set, all nodes are listed.
 func (h *OwnershipHistory) Grids(wide bool) []Grid {
 	var grids []Grid
-	nodes := Grid{Header: []string{"NODE", "ADDRESS", "LOG SINCE", "ERROR"}}
+	nodes := newGrid("NODE", "ADDRESS", "LOG SINCE", "ERROR")
 	for _, n := range h.Nodes {
 		if wide || n.Error != "" {
-			nodes.Rows = append(nodes.Rows, []string{n.Node, n.Address, formatLocalTime(n.LogSince), n.Error})
+			nodes.addRow(n.Node, n.Address, formatLocalTime(n.LogSince), n.Error)
 		}
 	}
 	for _, v := range h.VIPs {
@@ -137,17 +137,14 @@ func (v *VIPHistory) overviewGrid(logsBegin *time.Time) Grid {
 }
 
 func (v *VIPHistory) moveGrid() Grid {
-	g := Grid{Header: []string{"TIME", "FROM", "TO", "DOWNTIME", "REASON"}}
+	g := newGrid("TIME", "FROM", "TO", "DOWNTIME", "REASON")
 	for _, m := range v.Moves {
-		g.Rows = append(g.Rows, []string{formatLocalTime(&m.At), formatMoveNode(m.From, m.PerhapsFrom), formatMoveNode(m.To, m.PerhapsTo), formatMoveDowntime(m), m.Reason})
+		g.addRow(formatLocalTime(&m.At), formatMoveNode(m.From, m.PerhapsFrom), formatMoveNode(m.To, m.PerhapsTo), formatMoveDowntime(m), m.Reason)
 	}
 	if n, from := v.findRecurringMoveTime(); n > 0 {
 		g.Footer = []string{fmt.Sprintf("%d of %d VIP owner changes happened shortly after %s. Check for a scheduled job, such as a backup.", n, len(v.Moves), from)}
 	}
-	if !slices.ContainsFunc(v.Moves, func(m vip.Move) bool { return m.Reason != "" }) {
-		return g.withoutColumns("REASON")
-	}
-	return g
+	return g.withoutColumnIfEmpty("REASON")
 }
 
 // findRecurringMoveTime finds a recurring time of day, such as "03:00". At least two thirds of the moves, on

@@ -90,15 +90,15 @@ func (m *MonitorReport) Grids(wide bool) []Grid {
 	if len(m.VIPs) == 0 {
 		return []Grid{{Title: "No records found for this period."}}
 	}
-	summary := Grid{Header: []string{"CONTEXT", "VIP", "AVAILABILITY", "FAILOVERS", "DOWNTIME", "LONGEST"}}
+	summary := newGrid("CONTEXT", "VIP", "AVAILABILITY", "FAILOVERS", "DOWNTIME", "LONGEST")
 	var outages []Grid
 	for _, v := range m.VIPs {
 		summary.Rows = append(summary.Rows, m.summaryRow(v))
 		for _, e := range v.Losses {
-			summary.Footer = append(summary.Footer, e.StartedAt.Local().Format(time.DateTime)+"  "+e.Sentence())
+			summary.addFooter(e.StartedAt.Local().Format(time.DateTime) + "  " + e.Sentence())
 		}
 		if wide {
-			summary.Footer = append(summary.Footer, fmt.Sprintf("%s was monitored for %s.", v.VIP, text.ApproximateDuration(v.record.Watched)))
+			summary.addFooter(fmt.Sprintf("%s was monitored for %s.", v.VIP, text.ApproximateDuration(v.record.Watched)))
 		}
 		if len(v.Outages) > 0 {
 			outages = append(outages, m.outageGrid(v))
@@ -123,7 +123,7 @@ func (m *MonitorReport) summaryRow(v WatchedVIP) []string {
 // outageGrid lists the outages of one VIP. The VIP is in the title, because another column would
 // leave no room for the cause.
 func (m *MonitorReport) outageGrid(v WatchedVIP) Grid {
-	g := Grid{Header: []string{"STARTED", "DOWNTIME", "FROM", "TO", "CAUSE"}}
+	g := newGrid("STARTED", "DOWNTIME", "FROM", "TO", "CAUSE")
 	if len(m.VIPs) > 1 {
 		g.Title = "Outages of " + v.VIP
 		if v.Context != "" {
@@ -131,7 +131,7 @@ func (m *MonitorReport) outageGrid(v WatchedVIP) Grid {
 		}
 	}
 	for _, e := range v.Outages {
-		g.Rows = append(g.Rows, []string{e.StartedAt.Local().Format(time.DateTime), e.LengthBy(m.To), e.OldOwner, e.NewOwner, e.Explanation()})
+		g.addRow(e.StartedAt.Local().Format(time.DateTime), e.LengthBy(m.To), e.OldOwner, e.NewOwner, e.Explanation())
 	}
 	return g
 }

@@ -20,9 +20,9 @@ const (
 // Grids renders the VIPs, the nodes, any problems, and the election queues if they were read. If wide is set, it also lists
 // the response of every source.
 func (o *Ownership) Grids(wide bool) []Grid {
-	vips := Grid{Header: []string{"VIP", "OWNER", "INTERFACE", "STATUS"}}
+	vips := newGrid("VIP", "OWNER", "INTERFACE", "STATUS")
 	for _, v := range o.VIPs {
-		vips.Rows = append(vips.Rows, []string{v.Addr.String(), strings.Join(v.Owners, ","), v.Link, describeVIPStatus(v)})
+		vips.addRow(v.Addr.String(), strings.Join(v.Owners, ","), v.Link, describeVIPStatus(v))
 	}
 	if len(o.VIPs) == 0 {
 		vips.Title = noVIPFound
@@ -40,7 +40,7 @@ func (o *Ownership) Grids(wide bool) []Grid {
 }
 
 func (o *Ownership) nodeGrid(wide bool) Grid {
-	g := Grid{Header: []string{"NODE", "ADDRESS", "OWNS VIP", "VERSION", "STAGE", "READ VIA", "STATUS"}}
+	g := newGrid("NODE", "ADDRESS", "OWNS VIP", "VERSION", "STAGE", "READ VIA", "STATUS")
 	for _, n := range o.Nodes {
 		owns := "no"
 		switch {
@@ -51,7 +51,7 @@ func (o *Ownership) nodeGrid(wide bool) Grid {
 		case n.Error != "":
 			owns = "unknown"
 		}
-		g.Rows = append(g.Rows, []string{n.Node, n.Address, owns, n.Version, n.Stage, n.Via, n.status()})
+		g.addRow(n.Node, n.Address, owns, n.Version, n.Stage, n.Via, n.status())
 	}
 	if wide {
 		return g
@@ -120,17 +120,17 @@ func describeUnknownVIPStatus(v checks.VIP) string {
 
 // sourceGrid renders a row for each response of each source.
 func (o *Ownership) sourceGrid() Grid {
-	g := Grid{Header: []string{"VIP", "SOURCE", "FROM", "OWNER", "BY", "ERROR"}}
+	g := newGrid("VIP", "SOURCE", "FROM", "OWNER", "BY", "ERROR")
 	for _, v := range o.VIPs {
 		for _, w := range v.Witnesses {
 			owner := w.Owner
 			if w.Stranger != "" {
 				owner = "unknown host " + w.Stranger
 			}
-			g.Rows = append(g.Rows, []string{v.Addr.String(), string(w.Source), w.From, owner, string(w.By), w.Error})
+			g.addRow(v.Addr.String(), string(w.Source), w.From, owner, string(w.By), w.Error)
 		}
 		if agree, total := v.Agreement(); v.Owner != "" {
-			g.Footer = append(g.Footer, fmt.Sprintf("%d/%d sources confirm that %s owns %s.", agree, total, v.Owner, v.Addr))
+			g.addFooter(fmt.Sprintf("%d/%d sources confirm that %s owns %s.", agree, total, v.Owner, v.Addr))
 		}
 	}
 	return g
@@ -139,7 +139,7 @@ func (o *Ownership) sourceGrid() Grid {
 // electionGrid renders the next owner, the election queue, and the expected downtime after a crash.
 func electionGrid(v checks.VIP, wide bool) Grid {
 	e := v.Election
-	g := Grid{Header: []string{"#", "NODE", "ROLE", "LEASE LEFT", "NOTE"}}
+	g := newGrid("#", "NODE", "ROLE", "LEASE LEFT", "NOTE")
 	successor := "no node is next in line"
 	for _, c := range e.Candidates {
 		remaining, role := "", c.Role
@@ -149,7 +149,7 @@ func electionGrid(v checks.VIP, wide bool) Grid {
 		if c.Ghost {
 			role = "stale"
 		}
-		g.Rows = append(g.Rows, []string{strconv.Itoa(c.Position), c.Hostname, role, remaining, c.GhostReason + c.Error})
+		g.addRow(strconv.Itoa(c.Position), c.Hostname, role, remaining, c.GhostReason+c.Error)
 		if c.Role == "next" {
 			successor = c.Hostname + " is next in line"
 		}
@@ -159,12 +159,12 @@ func electionGrid(v checks.VIP, wide bool) Grid {
 	}
 	g.Title = fmt.Sprintf("Election for %s: %s", v.Addr, successor)
 	if p := e.Predicted; p != nil {
-		g.Footer = append(g.Footer, fmt.Sprintf("Expected downtime if %s crashes now: %s", e.Candidates[0].Hostname, formatPrediction(p.Now)), "  "+p.Now.Basis)
+		g.addFooter(fmt.Sprintf("Expected downtime if %s crashes now: %s", e.Candidates[0].Hostname, formatPrediction(p.Now)), "  "+p.Now.Basis)
 	}
-	g.Footer = append(g.Footer, e.Notes...)
+	g.addFooter(e.Notes...)
 	for _, a := range e.Asked {
 		if a.Error != "" && (wide || !slices.Contains(g.Footer, a.Node+": "+a.Error)) {
-			g.Footer = append(g.Footer, a.Node+": "+a.Error)
+			g.addFooter(a.Node + ": " + a.Error)
 		}
 	}
 	return g

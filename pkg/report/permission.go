@@ -105,42 +105,37 @@ func singleNodePermissionGrid(p checks.Permission) Grid {
 		g.Title = "cannot tell"
 	}
 	if len(p.Blockers) == 0 {
-		g.Footer = append(g.Footer, "  "+p.Reason)
+		g.addFooter("  " + p.Reason)
 	}
 	width := 0
 	for _, b := range p.Blockers {
 		width = max(width, len(b.ID))
 	}
 	for _, b := range p.Blockers {
-		g.Footer = append(g.Footer, fmt.Sprintf("  %-*s  %s", width, b.ID, blockerReason(b)))
+		g.addFooter(fmt.Sprintf("  %-*s  %s", width, b.ID, blockerReason(b)))
 	}
 	if moves := describeMoves(p); moves != "" {
-		g.Footer = append(g.Footer, "  "+moves)
+		g.addFooter("  " + moves)
 	}
 	return g
 }
 
 // multiNodePermissionGrid renders a row for each blocker of each node, and one row for a node without blockers.
 func multiNodePermissionGrid(permissions []checks.Permission) Grid {
-	g := Grid{Header: []string{"NODE", "ADDRESS", "ANSWER", "BLOCKER", "REASON"}}
-	hasBlockers := false
+	g := newGrid("NODE", "ADDRESS", "ANSWER", "BLOCKER", "REASON")
 	for _, p := range permissions {
 		if len(p.Blockers) == 0 {
-			g.Rows = append(g.Rows, []string{p.Node, p.Address, p.Answer, "", p.Reason})
+			g.addRow(p.Node, p.Address, p.Answer, "", p.Reason)
 		}
 		for _, b := range p.Blockers {
-			hasBlockers = true
-			g.Rows = append(g.Rows, []string{p.Node, p.Address, p.Answer, b.ID, blockerReason(b)})
+			g.addRow(p.Node, p.Address, p.Answer, b.ID, blockerReason(b))
 		}
 		if moves := describeMoves(p); moves != "" {
 			row := g.Rows[len(g.Rows)-1]
 			row[len(row)-1] += "; " + moves
 		}
 	}
-	if !hasBlockers {
-		return g.withoutColumns("BLOCKER")
-	}
-	return g
+	return g.withoutColumnIfEmpty("BLOCKER")
 }
 
 func blockerReason(b checks.Blocker) string {

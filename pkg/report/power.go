@@ -51,13 +51,13 @@ func (p *PowerStates) MarshalJSON() ([]byte, error) {
 
 // Grids renders a row for each node.
 func (p *PowerStates) Grids(wide bool) []Grid {
-	g := Grid{Header: []string{"NODE", "DRIVER", "UUID", "SERIAL", "MACHINE", "POWER"}}
+	g := newGrid("NODE", "DRIVER", "UUID", "SERIAL", "MACHINE", "POWER")
 	for _, one := range p.Items {
 		state := one.Power
 		if one.Error != "" {
 			state = "unknown: " + one.Error
 		}
-		g.Rows = append(g.Rows, []string{one.Node, one.Driver, one.Machine.UUID, one.Machine.Serial, one.Machine.Name, state})
+		g.addRow(one.Node, one.Driver, one.Machine.UUID, one.Machine.Serial, one.Machine.Name, state)
 	}
 	if !wide {
 		g = g.withoutColumns("UUID", "SERIAL", "MACHINE")

@@ -104,20 +104,20 @@ func (o *Outage) maxDowntime() float64 {
 
 // rollResultGrid returns a table with a row for each node. Nodes that pass a dry run have no row.
 func (r *DrillReport) rollResultGrid() Grid {
-	g := Grid{Header: []string{"NODE", "TALOS", "BACK AFTER", "VIP OWNER", "DOWNTIME", "RESULT"}}
+	g := newGrid("NODE", "TALOS", "BACK AFTER", "VIP OWNER", "DOWNTIME", "RESULT")
 	for _, d := range r.Drills {
 		result := formatResult(d.Result, r.DryRun)
 		if d.faultInjected() {
-			g.Rows = append(g.Rows, []string{
+			g.addRow(
 				d.Target,
 				cmp.Or(r.Roll.formatVersions(d.Target), "-"),
 				cmp.Or(d.formatRecoveryTime(), "-"),
 				cmp.Or(d.NewOwner, "?"),
 				d.formatDowntime(),
 				result,
-			})
+			)
 		} else if d.Result != chaos.ResultPass {
-			g.Rows = append(g.Rows, []string{d.Target, "-", "-", "-", "-", result})
+			g.addRow(d.Target, "-", "-", "-", "-", result)
 		}
 	}
 	return g

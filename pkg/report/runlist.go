@@ -69,7 +69,7 @@ func (l *RunList) Names() (ids []string) {
 
 // Grids renders a row for each drill, and a single row for each roll.
 func (l *RunList) Grids(wide bool) []Grid {
-	g := Grid{Header: []string{"RUN", "STARTED", "CONTEXT", "MODE", "FROM", "TO", "DOWNTIME", "EXPECTED", "RESULT"}}
+	g := newGrid("RUN", "STARTED", "CONTEXT", "MODE", "FROM", "TO", "DOWNTIME", "EXPECTED", "RESULT")
 	format := "Jan 02 15:04"
 	if wide {
 		format = "2006-01-02 15:04"
@@ -90,10 +90,10 @@ func (l *RunList) Grids(wide bool) []Grid {
 			if d.Outage != nil {
 				downtime, expected = d.Outage.formatShort(), formatPrediction(d.Predicted)
 			}
-			g.Rows = append(g.Rows, []string{r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, downtime, expected, result})
+			g.addRow(r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, downtime, expected, result)
 		}
 		if r.Unfinished {
-			g.Footer = append(g.Footer, "warning: a run did not finish or is still running. To restore the cluster:", "$ vipctl recover "+text.ShellQuote(r.RunID))
+			g.addFooter("warning: a run did not finish or is still running. To restore the cluster:", "$ vipctl recover "+text.ShellQuote(r.RunID))
 		}
 	}
 	if len(l.Items) == 0 {

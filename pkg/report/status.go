@@ -9,7 +9,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // StatusReport holds a row for each cluster, least healthy first.
@@ -79,7 +78,11 @@ func NewClusterStatus(context string, assessment *checks.Assessment, problems []
 		Problems: []string{},
 		Agents:   assessment.Agents(),
 	}
-	s.Responding = len(slices.DeleteFunc(slices.Clone(assessment.Snapshot.Nodes), func(n cluster.Node) bool { return !n.Reachable.Known() }))
+	for _, n := range assessment.Snapshot.Nodes {
+		if n.Reachable.Known() {
+			s.Responding++
+		}
+	}
 	for _, v := range assessment.VIPs {
 		s.VIPs = append(s.VIPs, VIPStatus{v.Addr.String(), strings.Join(v.Owners, ","), v.IsDown()})
 	}
@@ -121,23 +124,15 @@ func (r *StatusReport) Answering() (n int) {
 
 // Grids renders a row for each cluster. The AGENTS column is omitted if no cluster has agent information.
 func (r *StatusReport) Grids(bool) []Grid {
-	const agentsColumn = 5
-	g := Grid{Header: []string{"CLUSTER", "VIP", "OWNER", "NODES", "ETCD", "PROBLEM"}}
-	showAgents := slices.ContainsFunc(r.Clusters, func(c ClusterStatus) bool { return c.Agents != nil })
-	if showAgents {
-		g.Header = slices.Insert(g.Header, agentsColumn, "AGENTS")
-	}
+	g := newGrid("CLUSTER", "VIP", "OWNER", "NODES", "ETCD", "AGENTS", "PROBLEM")
 	for _, c := range r.Clusters {
-		cells := c.Cells()
+		cells, check := c.Cells(), ""
 		if len(c.ProblemIDs) > 0 {
-			cells[len(cells)-1] = c.problemCell(" [" + c.ProblemIDs[0] + "]")
+			check = " [" + c.ProblemIDs[0] + "]"
 		}
-		if showAgents {
-			cells = slices.Insert(cells, agentsColumn, c.agentsCell())
-		}
-		g.Rows = append(g.Rows, cells)
+		g.addRow(append(cells[:len(cells)-1], c.agentsCell(), c.problemCell(check))...)
 	}
-	return []Grid{g}
+	return []Grid{g.withoutColumnIfEmpty("AGENTS")}
 }
 
 // agentsCell describes which nodes have a working agent. It returns "" if that is unknown.
