@@ -20,8 +20,8 @@ const maxClosingLines = 3
 func (r *DrillReport) closingLines() []string {
 	lines := slices.Concat(r.remarks(Drill.actionLines), r.errorLines(), r.remarks(Drill.otherFailureLines))
 	caveats := r.remarks(func(d Drill) []string { return d.Caveats })
-	if resume := r.resumeLine(); resume != "" {
-		return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, []string{resume})
+	if resume := r.resumeLines(); resume != nil {
+		return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, resume)
 	}
 	if len(lines) >= maxClosingLines {
 		return lines[:maxClosingLines]
@@ -36,14 +36,18 @@ func (r *DrillReport) closingLines() []string {
 
 // wideClosingLines returns all remarks and statistics.
 func (r *DrillReport) wideClosingLines() []string {
-	lines := slices.Concat(r.remarks(Drill.failureAndNoteLines), r.rollLines(), r.summaryLines(), r.dryRunLines(), r.errorLines())
-	if resume := r.resumeLine(); resume != "" {
-		lines = append(lines, resume)
+	return slices.Concat(
+		r.remarks(Drill.failureAndNoteLines), r.rollLines(), r.summaryLines(), r.dryRunLines(), r.errorLines(),
+		r.resumeLines(), optionalLine("Event log and probe samples: ", r.Directory),
+	)
+}
+
+// optionalLine returns a line with the label and the value, or no lines if the value is empty.
+func optionalLine(label, value string) []string {
+	if value == "" {
+		return nil
 	}
-	if r.Directory != "" {
-		lines = append(lines, "Event log and probe samples: "+r.Directory)
-	}
-	return lines
+	return []string{label + value}
 }
 
 // remarks returns the distinct lines of all drills, each labeled with the drills that it applies to. The last drill
@@ -72,14 +76,8 @@ func (r *DrillReport) remarks(linesOf func(Drill) []string) []string {
 }
 
 // errorLines reports why the run ended early.
-func (r *DrillReport) errorLines() (lines []string) {
-	if r.Error != "" {
-		lines = append(lines, "error: "+r.Error)
-	}
-	if r.Hint != "" {
-		lines = append(lines, "hint: "+r.Hint)
-	}
-	return lines
+func (r *DrillReport) errorLines() []string {
+	return slices.Concat(optionalLine("error: ", r.Error), optionalLine("hint: ", r.Hint))
 }
 
 func (r *DrillReport) dryRunLines() []string {
@@ -101,12 +99,12 @@ func (r *DrillReport) rollLines() []string {
 	return []string{strings.Join(append([]string{r.rollProgress()}, describeOtherVIPs(r.Drills)...), " ")}
 }
 
-// resumeLine returns the command that resumes a roll, or "" if no node is left.
-func (r *DrillReport) resumeLine() string {
+// resumeLines returns the command that resumes a roll, unless no node is left.
+func (r *DrillReport) resumeLines() []string {
 	if r.Roll == nil || r.DryRun || len(r.Roll.Left) == 0 {
-		return ""
+		return nil
 	}
-	return "To resume with " + text.List(r.Roll.Left) + ", run: vipctl roll --continue"
+	return []string{"To resume with " + text.List(r.Roll.Left) + ", run: vipctl roll --continue"}
 }
 
 // failureAndNoteLines returns everything to report about a drill, most severe first.
@@ -127,12 +125,7 @@ func (d Drill) otherFailureLines() []string {
 	return slices.DeleteFunc(append(d.failureMessages(), d.hintLines()...), func(line string) bool { return slices.Contains(urgent, line) })
 }
 
-func (d Drill) hintLines() []string {
-	if d.Hint == "" {
-		return nil
-	}
-	return []string{"hint: " + d.Hint}
-}
+func (d Drill) hintLines() []string { return optionalLine("hint: ", d.Hint) }
 
 // notes returns everything to report about a drill except its failures.
 func (d Drill) notes() []string {
@@ -151,12 +144,7 @@ func (d Drill) additionalOutageLines() []string {
 	return append(describeOutages("The VIP was also down", d.Outage.Interruptions), d.describeAPIOutages()...)
 }
 
-func (d Drill) explanationLines() []string {
-	if explanation := d.explainDowntime(); explanation != "" {
-		return []string{explanation}
-	}
-	return nil
-}
+func (d Drill) explanationLines() []string { return optionalLine("", d.explainDowntime()) }
 
 // explainDowntime returns "" if the downtime needs no explanation.
 func (d Drill) explainDowntime() string {
@@ -185,12 +173,11 @@ func (d Drill) describeAPIOutages() []string {
 // formatAPIDowntime formats the total time in which /readyz failed on the VIP. It returns "" if the downtime of the VIP
 // accounts for those failures, and for the result.
 func (d Drill) formatAPIDowntime() string {
-	p := d.findProbe(chaos.HTTPS)
-	if p == nil || p.Outage == nil || d.Outage == nil {
+	if d.Outage == nil {
 		return ""
 	}
 	total, prefix := 0.0, ""
-	for _, w := range p.Outage.Windows {
+	for _, w := range d.findProbe(chaos.HTTPS).windows() {
 		total += w.end() - w.FromAtSeconds
 		if w.ToAtSeconds == nil {
 			prefix = ">"
@@ -206,8 +193,7 @@ func (d Drill) formatAPIDowntime() string {
 // apiOutages returns the periods in which /readyz failed on the VIP, except those that a VIP outage or a move
 // of the VIP accounts for.
 func (d Drill) apiOutages() []Window {
-	p := d.findProbe(chaos.HTTPS)
-	if p == nil || p.Outage == nil || d.Outage == nil {
+	if d.Outage == nil {
 		return nil
 	}
 	explained := slices.Clone(d.Outage.Windows)
@@ -229,7 +215,7 @@ func (d Drill) apiOutages() []Window {
 			return down.FromAtSeconds-before <= w.FromAtSeconds && w.end() <= down.end()+after
 		})
 	}
-	return slices.DeleteFunc(slices.Clone(p.Outage.Windows), isExplained)
+	return slices.DeleteFunc(slices.Clone(d.findProbe(chaos.HTTPS).windows()), isExplained)
 }
 
 // describeOutages returns one sentence about the windows, or nothing if there are none.

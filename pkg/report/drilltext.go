@@ -113,24 +113,18 @@ func (r *DrillReport) drillHeading(i int) string {
 // in full.
 func (r *DrillReport) summaryLines() (lines []string) {
 	for _, mode := range r.modes() {
-		if line := r.formatDowntimeStatistics(mode); line != "" {
-			lines = append(lines, line)
-		}
-		lines = append(lines, r.formatStallStatistics(mode)...)
+		lines = slices.Concat(lines, r.formatDowntimeStatistics(mode), r.formatStallStatistics(mode))
 	}
-	if hint := r.idleWatchHint(); hint != "" {
-		lines = append(lines, hint)
-	}
-	return lines
+	return append(lines, r.idleWatchHint()...)
 }
 
-// formatDowntimeStatistics summarizes the downtime of new connections in the rounds of a mode. It returns "" if
+// formatDowntimeStatistics summarizes the downtime of new connections in the rounds of a mode. It returns nil if
 // fewer than two rounds were measured.
-func (r *DrillReport) formatDowntimeStatistics(mode string) string {
+func (r *DrillReport) formatDowntimeStatistics(mode string) []string {
 	all := r.sortedMeasuredOutages(mode)
 	n := len(all)
 	if n < 2 {
-		return ""
+		return nil
 	}
 	values := fmt.Sprintf("min %s, max %s", all[0].formatShort(), all[n-1].formatShort())
 	if n > 2 {
@@ -142,7 +136,7 @@ func (r *DrillReport) formatDowntimeStatistics(mode string) string {
 	if typical := r.estimateTypicalDowntime(mode); n >= outage.EnoughRounds {
 		values += fmt.Sprintf(" (95%% confidence interval of the median: %s)", newTypical(typical, all))
 	}
-	return fmt.Sprintf("%s, new connections: %d rounds, %s", mode, n, values)
+	return []string{fmt.Sprintf("%s, new connections: %d rounds, %s", mode, n, values)}
 }
 
 // maxUpperBounds returns the highest upper bound among the outages in which no probe failed, and among all
@@ -225,10 +219,20 @@ func (d Drill) describeAction() string {
 
 // findProbe returns the results of the named prober, or nil if there is none.
 func (d Drill) findProbe(name string) *Probe {
-	if i := slices.IndexFunc(d.Probes, func(p Probe) bool { return p.Name == name }); i >= 0 {
-		return &d.Probes[i]
+	for _, p := range d.Probes {
+		if p.Name == name {
+			return &p
+		}
 	}
 	return nil
+}
+
+// windows returns the periods in which the probe failed. A nil probe has none.
+func (p *Probe) windows() []Window {
+	if p == nil || p.Outage == nil {
+		return nil
+	}
+	return p.Outage.Windows
 }
 
 // formatPeriod returns the duration and start of a window, as in "for 2s at +68s".
@@ -323,22 +327,7 @@ func (d Drill) describeBusyWatch() string {
 
 // failureMessages explains why the drill did not pass or did not meet its objective.
 func (d Drill) failureMessages() (lines []string) {
-	switch {
-	case d.Result == chaos.ResultPass:
-	case d.Error != "":
-		lines = append(lines, resultLabel(d.Result)+": "+strings.TrimPrefix(d.Error, resultLabel(d.Result)+" "))
-	case d.Doubt != "":
-		lines = append(lines, resultLabel(d.Result)+": "+d.Doubt)
-	case d.Objective == "missed" || d.Objective == "unknown": // reported by the next switch
-	case d.Result == chaos.ResultObjectiveMissed && d.Predicted.UpperSeconds == 0:
-		lines = append(lines, "The VIP moved unexpectedly. Its owner had not been disrupted.")
-	case d.Result == chaos.ResultObjectiveMissed:
-		lines = append(lines, "The VIP did not fail over within --drill-timeout.")
-	default:
-		lines = append(lines, resultLabel(d.Result)+map[chaos.Result]string{
-			chaos.ResultSplitBrain: ": two nodes owned the VIP at the same time", chaos.ResultInterrupted: ": stopped by the user, and the cluster has recovered",
-		}[d.Result])
-	}
+	lines = optionalLine("", d.describeResult())
 	switch {
 	case d.Objective == "missed":
 		lines = append(lines, "objective missed: downtime exceeded the limit of "+formatSeconds(d.ObjectiveSeconds))
@@ -346,6 +335,31 @@ func (d Drill) failureMessages() (lines []string) {
 		lines = append(lines, "inconclusive: the downtime measurement is too imprecise to compare with the limit of "+formatSeconds(d.ObjectiveSeconds))
 	}
 	return lines
+}
+
+// describeResult explains why the drill did not pass. It returns "" if the drill passed or its objective is the only reason.
+func (d Drill) describeResult() string {
+	label := resultLabel(d.Result)
+	switch {
+	case d.Result == chaos.ResultPass:
+		return ""
+	case d.Error != "":
+		return label + ": " + strings.TrimPrefix(d.Error, label+" ")
+	case d.Doubt != "":
+		return label + ": " + d.Doubt
+	case d.Objective == "missed" || d.Objective == "unknown":
+		return ""
+	case d.Result == chaos.ResultObjectiveMissed && d.Predicted.UpperSeconds == 0:
+		return "The VIP moved unexpectedly. Its owner had not been disrupted."
+	case d.Result == chaos.ResultObjectiveMissed:
+		return "The VIP did not fail over within --drill-timeout."
+	case d.Result == chaos.ResultSplitBrain:
+		return label + ": two nodes owned the VIP at the same time"
+	case d.Result == chaos.ResultInterrupted:
+		return label + ": stopped by the user, and the cluster has recovered"
+	default:
+		return label
+	}
 }
 
 func (d Drill) detailGrids(title string) []Grid {

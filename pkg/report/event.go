@@ -97,15 +97,13 @@ func NewNodeEvent(kind string, at time.Time, node string, unreachableFor time.Du
 // lastResponse is the time of the previous response, or zero if there was none.
 func NewVIPEvent(at time.Time, addr, reason string, lastResponse time.Time) OwnershipEvent {
 	e := OwnershipEvent{Meta: newMeta(KindEvent), At: at, Type: EventSilent, VIP: addr, Error: reason}
-	if reason == "" {
-		e.Type = EventAnswers
+	if reason != "" {
+		e.HeardAt = optionalTime(lastResponse)
+		return e
 	}
-	switch {
-	case lastResponse.IsZero():
-	case reason == "":
+	e.Type = EventAnswers
+	if !lastResponse.IsZero() {
 		e.SinceSeconds = optionalSeconds(at.Sub(lastResponse))
-	default:
-		e.HeardAt = &lastResponse
 	}
 	return e
 }

@@ -30,15 +30,17 @@ type NodeVersions struct {
 
 // formatVersions formats the Talos versions of a node. It returns "" if the roll did not record them.
 func (r *Roll) formatVersions(node string) string {
-	i := slices.IndexFunc(r.Versions, func(v NodeVersions) bool { return v.Node == node })
-	if i < 0 {
-		return ""
+	for _, v := range r.Versions {
+		if v.Node != node {
+			continue
+		}
+		after := cmp.Or(v.After, "?")
+		if v.Before == v.After {
+			return after
+		}
+		return cmp.Or(v.Before, "?") + " -> " + after
 	}
-	before, after := cmp.Or(r.Versions[i].Before, "?"), cmp.Or(r.Versions[i].After, "?")
-	if before == after {
-		return after
-	}
-	return before + " -> " + after
+	return ""
 }
 
 // Back reports the result for the most recent node: when it was back, and the downtime of the VIPs.

@@ -133,13 +133,13 @@ func (r *DrillReport) formatStallStatistics(mode string) (lines []string) {
 }
 
 // idleWatchHint explains how to measure the whole stall if a drill that passed ended before its idle watch
-// recovered. It returns "" otherwise.
-func (r *DrillReport) idleWatchHint() string {
+// recovered. It returns nil otherwise.
+func (r *DrillReport) idleWatchHint() []string {
 	const sufficientSettleSeconds = 50 // client-go detects a dead connection within 45s
 	endedEarly := func(d Drill) bool { return d.Result == chaos.ResultPass && d.IdleWatch.hasState(outage.Open) }
 	isSettleSufficient := r.Probing != nil && r.Probing.SettleSeconds >= sufficientSettleSeconds
 	if r.Roll != nil || isSettleSufficient || !slices.ContainsFunc(r.Drills, endedEarly) {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("To measure how long idle watches stall, rerun failover-test with --settle %ds.", sufficientSettleSeconds)
+	return []string{fmt.Sprintf("To measure how long idle watches stall, rerun failover-test with --settle %ds.", sufficientSettleSeconds)}
 }

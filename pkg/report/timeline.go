@@ -57,10 +57,7 @@ func (d Drill) lastEventTime() (end float64) {
 		end = max(end, p.AtSeconds)
 	}
 	for _, p := range d.Probes {
-		if p.Outage == nil {
-			continue
-		}
-		for _, w := range p.Outage.Windows {
+		for _, w := range p.windows() {
 			end = max(end, w.end())
 		}
 	}
@@ -161,11 +158,8 @@ func (d Drill) ownerSegments() []segment {
 // if that is earlier.
 func (d Drill) ownerUnreachableTime(owner segment, until float64) float64 {
 	for _, p := range d.Probes {
-		if p.Node != owner.Is || p.Outage == nil {
-			continue
-		}
-		for _, w := range p.Outage.Windows {
-			if w.FromAtSeconds > owner.From {
+		for _, w := range p.windows() {
+			if p.Node == owner.Is && w.FromAtSeconds > owner.From {
 				until = min(until, w.FromAtSeconds)
 			}
 		}

@@ -47,7 +47,7 @@ func arrayToYAML(data []byte, chunkSize int) (out []byte, err error) {
 
 func itemToYAML(item []byte, chunkSize int) ([]byte, error) {
 	if !needsSplitting(item, chunkSize) {
-		return yaml.JSONToYAML(slices.Concat([]byte("["), item, []byte("]")))
+		return yaml.Marshal([]json.RawMessage{item})
 	}
 	converted, err := jsonToYAML(item, chunkSize)
 	if err != nil {
@@ -74,15 +74,10 @@ func objectToYAML(data []byte, chunkSize int) (out []byte, err error) {
 }
 
 func fieldToYAML(name string, value []byte, chunkSize int) ([]byte, error) {
-	key, err := marshal(name, "")
-	if err != nil {
-		return nil, err
-	}
-	key = bytes.TrimSpace(key)
 	if !needsSplitting(value, chunkSize) {
-		return yaml.JSONToYAML(slices.Concat([]byte("{"), key, []byte(":"), value, []byte("}")))
+		return yaml.Marshal(map[string]json.RawMessage{name: value})
 	}
-	heading, err := yaml.JSONToYAML(slices.Concat([]byte("{"), key, []byte(":null}")))
+	heading, err := yaml.Marshal(map[string]any{name: nil})
 	if err != nil {
 		return nil, err
 	}
