@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -17,17 +16,11 @@ import (
 
 // outageDetector opens a suspected outage when a probe fails, and confirms or dismisses it.
 type outageDetector struct {
-	// suspectCount counts the suspected outages of all clusters.
-	suspectCount *atomic.Int32
-	// untestable returns why this machine cannot test an address, or "" if it can.
-	untestable func(netip.Addr) string
+	*trackerState
+
 	// notRevoked returns why fast failover has not moved a VIP. It is nil if fast failover is disabled.
 	notRevoked func(netip.Addr) string
 
-	clock       *trackerClock
-	log         *eventLog
-	schedule    *pollSchedule
-	view        *clusterView
 	planner     *probePlanner
 	explainer   *explainer
 	lossCounter *lossCounter
@@ -86,14 +79,14 @@ func (od *outageDetector) handleSample(p probeResult) {
 		od.planner.path.addProbeResult(p)
 		return
 	}
-	v := od.view.vips[p.vip]
+	v := od.vips[p.vip]
 	if v == nil {
 		return
 	}
 	v.samples = append(v.samples, p.sample)
-	if by := p.sample.By; by != "" && by != v.lastCert && !od.view.isNodeCert(by) { // a node that has just booted, or a foreign host
+	if by := p.sample.By; by != "" && by != v.lastCert && !od.isNodeCert(by) { // a node that has just booted, or a foreign host
 		v.lastCert = by
-		od.schedule.pollNow()
+		od.pollNow()
 	}
 	hasFailed := !p.sample.Suspect && p.sample.Result != outage.OK
 	switch {
@@ -116,7 +109,7 @@ func (od *outageDetector) handleSample(p probeResult) {
 // openSuspectedOutage opens a suspected outage, which speeds up the probes of the VIP and starts probes of the nodes.
 func (od *outageDetector) openSuspectedOutage(v *watchedVIP, since time.Duration) {
 	od.suspectCount.Add(1)
-	v.suspect = &suspectedOutage{id: ulid.Make().String(), since: since, noticed: since, owner: v.owner, before: maps.Clone(od.view.lastReachable), compactAt: minCompactSamples, counted: true}
+	v.suspect = &suspectedOutage{id: ulid.Make().String(), since: since, noticed: since, owner: v.owner, before: maps.Clone(od.lastReachable), compactAt: minCompactSamples, counted: true}
 	od.planner.updateConnectivityTracking()
 	od.adjustProbeRate(v)
 }
@@ -136,8 +129,8 @@ func (od *outageDetector) decrementSuspectedOutageCount(d *suspectedOutage) {
 // adjustProbeRate sets the interval of the additional probes. They are fast while that improves the downtime measurement,
 // and stop while no node is reachable.
 func (od *outageDetector) adjustProbeRate(v *watchedVIP) {
-	switch lasted := od.clock.now - v.suspect.since; {
-	case od.planner.path == nil || od.planner.path.IsLost(od.clock.now):
+	switch lasted := od.now - v.suspect.since; {
+	case od.planner.path == nil || od.planner.path.IsLost(od.now):
 		v.suspect.interval = 0
 	case lasted > fastProbeDuration, lasted > inconclusiveAfter && !v.suspect.down:
 		v.suspect.interval = monitor.SlowInterval
@@ -151,7 +144,7 @@ func (od *outageDetector) evaluateSuspectedOutage(v *watchedVIP) {
 	if v.suspect == nil {
 		return
 	}
-	if od.clock.now-v.suspect.since > suspectWindow {
+	if od.now-v.suspect.since > suspectWindow {
 		od.decrementSuspectedOutageCount(v.suspect)
 	}
 	if !od.hasRecovered(v) && !od.isInconclusive(v) && len(v.samples) < maxSamples {
@@ -159,7 +152,7 @@ func (od *outageDetector) evaluateSuspectedOutage(v *watchedVIP) {
 			v.suspect.notRevoked = cmp.Or(od.notRevoked(v.addr), v.suspect.notRevoked)
 		}
 		od.recordDownIfConfirmed(v)
-		v.suspect.isResponding = v.suspect.down && v.isProbed && od.evidence(v).HasRecovered(v.suspect.since, 0, od.clock.now)
+		v.suspect.isResponding = v.suspect.down && v.isProbed && od.evidence(v).HasRecovered(v.suspect.since, 0, od.now)
 		od.adjustProbeRate(v)
 		return
 	}
@@ -171,11 +164,11 @@ func (od *outageDetector) evaluateSuspectedOutage(v *watchedVIP) {
 		x := od.explainer.newExplanation(v, d, downtime)
 		x.disconnected = min(e.DisconnectedTimeBeforeOutage(downtime), downtime.Start-d.since+monitor.Interval) // the VIP still responded before the suspected outage
 		od.explainer.unexplained = append(od.explainer.unexplained, x)
-		od.log.record(x.Event)
+		od.record(x.Event)
 		d.id, d.owner = ulid.Make().String(), x.NewOwner // for the next outage
 	}
 	if len(outages) > 0 {
-		od.schedule.pollNow()
+		od.pollNow()
 		return
 	}
 	od.recordConnectivityGap(v, d, e)
@@ -184,7 +177,7 @@ func (od *outageDetector) evaluateSuspectedOutage(v *watchedVIP) {
 
 // isInconclusive reports whether a suspected outage has lasted a while with failed probes but no confirmed outage.
 func (od *outageDetector) isInconclusive(v *watchedVIP) bool {
-	if od.clock.now-v.suspect.since < inconclusiveAfter || len(v.suspect.changes) > 0 || !v.isProbed {
+	if od.now-v.suspect.since < inconclusiveAfter || len(v.suspect.changes) > 0 || !v.isProbed {
 		return false
 	}
 	e := od.evidence(v)
@@ -193,7 +186,7 @@ func (od *outageDetector) isInconclusive(v *watchedVIP) bool {
 
 // hasRecovered reports whether the VIP has been responding for long enough.
 func (od *outageDetector) hasRecovered(v *watchedVIP) bool {
-	now, after := od.clock.now, v.suspect.since
+	now, after := od.now, v.suspect.since
 	if n := len(v.suspect.changes); n > 0 {
 		after = max(after, v.suspect.changes[n-1].At)
 	}
@@ -218,9 +211,9 @@ func (od *outageDetector) hasRecovered(v *watchedVIP) bool {
 }
 
 func (od *outageDetector) evidence(v *watchedVIP) monitor.Evidence {
-	e := monitor.Evidence{Samples: v.samples, Changes: v.suspect.changes, ForeignCerts: od.view.foreignCerts}
+	e := monitor.Evidence{Samples: v.samples, Changes: v.suspect.changes, ForeignCerts: od.foreignCerts}
 	if od.planner.path != nil {
-		e.Disconnected = od.planner.path.Disconnections(od.clock.now)
+		e.Disconnected = od.planner.path.Disconnections(od.now)
 	}
 	return e
 }
@@ -230,10 +223,10 @@ func (od *outageDetector) recordDownIfConfirmed(v *watchedVIP) {
 	if v.suspect.down {
 		return
 	}
-	now, since := od.clock.now, v.suspect.since
+	now, since := od.now, v.suspect.since
 	e := monitor.Event{ID: v.suspect.id, Type: monitor.Down, VIP: v.addr.String(), OldOwner: v.suspect.owner}
 	downtime, confirmed := od.confirmOutage(v)
-	owner := od.view.nodes[v.suspect.owner]
+	owner := od.nodes[v.suspect.owner]
 	hasNoOwner := !v.isProbed && v.owner == "" && now-since > unownedAfter
 	allNodesUnreachable := od.planner.path != nil && od.planner.path.IsLost(now) && now-v.suspect.noticed > downAfter && !v.respondedSince(now-downAfter)
 	isConfirmed := confirmed && now-max(downtime.Start, v.suspect.noticed) >= downAfter
@@ -256,9 +249,9 @@ func (od *outageDetector) recordDownIfConfirmed(v *watchedVIP) {
 			e.Cause, e.Reason = monitor.DetermineCause(downtime, false, o)
 		}
 	}
-	v.suspect.down, e.StartedAt, e.NotRevoked = true, new(od.clock.toWallTime(since)), v.suspect.notRevoked
-	od.log.record(e)
-	od.schedule.pollNow()
+	v.suspect.down, e.StartedAt, e.NotRevoked = true, new(od.toWallTime(since)), v.suspect.notRevoked
+	od.record(e)
+	od.pollNow()
 }
 
 // respondedSince reports whether a probe of the VIP has succeeded after the given time.
@@ -272,7 +265,7 @@ func (od *outageDetector) confirmOutage(v *watchedVIP) (downtime monitor.Downtim
 	v.suspect.isConfirmed, v.suspect.downSince = confirmed, downtime.Start
 	if confirmed && !v.suspect.polled { // the cause may be visible only during the outage
 		v.suspect.polled = true
-		od.schedule.pollNow()
+		od.pollNow()
 	}
 	return downtime, confirmed
 }
@@ -287,7 +280,7 @@ func (od *outageDetector) recordConnectivityGap(v *watchedVIP, d *suspectedOutag
 	if disconnected < minGap && !d.down {
 		return
 	}
-	since, until := d.since, od.clock.now-monitor.Settle-monitor.Timeout // until the VIP responded again
+	since, until := d.since, od.now-monitor.Settle-monitor.Timeout // until the VIP responded again
 	if n := len(e.Disconnected); n > 0 {
 		since, until = max(since, e.Disconnected[0].From), e.Disconnected[n-1].To
 	}
@@ -295,6 +288,6 @@ func (od *outageDetector) recordConnectivityGap(v *watchedVIP, d *suspectedOutag
 	x := od.explainer.newExplanation(v, d, monitor.Downtime{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
 	x.onlyIfRebooted = true
 	od.explainer.unexplained = append(od.explainer.unexplained, x)
-	od.log.record(monitor.Event{ID: d.id, Type: monitor.Gap, VIP: x.VIP, StartedAt: x.StartedAt, Seconds: x.Seconds, Reason: "all nodes were unreachable from this machine (the VIP is reachable again)"})
-	od.schedule.pollNow()
+	od.record(monitor.Event{ID: d.id, Type: monitor.Gap, VIP: x.VIP, StartedAt: x.StartedAt, Seconds: x.Seconds, Reason: "all nodes were unreachable from this machine (the VIP is reachable again)"})
+	od.pollNow()
 }

@@ -18,12 +18,11 @@ import (
 
 // explainer determines the causes of outages from polls and logs.
 type explainer struct {
+	*trackerState
+
 	// unexplained are the outages whose cause may still become known.
 	unexplained []*explanation
 
-	clock   *trackerClock
-	log     *eventLog
-	view    *clusterView
 	planner *probePlanner
 }
 
@@ -51,10 +50,10 @@ type explanation struct {
 // newExplanation creates the event for an outage, without a cause.
 func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, downtime monitor.Downtime) *explanation {
 	owner := d.owner
-	x := &explanation{downtime: downtime, before: d.before[owner], observed: ex.ownerStateDuringOutage(d, downtime), created: ex.clock.wall}
-	x.began, x.ended = ex.clock.wall.Add(downtime.Start-ex.clock.now), ex.clock.wall.Add(downtime.End-ex.clock.now)
+	x := &explanation{downtime: downtime, before: d.before[owner], observed: ex.ownerStateDuringOutage(d, downtime), created: ex.wall}
+	x.began, x.ended = ex.wall.Add(downtime.Start-ex.now), ex.wall.Add(downtime.End-ex.now)
 	x.Event = monitor.Event{
-		ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(ex.clock.toWallTime(downtime.Start)),
+		ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(ex.toWallTime(downtime.Start)),
 		Seconds: new(downtime.Value.Seconds()), LowerSeconds: new(downtime.Lower.Seconds()), OldOwner: owner, NewOwner: cmp.Or(downtime.To, owner, v.owner),
 	}
 	switch {
@@ -64,7 +63,7 @@ func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, downtime 
 		x.Seconds = x.LowerSeconds
 	}
 	for _, r := range v.revoked {
-		at := ex.clock.toProbeTime(r.At)
+		at := ex.toProbeTime(r.At)
 		if at < downtime.Start-revocationMargin || at > downtime.End+revocationMargin {
 			continue
 		}
@@ -93,14 +92,14 @@ func (ex *explainer) recordOutageCauses(began time.Time) {
 		ex.applyAgentLog(x)
 		owner := ex.previousOwnerState(x)
 		if x.onlyIfRebooted && !owner.Booted {
-			return owner.Reachable || ex.clock.wall.Sub(x.ended) > monitor.Silent.LearnsFor()
+			return owner.Reachable || ex.wall.Sub(x.ended) > monitor.Silent.LearnsFor()
 		}
 		x.onlyIfRebooted = false
 		ex.reportCause(x, owner)
-		if x.settled.IsZero() && ex.clock.wall.Sub(x.ended) > x.Cause.LearnsFor() {
-			x.settled = ex.clock.wall
+		if x.settled.IsZero() && ex.wall.Sub(x.ended) > x.Cause.LearnsFor() {
+			x.settled = ex.wall
 		}
-		return !x.settled.IsZero() && (x.Cause.IsCertain() || ex.clock.wall.Sub(x.settled) > etcdLogDelay)
+		return !x.settled.IsZero() && (x.Cause.IsCertain() || ex.wall.Sub(x.settled) > etcdLogDelay)
 	})
 }
 
@@ -108,7 +107,7 @@ func (ex *explainer) recordOutageCauses(began time.Time) {
 // its watch fires when it reconnects.
 func (ex *explainer) shouldRepoll() bool {
 	return slices.ContainsFunc(ex.unexplained, func(x *explanation) bool {
-		owner := ex.view.nodes[x.OldOwner]
+		owner := ex.nodes[x.OldOwner]
 		return owner == nil || owner.last.Gap == nil
 	})
 }
@@ -117,7 +116,7 @@ func (ex *explainer) shouldRepoll() bool {
 // supplies the downtime.
 func (ex *explainer) applyAgentLog(x *explanation) {
 	addr, _ := netip.ParseAddr(x.VIP)
-	m, ok := agentlog.FindClosestMove(ex.view.last.moves, addr, x.OldOwner, x.EndedAt())
+	m, ok := agentlog.FindClosestMove(ex.lastPoll.moves, addr, x.OldOwner, x.EndedAt())
 	if !ok || !x.Moved() {
 		return
 	}
@@ -125,7 +124,7 @@ func (ex *explainer) applyAgentLog(x *explanation) {
 	if isUnmeasured := x.UpperSeconds == nil && *x.LowerSeconds == 0; isUnmeasured {
 		x.StartedAt, x.Seconds = new(m.At.Add(-m.Gone)), new(m.Gone.Seconds())
 		x.LowerSeconds, x.UpperSeconds = new(max(0, m.Gone-agentInterval).Seconds()), new((m.Gone + agentInterval).Seconds())
-		if n := ex.view.nodes[x.OldOwner]; n != nil { // the probes detected the move later, when the node was already unreachable
+		if n := ex.nodes[x.OldOwner]; n != nil { // the probes detected the move later, when the node was already unreachable
 			x.observed.Watched = n.wasWatchedAt(*x.StartedAt)
 		}
 	}
@@ -142,7 +141,7 @@ func (ex *explainer) reportCause(x *explanation, owner monitor.Owner) {
 	}
 	past := ""
 	if !cause.IsCertain() && owner.StaleNeighbors == "" {
-		past = ex.view.last.WhyAt(*x.StartedAt)
+		past = ex.lastPoll.WhyAt(*x.StartedAt)
 	}
 	if x.reported && cause == x.Cause && (past == "" || past == x.Reason) {
 		return
@@ -153,7 +152,7 @@ func (ex *explainer) reportCause(x *explanation, owner monitor.Owner) {
 	}
 	ex.recordDisconnection(x, owner.Booted || !owner.Reachable)
 	x.reported, x.Cause, x.Reason = true, cause, reason
-	ex.log.record(x.Event)
+	ex.record(x.Event)
 }
 
 // recordOutagesWithUnknownCause records the outages that ended before the given time with an unknown cause,
@@ -166,7 +165,7 @@ func (ex *explainer) recordOutagesWithUnknownCause(before time.Time, reason stri
 			if f, found := ex.findAddressConflict(x); found && !x.Moved() && !x.observed.ReleasedVIP {
 				x.Cause, x.Reason = f.cause, f.reason
 			}
-			ex.log.record(x.Event)
+			ex.record(x.Event)
 		}
 	}
 }
@@ -181,7 +180,7 @@ func (ex *explainer) recordDisconnection(x *explanation, ownerWasDown bool) {
 	if ownerWasDown {
 		x.StartedAt, x.Seconds = &since, new(*x.Seconds+seconds)
 	} else {
-		ex.log.record(monitor.Event{ID: ulid.Make().String(), Type: monitor.Gap, VIP: x.VIP, StartedAt: &since, Seconds: &seconds, Reason: "all nodes were unreachable from this machine"})
+		ex.record(monitor.Event{ID: ulid.Make().String(), Type: monitor.Gap, VIP: x.VIP, StartedAt: &since, Seconds: &seconds, Reason: "all nodes were unreachable from this machine"})
 	}
 	x.disconnected = 0
 }
@@ -189,7 +188,7 @@ func (ex *explainer) recordDisconnection(x *explanation, ownerWasDown bool) {
 // findAddressConflict returns the finding of a foreign host that claimed the VIP around the time of the
 // outage. Packets still go to that host for a while after it has left.
 func (ex *explainer) findAddressConflict(x *explanation) (f finding, found bool) {
-	if v := ex.view.vipOf(x); v != nil {
+	if v := ex.vipOf(x); v != nil {
 		f = v.foreign
 	}
 	return f, f.cause != "" && (x.downtime.Start-f.at).Abs() < neighborTimeout
@@ -214,8 +213,8 @@ func (ex *explainer) ownerStateDuringOutage(d *suspectedOutage, downtime monitor
 		Name: d.owner, ReleasedVIP: downtime.From != "" && downtime.From == d.owner && !d.beganBeforeStartup(), Reachable: true,
 		ReachedByPeers: d.reachedByPeers, NodesReachable: downtime.Lower > 0, NotServing: ex.planner.path != nil && downtime.APIServerFailed(ex.planner.path.served[d.owner]),
 	}
-	if n := ex.view.nodes[d.owner]; n != nil {
-		o.Watched = !d.beganBeforeStartup() && n.wasWatchedAt(ex.clock.wall.Add(downtime.Start-ex.clock.now))
+	if n := ex.nodes[d.owner]; n != nil {
+		o.Watched = !d.beganBeforeStartup() && n.wasWatchedAt(ex.wall.Add(downtime.Start-ex.now))
 	}
 	for _, f := range d.findings {
 		if f.at >= downtime.Start && (f.at <= downtime.End || f.cause == monitor.ForeignHost) { // a foreign host can respond intermittently
@@ -227,8 +226,8 @@ func (ex *explainer) ownerStateDuringOutage(d *suspectedOutage, downtime monitor
 
 // previousOwnerState returns the state of the previous owner, from the last poll and its address watch.
 func (ex *explainer) previousOwnerState(x *explanation) monitor.Owner {
-	o, now := x.observed, ex.view.last.Snapshot.Node(x.OldOwner)
-	if v := ex.view.vipOf(x); v != nil && !x.reported && o.Found == "" && v.found.cause == monitor.ForeignHost { // the foreign host is still present
+	o, now := x.observed, ex.lastPoll.Snapshot.Node(x.OldOwner)
+	if v := ex.vipOf(x); v != nil && !x.reported && o.Found == "" && v.found.cause == monitor.ForeignHost { // the foreign host is still present
 		o.Found, o.FoundReason = v.found.cause, v.found.reason
 	}
 	bootedSince := now != nil && now.BootTime.Value.After(*x.StartedAt)
@@ -243,7 +242,7 @@ func (ex *explainer) previousOwnerState(x *explanation) monitor.Owner {
 	if !x.Moved() && now.BootTime.Value.After(x.ended) { // the node booted only after the VIP had recovered, so the boot is unrelated
 		o.Booted = false
 	}
-	if n := ex.view.nodes[x.OldOwner]; n != nil {
+	if n := ex.nodes[x.OldOwner]; n != nil {
 		o.WasUnreachable = n.wasUnreachableBetween(x.began, x.ended.Add(monitor.SameCauseWindow))
 	}
 	o.SessionLost, o.Replaced = ex.releaseReasonFromLog(x)
@@ -253,8 +252,8 @@ func (ex *explainer) previousOwnerState(x *explanation) monitor.Owner {
 // releaseReasonFromLog reports whether, according to its log, the previous owner released the VIP because it
 // lost its etcd session or because another node won the election.
 func (ex *explainer) releaseReasonFromLog(x *explanation) (session, election bool) {
-	for _, turn := range ex.view.last.logs[x.OldOwner].Turns {
-		if turn.VIP.String() == x.VIP && turn.At.After(ex.clock.toWallTime(x.downtime.Start).Add(-maxClockSkew)) {
+	for _, turn := range ex.lastPoll.logs[x.OldOwner].Turns {
+		if turn.VIP.String() == x.VIP && turn.At.After(ex.toWallTime(x.downtime.Start).Add(-maxClockSkew)) {
 			session, election = session || turn.SessionLost, election || turn.Replaced
 		}
 	}
@@ -284,22 +283,22 @@ type finding struct {
 // storeAddressConflictsAndStaleARP stores the last poll's findings of foreign hosts and stale ARP entries.
 func (ex *explainer) storeAddressConflictsAndStaleARP() {
 	causes := map[vip.Trouble]monitor.Cause{vip.ForeignHost: monitor.ForeignHost, vip.StaleARP: monitor.StaleARP}
-	for _, n := range ex.view.last.Snapshot.Nodes { // a node that has just booted has a new certificate
-		delete(ex.view.foreignCerts, n.APIServer.Value.Certificate.Fingerprint)
+	for _, n := range ex.lastPoll.Snapshot.Nodes { // a node that has just booted has a new certificate
+		delete(ex.foreignCerts, n.APIServer.Value.Certificate.Fingerprint)
 	}
-	for _, v := range ex.view.vips {
+	for _, v := range ex.vips {
 		v.found = finding{}
 	}
-	for _, seen := range ex.view.last.VIPs {
-		v := ex.view.vips[seen.Addr]
+	for _, seen := range ex.lastPoll.VIPs {
+		v := ex.vips[seen.Addr]
 		for _, f := range seen.Findings {
 			if v == nil || causes[f.Kind] == "" {
 				continue
 			}
-			if shown := ex.view.last.Snapshot.VIP(seen.Addr).APIServer.Value.Certificate.Fingerprint; f.Kind == vip.ForeignHost && shown != "" && !ex.view.isNodeCert(shown) {
-				ex.view.foreignCerts[shown] = true
+			if shown := ex.lastPoll.Snapshot.VIP(seen.Addr).APIServer.Value.Certificate.Fingerprint; f.Kind == vip.ForeignHost && shown != "" && !ex.isNodeCert(shown) {
+				ex.foreignCerts[shown] = true
 			}
-			found := finding{ex.clock.now, causes[f.Kind], f.Message}
+			found := finding{ex.now, causes[f.Kind], f.Message}
 			v.found = found
 			if found.cause == monitor.ForeignHost {
 				v.foreign = found
@@ -332,11 +331,11 @@ const maxClockSkew = time.Minute
 
 // markOwnersReachedByPeers marks the owners that the last poll reached only through other nodes.
 func (ex *explainer) markOwnersReachedByPeers() {
-	for _, v := range ex.view.vips {
-		if v.suspect == nil || ex.view.last.Snapshot.Forwarded {
+	for _, v := range ex.vips {
+		if v.suspect == nil || ex.lastPoll.Snapshot.Forwarded {
 			continue
 		}
-		owner := ex.view.last.Snapshot.Node(v.suspect.owner)
+		owner := ex.lastPoll.Snapshot.Node(v.suspect.owner)
 		reachedByPeers := owner != nil && owner.Reachable.Known() && owner.ViaReason != ""
 		v.suspect.reachedByPeers = v.suspect.reachedByPeers || reachedByPeers
 	}

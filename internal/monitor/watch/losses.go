@@ -10,8 +10,7 @@ import (
 
 // lossCounter reports failed probes that do not add up to an outage.
 type lossCounter struct {
-	clock *trackerClock
-	log   *eventLog
+	*trackerState
 }
 
 // losses counts sporadic probe failures of a VIP that is otherwise responding.
@@ -46,7 +45,7 @@ func (lc *lossCounter) countLostProbes(v *watchedVIP, d *suspectedOutage, e moni
 		v.losses = &losses{id: ulid.Make().String(), since: d.since, owner: d.owner, reason: "part of the network path, such as a bond member or a firewall, may be faulty or overloaded"}
 	}
 	l := v.losses
-	l.last, l.lost, l.total = lc.clock.now, l.lost+lost, l.total+total
+	l.last, l.lost, l.total = lc.now, l.lost+lost, l.total+total
 	if len(d.findings) > 0 {
 		l.reason = d.findings[0].reason
 	}
@@ -61,7 +60,7 @@ func (lc *lossCounter) endPacketLossPeriodIfDue(v *watchedVIP) {
 	if l == nil || v.suspect != nil {
 		return
 	}
-	if now := lc.clock.now; now-l.last < lossQuietPeriod && now-l.since < maxLossDuration {
+	if now := lc.now; now-l.last < lossQuietPeriod && now-l.since < maxLossDuration {
 		return
 	}
 	if l.reported > 0 && l.reported < l.lost {
@@ -73,8 +72,8 @@ func (lc *lossCounter) endPacketLossPeriodIfDue(v *watchedVIP) {
 func (lc *lossCounter) recordPacketLossEvent(v *watchedVIP) {
 	l := v.losses
 	l.reported = l.lost
-	lc.log.record(monitor.Event{
-		ID: l.id, Type: monitor.Losses, VIP: v.addr.String(), StartedAt: new(lc.clock.toWallTime(l.since)), Seconds: new((l.last - l.since).Seconds()), Lost: l.lost, Connections: l.total,
+	lc.record(monitor.Event{
+		ID: l.id, Type: monitor.Losses, VIP: v.addr.String(), StartedAt: new(lc.toWallTime(l.since)), Seconds: new((l.last - l.since).Seconds()), Lost: l.lost, Connections: l.total,
 		OldOwner: l.owner, NewOwner: l.owner, Reason: l.reason,
 	})
 }

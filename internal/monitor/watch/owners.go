@@ -15,9 +15,8 @@ import (
 
 // ownerTracker derives the owner of each VIP from the addresses that the nodes report.
 type ownerTracker struct {
-	clock    *trackerClock
-	schedule *pollSchedule
-	view     *clusterView
+	*trackerState
+
 	detector *outageDetector
 }
 
@@ -50,12 +49,12 @@ func isUnreachable(n cluster.Node) bool { return !n.Reachable.Known() }
 
 // handleAddressChange processes the current addresses of a node.
 func (ot *ownerTracker) handleAddressChange(c eventloop.AddressChange) {
-	n := ot.view.nodes[c.Node]
+	n := ot.nodes[c.Node]
 	if n == nil {
 		return
 	}
-	if ot.view.requiresPoll(n, c.AddressChange) {
-		ot.schedule.pollNow()
+	if ot.requiresPoll(n, c.AddressChange) {
+		ot.pollNow()
 	}
 	wasReachable, isReachable := n.last.Gap == nil, c.Gap == nil
 	n.last = c.AddressChange
@@ -65,7 +64,7 @@ func (ot *ownerTracker) handleAddressChange(c eventloop.AddressChange) {
 	case !wasReachable && isReachable:
 		n.reconnectedAt = c.At
 	}
-	for addr, v := range ot.view.vips {
+	for addr, v := range ot.vips {
 		if isReachable {
 			ot.updateNodeOwnership(v, n, wasReachable, c.Holds(addr))
 		} else if wasReachable && n.name != v.owner && v.isOwnedBy(n) {
@@ -77,11 +76,11 @@ func (ot *ownerTracker) handleAddressChange(c eventloop.AddressChange) {
 
 // updateNodeOwnership records whether a node has the VIP. If the node was unreachable, the time of the change is unknown.
 func (ot *ownerTracker) updateNodeOwnership(v *watchedVIP, n *watchedNode, wasReachable, has bool) {
-	at := ot.clock.toProbeTime(n.last.At)
+	at := ot.toProbeTime(n.last.At)
 	_, had := v.holders[n.addr]
-	switch old := ot.view.nodes[v.owner]; {
+	switch old := ot.nodes[v.owner]; {
 	case has && !had:
-		for ; wasReachable && v.suspect != nil && old != nil && v.isOwnedBy(old); old = ot.view.nodes[v.owner] {
+		for ; wasReachable && v.suspect != nil && old != nil && v.isOwnedBy(old); old = ot.nodes[v.owner] {
 			delete(v.holders, old.addr) // a failed owner cannot report its release, and its successor may have failed too
 			ot.updateOwner(v)
 		}
@@ -96,7 +95,7 @@ func (ot *ownerTracker) updateNodeOwnership(v *watchedVIP, n *watchedNode, wasRe
 			ot.recordOwnershipChange(v, monitor.OwnershipChange{Node: n.name, At: at})
 		case n == old && v.suspect == nil: // the owner crashed, or released the VIP while it was unreachable
 			ot.detector.openSuspectedOutage(v, at)
-			ot.schedule.pollNow()
+			ot.pollNow()
 		}
 	}
 }
@@ -104,21 +103,21 @@ func (ot *ownerTracker) updateNodeOwnership(v *watchedVIP, n *watchedNode, wasRe
 // updateOwner selects a new owner once the current owner no longer reports the VIP. The new owner is the node that has had
 // the address longest.
 func (ot *ownerTracker) updateOwner(v *watchedVIP) {
-	owner := ot.view.nodes[v.owner]
+	owner := ot.nodes[v.owner]
 	if owner != nil && (owner.last.At.IsZero() || (owner.last.Gap == nil && v.isOwnedBy(owner))) {
 		return
 	}
 	successor := v.lostSuccessor
 	v.lostSuccessor = nil
-	if successor != nil && ot.clock.now-successor.At <= unreachableDelay {
+	if successor != nil && ot.now-successor.At <= unreachableDelay {
 		ot.recordOwnershipChange(v, *successor)
 		v.owner = successor.Node
 		ot.updateOwner(v) // the successor may have failed too
 		return
 	}
 	var next *watchedNode
-	for _, name := range slices.Sorted(maps.Keys(ot.view.nodes)) {
-		n := ot.view.nodes[name]
+	for _, name := range slices.Sorted(maps.Keys(ot.nodes)) {
+		n := ot.nodes[name]
 		if n.last.Gap == nil && v.isOwnedBy(n) && (next == nil || v.holders[n.addr] < v.holders[next.addr]) {
 			next = n
 		}
@@ -127,8 +126,8 @@ func (ot *ownerTracker) updateOwner(v *watchedVIP) {
 	case next != nil:
 		if owner != nil || v.suspect != nil { // otherwise the owner was unknown or has been renamed
 			at := v.holders[next.addr]
-			if ot.clock.now-at > unreachableDelay { // both nodes had the VIP until now
-				at = ot.clock.now
+			if ot.now-at > unreachableDelay { // both nodes had the VIP until now
+				at = ot.now
 			}
 			ot.recordOwnershipChange(v, monitor.OwnershipChange{Node: next.name, Acquired: true, At: at})
 		}
@@ -145,5 +144,5 @@ func (ot *ownerTracker) recordOwnershipChange(v *watchedVIP, change monitor.Owne
 	}
 	i, _ := slices.BinarySearchFunc(v.suspect.changes, change.At+1, func(t monitor.OwnershipChange, at time.Duration) int { return cmp.Compare(t.At, at) })
 	v.suspect.changes = slices.Insert(v.suspect.changes, i, change) // reports can arrive out of order
-	ot.schedule.pollNow()
+	ot.pollNow()
 }

@@ -116,10 +116,10 @@ func TestOwnerFollowsAddressReports(t *testing.T) {
 			first := netip.MustParseAddr("10.5.0.2")
 			v := &watchedVIP{addr: theVIP, owner: "cp-1", holders: map[netip.Addr]time.Duration{first: 0}}
 			tracker := newTracker("prod", new(atomic.Int32), alwaysTestable)
-			tracker.view.vips[v.addr] = v
-			tracker.view.nodes["cp-1"] = &watchedNode{name: "cp-1", addr: first}
-			tracker.view.nodes["cp-2"] = &watchedNode{name: "cp-2", addr: first.Next()}
-			tracker.view.nodes["cp-3"] = &watchedNode{name: "cp-3", addr: first.Next().Next()}
+			tracker.vips[v.addr] = v
+			tracker.nodes["cp-1"] = &watchedNode{name: "cp-1", addr: first}
+			tracker.nodes["cp-2"] = &watchedNode{name: "cp-2", addr: first.Next()}
+			tracker.nodes["cp-3"] = &watchedNode{name: "cp-3", addr: first.Next().Next()}
 			deliver := func(input any, after time.Duration) {
 				for _, r := range tracker.handle(now, start.Add(now), input) {
 					moves = append(moves, move{From: r.OldOwner, To: r.NewOwner})
@@ -149,12 +149,12 @@ func TestOwnerFollowsAddressReports(t *testing.T) {
 func TestFirstReportsAreNotAChange(t *testing.T) {
 	w := newSimulation()
 	w.run(10 * time.Second)
-	if changed := w.tracker.schedule.changedAt; !changed.IsZero() {
+	if changed := w.tracker.changedAt; !changed.IsZero() {
 		t.Errorf("a change was recorded %v after the start; want none", changed.Sub(start))
 	}
 	w.poweredOff["cp-2"] = w.now
 	w.run(20 * time.Second)
-	if w.tracker.schedule.changedAt.IsZero() {
+	if w.tracker.changedAt.IsZero() {
 		t.Error("no change was recorded after cp-2 became unreachable")
 	}
 }

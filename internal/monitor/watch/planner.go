@@ -3,7 +3,6 @@ package watch
 import (
 	"net/netip"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/monitor"
@@ -15,15 +14,12 @@ import (
 // probePlanner decides what to probe. During a suspected outage it adds the nodes, to tell a VIP outage from a loss of
 // connectivity on this machine.
 type probePlanner struct {
+	*trackerState
+
 	// path is nil unless a probed VIP has a suspected outage.
 	path *networkPath
-	// suspectCount counts the suspected outages of all clusters.
-	suspectCount *atomic.Int32
 	// lastReached returns when fast failover last reached any node. It is nil if fast failover is disabled.
 	lastReached func() time.Duration
-
-	clock *trackerClock
-	view  *clusterView
 }
 
 // networkPath holds the results of the node probes during a suspected outage: the connectivity to the nodes'
@@ -50,7 +46,7 @@ func (p *networkPath) addProbeResult(s probeResult) {
 // probed VIP has a suspected outage.
 func (pp *probePlanner) updateConnectivityTracking() {
 	hasSuspect := false
-	for _, v := range pp.view.vips {
+	for _, v := range pp.vips {
 		hasSuspect = hasSuspect || (v.suspect != nil && v.isProbed)
 	}
 	switch {
@@ -60,7 +56,7 @@ func (pp *probePlanner) updateConnectivityTracking() {
 	case pp.lastReached != nil:
 		pp.path = &networkPath{monitor.NewConnectivityFromLastResponse(pp.lastReached()), map[string][]outage.Sample{}}
 	default:
-		pp.path = &networkPath{monitor.NewConnectivity(pp.clock.now), map[string][]outage.Sample{}}
+		pp.path = &networkPath{monitor.NewConnectivity(pp.now), map[string][]outage.Sample{}}
 	}
 }
 
@@ -75,7 +71,7 @@ type target struct {
 // targets returns the targets to probe now.
 func (pp *probePlanner) targets() map[target]bool {
 	all := map[target]bool{}
-	for addr, v := range pp.view.vips {
+	for addr, v := range pp.vips {
 		if v.isProbed {
 			all[target{vip: addr, at: v.at, interval: monitor.Interval}] = true
 			if v.suspect != nil && v.suspect.interval > 0 {
@@ -87,18 +83,18 @@ func (pp *probePlanner) targets() map[target]bool {
 		return all
 	}
 	var nodes []netip.Addr
-	for _, n := range pp.view.last.Snapshot.Nodes {
+	for _, n := range pp.lastPoll.Snapshot.Nodes {
 		if n.Addr.IsValid() && n.Via == "" {
 			nodes = append(nodes, n.Addr)
-			at := netip.AddrPortFrom(n.Addr, cluster.APIServerPort(pp.view.last.Snapshot.Nodes, n.Addr))
+			at := netip.AddrPortFrom(n.Addr, cluster.APIServerPort(pp.lastPoll.Snapshot.Nodes, n.Addr))
 			all[target{server: n.Name, at: at, interval: monitor.FastRequestInterval}] = true
 		}
 	}
 	if len(nodes) == 0 {
-		for _, e := range pp.view.last.Snapshot.Endpoints {
+		for _, e := range pp.lastPoll.Snapshot.Endpoints {
 			nodes = append(nodes, e.Addresses...)
 		}
-		nodes = slices.DeleteFunc(nodes, func(addr netip.Addr) bool { return pp.view.vips[addr] != nil })
+		nodes = slices.DeleteFunc(nodes, func(addr netip.Addr) bool { return pp.vips[addr] != nil })
 	}
 	for _, addr := range nodes { // the Talos API does not depend on the VIP, and polls require it anyway
 		all[target{at: netip.AddrPortFrom(addr, kube.TalosPort), interval: monitor.NodesInterval}] = true

@@ -16,12 +16,12 @@ func (vr *vipRegistry) resumeUnfinishedOutage(v *watchedVIP) {
 	unfinished := vr.unfinished[i]
 	vr.unfinished = slices.Delete(vr.unfinished, i, i+1)
 	if v.untestable != "" {
-		vr.log.record(unfinished)
+		vr.record(unfinished)
 		return
 	}
-	since := vr.clock.toProbeTime(*unfinished.StartedAt)
+	since := vr.toProbeTime(*unfinished.StartedAt)
 	vr.detector.openSuspectedOutage(v, since)
-	v.suspect.id, v.suspect.owner, v.suspect.before, v.suspect.noticed = unfinished.ID, unfinished.OldOwner, nil, vr.clock.now
+	v.suspect.id, v.suspect.owner, v.suspect.before, v.suspect.noticed = unfinished.ID, unfinished.OldOwner, nil, vr.now
 	if v.isProbed && unfinished.Type == monitor.Outage {
 		v.samples = monitor.SyntheticFailures(since, since+unfinished.EndedAt().Sub(*unfinished.StartedAt))
 		return
@@ -30,7 +30,7 @@ func (vr *vipRegistry) resumeUnfinishedOutage(v *watchedVIP) {
 	if v.isProbed {
 		vr.planner.path.Connectivity = monitor.NewConnectivity(since)
 	} else if v.owner != "" {
-		v.suspect.changes = append(v.suspect.changes, monitor.OwnershipChange{Node: v.owner, Acquired: true, At: vr.clock.now})
+		v.suspect.changes = append(v.suspect.changes, monitor.OwnershipChange{Node: v.owner, Acquired: true, At: vr.now})
 	}
 }
 

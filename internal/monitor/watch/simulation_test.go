@@ -134,8 +134,8 @@ func (w *simulation) run(until time.Duration) {
 		for _, name := range w.nodes() {
 			w.report(name)
 		}
-		if !start.Add(w.now).Before(w.tracker.schedule.nextPoll) {
-			w.tracker.schedule.nextPoll = start.Add(w.now + time.Minute)
+		if !start.Add(w.now).Before(w.tracker.nextPoll) {
+			w.tracker.nextPoll = start.Add(w.now + time.Minute)
 			w.send(w.poll())
 		}
 		if w.now%tick == 0 {
@@ -196,7 +196,7 @@ func (w *simulation) report(name string) {
 }
 
 func (w *simulation) reportAs(name, state string) {
-	if previous := w.lastReport[name]; previous == state || w.tracker.view.nodes[name] == nil {
+	if previous := w.lastReport[name]; previous == state || w.tracker.nodes[name] == nil {
 		return
 	}
 	w.lastReport[name] = state

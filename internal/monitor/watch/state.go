@@ -99,7 +99,7 @@ func (w *Watch) updateState() {
 	vips, unreachable := w.tracker.vipStatesAndUnreachableNodes()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.state.VIPs, w.state.Unreachable, w.state.ChangedAt = vips, unreachable, w.tracker.schedule.changedAt
+	w.state.VIPs, w.state.Unreachable, w.state.ChangedAt = vips, unreachable, w.tracker.changedAt
 	if w.fastFailover == nil {
 		return
 	}
@@ -120,18 +120,18 @@ func (w *Watch) updateState() {
 // vipStatesAndUnreachableNodes returns the state of each VIP, sorted by address, and the time at which
 // each unreachable node disconnected.
 func (t *tracker) vipStatesAndUnreachableNodes() (vips []VIP, unreachable map[string]time.Time) {
-	vips, unreachable = make([]VIP, 0, len(t.view.vips)), map[string]time.Time{}
-	for name, n := range t.view.nodes {
+	vips, unreachable = make([]VIP, 0, len(t.vips)), map[string]time.Time{}
+	for name, n := range t.nodes {
 		if n.last.Gap != nil && !n.lostAt.IsZero() {
 			unreachable[name] = n.lostAt
 		}
 	}
-	for addr, v := range t.view.vips {
+	for addr, v := range t.vips {
 		one := VIP{Address: addr.String(), Owner: v.owner, Untestable: v.untestable, Lost: v.lost}
-		if n := t.view.nodes[v.owner]; n != nil && n.last.Gap != nil { // the owner is unreachable
+		if n := t.nodes[v.owner]; n != nil && n.last.Gap != nil { // the owner is unreachable
 			one.Owner = ""
 		}
-		one.Since = t.view.ownerSince(v)
+		one.Since = t.ownerSince(v)
 		switch isDown := v.suspect != nil && v.suspect.down; {
 		case isDown:
 			one.Reachability = Down
@@ -143,7 +143,7 @@ func (t *tracker) vipStatesAndUnreachableNodes() (vips []VIP, unreachable map[st
 		}
 		one.IsRecovering = v.suspect != nil && v.suspect.isResponding
 		if v.suspect != nil && v.suspect.isConfirmed {
-			one.DownSince = t.clock.toWallTime(v.suspect.downSince)
+			one.DownSince = t.toWallTime(v.suspect.downSince)
 		}
 		vips = append(vips, one)
 	}

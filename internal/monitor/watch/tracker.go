@@ -21,10 +21,8 @@ import (
 // what to probe and when to poll. It performs no I/O and reads no clock, because the caller of handle
 // supplies the time.
 type tracker struct {
-	clock       *trackerClock
-	log         *eventLog
-	schedule    *pollSchedule
-	view        *clusterView
+	*trackerState
+
 	planner     *probePlanner
 	explainer   *explainer
 	lossCounter *lossCounter
@@ -67,46 +65,26 @@ const (
 
 // newTracker returns an empty tracker whose first poll is due. Each component depends only on those created before it.
 func newTracker(context string, suspectCount *atomic.Int32, untestable func(netip.Addr) string) *tracker {
-	t := &tracker{}
-	t.clock = &trackerClock{}
-	t.log = &eventLog{context: context, clock: t.clock}
-	t.schedule = &pollSchedule{clock: t.clock}
-	t.view = &clusterView{
+	s := &trackerState{context: context, suspectCount: suspectCount, untestable: untestable}
+	s.clusterView = clusterView{
 		vips:          map[netip.Addr]*watchedVIP{},
 		nodes:         map[string]*watchedNode{},
 		lastReachable: map[string]*cluster.Node{},
 		foreignCerts:  map[string]bool{},
 	}
-	t.planner = &probePlanner{suspectCount: suspectCount, clock: t.clock, view: t.view}
-	t.explainer = &explainer{clock: t.clock, log: t.log, view: t.view, planner: t.planner}
-	t.lossCounter = &lossCounter{clock: t.clock, log: t.log}
-	t.detector = &outageDetector{
-		suspectCount: suspectCount,
-		untestable:   untestable,
-		clock:        t.clock,
-		log:          t.log,
-		schedule:     t.schedule,
-		view:         t.view,
-		planner:      t.planner,
-		explainer:    t.explainer,
-		lossCounter:  t.lossCounter,
-	}
-	t.owners = &ownerTracker{clock: t.clock, schedule: t.schedule, view: t.view, detector: t.detector}
-	t.registry = &vipRegistry{
-		untestable: untestable,
-		clock:      t.clock,
-		log:        t.log,
-		schedule:   t.schedule,
-		view:       t.view,
-		planner:    t.planner,
-		detector:   t.detector,
-	}
+	t := &tracker{trackerState: s}
+	t.planner = &probePlanner{trackerState: s}
+	t.explainer = &explainer{trackerState: s, planner: t.planner}
+	t.lossCounter = &lossCounter{trackerState: s}
+	t.detector = &outageDetector{trackerState: s, planner: t.planner, explainer: t.explainer, lossCounter: t.lossCounter}
+	t.owners = &ownerTracker{trackerState: s, detector: t.detector}
+	t.registry = &vipRegistry{trackerState: s, planner: t.planner, detector: t.detector}
 	return t
 }
 
 // handle processes one input and returns the events to record.
 func (t *tracker) handle(now time.Duration, wall time.Time, input any) []monitor.Event {
-	t.clock.now, t.clock.wall, t.log.records = now, wall, nil
+	t.now, t.wall, t.records = now, wall, nil
 	switch input := input.(type) {
 	case probeResult:
 		t.detector.handleSample(input)
@@ -115,56 +93,56 @@ func (t *tracker) handle(now time.Duration, wall time.Time, input any) []monitor
 	case pollResult:
 		t.handlePoll(input)
 	case watchdog.Action:
-		if v := t.view.vips[input.VIP]; v != nil && input.Fault != failover.LeftoverLease { // revoking a leftover lease does not affect clients
+		if v := t.vips[input.VIP]; v != nil && input.Fault != failover.LeftoverLease { // revoking a leftover lease does not affect clients
 			v.revoked = append(v.revoked[max(0, len(v.revoked)-9):], input)
 		}
 	case shutdown:
 		t.explainer.recordOutagesWithUnknownCause(wall, "the monitor stopped before it determined the cause")
 	default:
-		for _, v := range t.view.vips {
+		for _, v := range t.vips {
 			t.detector.evaluateSuspectedOutage(v)
 			t.lossCounter.endPacketLossPeriodIfDue(v)
 		}
 		t.planner.updateConnectivityTracking()
 	}
-	return t.log.records
+	return t.records
 }
 
 // handlePoll processes the result of a poll.
 func (t *tracker) handlePoll(l pollResult) {
 	t.recordStartupGap(l)
 	if l.err != nil {
-		t.explainer.recordOutagesWithUnknownCause(t.clock.wall.Add(-causeTimeout), "the cause is not known yet because the nodes could not be queried")
-		t.schedule.pollWithin(repollInterval)
+		t.explainer.recordOutagesWithUnknownCause(t.wall.Add(-causeTimeout), "the cause is not known yet because the nodes could not be queried")
+		t.pollWithin(repollInterval)
 		return
 	}
-	t.view.last = l
+	t.lastPoll = l
 	for i, n := range l.Snapshot.Nodes {
 		if n.BootTime.Known() {
-			t.view.lastReachable[n.Name] = &l.Snapshot.Nodes[i]
+			t.lastReachable[n.Name] = &l.Snapshot.Nodes[i]
 		}
 	}
-	t.view.syncNodes()
+	t.syncNodes()
 	t.registry.syncVIPs()
 	t.explainer.markOwnersReachedByPeers()
 	t.explainer.storeAddressConflictsAndStaleARP()
 	t.explainer.recordOutageCauses(l.began)
 	if t.explainer.shouldRepoll() {
-		t.schedule.pollWithin(repollInterval)
+		t.pollWithin(repollInterval)
 	}
 }
 
 // recordStartupGap records a gap if the first polls fail. No VIP is known until one succeeds, so nothing is probed.
 func (t *tracker) recordStartupGap(l pollResult) {
-	e := monitor.Event{ID: t.startupGapID, Type: monitor.Gap, StartedAt: new(t.clock.toWallTime(0)), Reason: "failed to query the cluster"}
+	e := monitor.Event{ID: t.startupGapID, Type: monitor.Gap, StartedAt: new(t.toWallTime(0)), Reason: "failed to query the cluster"}
 	switch {
-	case l.err != nil && t.view.last.Assessment == nil && t.startupGapID == "":
+	case l.err != nil && t.lastPoll.Assessment == nil && t.startupGapID == "":
 		t.startupGapID = ulid.Make().String()
 		e.ID, e.Reason = t.startupGapID, e.Reason+": "+l.err.Error()
-		t.log.record(e)
+		t.record(e)
 	case l.err == nil && t.startupGapID != "":
-		e.Seconds = new(t.clock.now.Seconds())
-		t.log.record(e)
+		e.Seconds = new(t.now.Seconds())
+		t.record(e)
 		t.startupGapID = ""
 	}
 }

@@ -19,15 +19,11 @@ import (
 
 // vipRegistry starts and stops tracking VIPs as polls find them.
 type vipRegistry struct {
+	*trackerState
+
 	// unfinished are the outages that were in progress when the previous monitor stopped. Each is resumed when its VIP is found.
 	unfinished []monitor.Event
-	// untestable returns why this machine cannot test an address, or "" if it can.
-	untestable func(netip.Addr) string
 
-	clock    *trackerClock
-	log      *eventLog
-	schedule *pollSchedule
-	view     *clusterView
 	planner  *probePlanner
 	detector *outageDetector
 }
@@ -88,43 +84,43 @@ func (v *watchedVIP) isOwnedBy(n *watchedNode) bool {
 // syncVIPs replaces the tracked VIPs with those of the last poll.
 func (vr *vipRegistry) syncVIPs() {
 	configured := map[netip.Addr]bool{}
-	for _, seen := range vr.view.last.VIPs {
-		v := vr.view.vips[seen.Addr]
-		if v == nil && seen.Owner == "" && isAwaitingBootstrap(vr.view.last.Snapshot.Nodes) { // there is no VIP yet
-			vr.schedule.pollWithin(repollInterval)
+	for _, seen := range vr.lastPoll.VIPs {
+		v := vr.vips[seen.Addr]
+		if v == nil && seen.Owner == "" && isAwaitingBootstrap(vr.lastPoll.Snapshot.Nodes) { // there is no VIP yet
+			vr.pollWithin(repollInterval)
 			continue
 		}
 		configured[seen.Addr] = true
-		isForwarded, isNew := vr.view.last.Snapshot.Forwarded, v == nil
+		isForwarded, isNew := vr.lastPoll.Snapshot.Forwarded, v == nil
 		if isNew {
 			v = &watchedVIP{addr: seen.Addr, owner: seen.Owner, holders: map[netip.Addr]time.Duration{}}
-			for _, n := range vr.view.last.Snapshot.Nodes {
+			for _, n := range vr.lastPoll.Snapshot.Nodes {
 				if _, holds := n.Holds(v.addr); holds {
-					v.holders[n.Addr] = vr.clock.now
+					v.holders[n.Addr] = vr.now
 				}
 			}
-			vr.view.vips[v.addr] = v
+			vr.vips[v.addr] = v
 		}
 		if !isForwarded {
 			vr.setUntestable(v, vr.untestable(v.addr))
 		}
-		v.at = netip.AddrPortFrom(seen.Addr, cluster.APIServerPort(vr.view.last.Snapshot.Nodes, seen.Addr))
+		v.at = netip.AddrPortFrom(seen.Addr, cluster.APIServerPort(vr.lastPoll.Snapshot.Nodes, seen.Addr))
 		v.isProbed = !isForwarded && v.untestable == ""
 		if isNew {
-			vr.log.record(monitor.Event{Type: monitor.Watching, VIP: v.addr.String(), NewOwner: v.owner, Unprobed: isForwarded})
+			vr.record(monitor.Event{Type: monitor.Watching, VIP: v.addr.String(), NewOwner: v.owner, Unprobed: isForwarded})
 			vr.resumeUnfinishedOutage(v)
 		}
 	}
-	if slices.ContainsFunc(vr.view.last.Snapshot.Nodes, isUnreachable) { // an unreachable node may have the missing VIPs configured
+	if slices.ContainsFunc(vr.lastPoll.Snapshot.Nodes, isUnreachable) { // an unreachable node may have the missing VIPs configured
 		return
 	}
-	for addr, v := range vr.view.vips {
+	for addr, v := range vr.vips {
 		if !configured[addr] {
 			vr.removeVIP(v)
 		}
 	}
 	for _, unfinished := range vr.unfinished {
-		vr.log.record(unfinished)
+		vr.record(unfinished)
 	}
 	vr.unfinished = nil
 }
@@ -160,20 +156,20 @@ func (vr *vipRegistry) setUntestable(v *watchedVIP, why string) {
 		return
 	}
 	if v.untestable != "" {
-		v.gap.Seconds = new(vr.clock.wall.Sub(*v.gap.StartedAt).Seconds())
-		vr.log.record(v.gap)
+		v.gap.Seconds = new(vr.wall.Sub(*v.gap.StartedAt).Seconds())
+		vr.record(v.gap)
 	}
 	v.untestable = why
 	if why == "" {
 		return
 	}
-	id, since := ulid.Make().String(), vr.clock.now
+	id, since := ulid.Make().String(), vr.now
 	if v.suspect != nil {
 		id, since = v.suspect.id, v.suspect.since
 		vr.detector.closeSuspectedOutage(v)
 	}
-	v.gap = monitor.Event{ID: id, Type: monitor.Gap, VIP: v.addr.String(), StartedAt: new(vr.clock.toWallTime(since)), Reason: why}
-	vr.log.record(v.gap)
+	v.gap = monitor.Event{ID: id, Type: monitor.Gap, VIP: v.addr.String(), StartedAt: new(vr.toWallTime(since)), Reason: why}
+	vr.record(v.gap)
 }
 
 // removeVIP stops tracking a VIP that is no longer configured on any node.
@@ -181,12 +177,12 @@ func (vr *vipRegistry) removeVIP(v *watchedVIP) {
 	if d := v.suspect; d != nil {
 		vr.detector.closeSuspectedOutage(v)
 		if d.down {
-			lasted := (vr.clock.now - d.since).Seconds()
-			vr.log.record(monitor.Event{
-				ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(vr.clock.toWallTime(d.since)), Seconds: &lasted, LowerSeconds: &lasted,
+			lasted := (vr.now - d.since).Seconds()
+			vr.record(monitor.Event{
+				ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(vr.toWallTime(d.since)), Seconds: &lasted, LowerSeconds: &lasted,
 				OldOwner: d.owner, Cause: monitor.Released, Reason: "the VIP is no longer configured on any node",
 			})
 		}
 	}
-	delete(vr.view.vips, v.addr)
+	delete(vr.vips, v.addr)
 }

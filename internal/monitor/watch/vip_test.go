@@ -98,9 +98,9 @@ func TestVIPIsWatchedBeforeFirstPoll(t *testing.T) {
 func TestKubeletRestartIsAttributedToFastFailover(t *testing.T) {
 	w := New(Cluster{SuspectedOutages: new(atomic.Int32)})
 	v := &watchedVIP{addr: theVIP}
-	w.tracker.view.vips[theVIP] = v
-	w.tracker.view.last.Assessment = checks.Assess(&cluster.Snapshot{})
-	w.tracker.schedule.nextPoll = time.Now().Add(time.Hour)
+	w.tracker.vips[theVIP] = v
+	w.tracker.lastPoll.Assessment = checks.Assess(&cluster.Snapshot{})
+	w.tracker.nextPoll = time.Now().Add(time.Hour)
 	act := watchdog.Action{VIP: theVIP, Decision: failover.Decision{Host: "cp-1", Restart: true, Fault: failover.NotServing}, At: start}
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
@@ -147,7 +147,7 @@ func TestFastFailoverUnavailableWithExpiredTalosconfig(t *testing.T) {
 func TestLastSuccessfulRequestIsKept(t *testing.T) {
 	tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
 	v := &watchedVIP{addr: theVIP, lastCert: "a certificate"}
-	tracker.view.vips[v.addr] = v
+	tracker.vips[v.addr] = v
 	for second := range 30 {
 		at := time.Duration(second) * time.Second
 		s := outage.Sample{Sent: at, Done: at, Result: outage.OK}
@@ -166,14 +166,14 @@ func TestLastSuccessfulRequestIsKept(t *testing.T) {
 func TestForeignHostIsBlamedOnlyIfRecentlyDetected(t *testing.T) {
 	for began, want := range map[time.Duration]monitor.Cause{20 * time.Second: monitor.ForeignHost, 10 * time.Minute: monitor.NotAnnounced} {
 		tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
-		tracker.view.last.Assessment = checks.Assess(&cluster.Snapshot{})
-		tracker.view.vips[theVIP] = &watchedVIP{addr: theVIP, foreign: finding{10 * time.Second, monitor.ForeignHost, "another host has it"}}
+		tracker.lastPoll.Assessment = checks.Assess(&cluster.Snapshot{})
+		tracker.vips[theVIP] = &watchedVIP{addr: theVIP, foreign: finding{10 * time.Second, monitor.ForeignHost, "another host has it"}}
 		x := &explanation{
 			Event:    monitor.Event{VIP: theVIP.String(), StartedAt: new(start.Add(began))},
 			downtime: monitor.Downtime{Window: outage.Window{Start: began}},
 		}
 		tracker.explainer.reportCause(x, monitor.Owner{Name: "cp-1", Reachable: true, NodesReachable: true})
-		if reported := tracker.log.records[0]; reported.Cause != want {
+		if reported := tracker.records[0]; reported.Cause != want {
 			t.Errorf("%v after the start the cause is %s, %s; want %s", began, reported.Cause, reported.Reason, want)
 		}
 		x.reported, tracker.explainer.unexplained = false, []*explanation{x}

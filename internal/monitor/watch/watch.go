@@ -131,7 +131,7 @@ func (w *Watch) Run(ctx context.Context) {
 type handler struct{ *Watch }
 
 func (h handler) NextTick() time.Time       { return h.nextTick }
-func (h handler) NextCollection() time.Time { return h.tracker.schedule.nextPoll }
+func (h handler) NextCollection() time.Time { return h.tracker.nextPoll }
 
 func (h handler) BeginCollection() eventloop.Collection {
 	if h.needsDiscovery {
@@ -253,7 +253,7 @@ func (w *Watch) discover(ctx context.Context) any {
 // preparePoll schedules the next poll, and returns a full poll that also reads the logs needed to explain recent outages.
 func (w *Watch) preparePoll() eventloop.Collection {
 	began := time.Now()
-	w.tracker.schedule.nextPoll = began.Add(w.PollInterval)
+	w.tracker.nextPoll = began.Add(w.PollInterval)
 	owners, needsAgentLogs, facts := w.tracker.explainer.ownersOfUnexplainedOutages(), w.tracker.explainer.needsAgentLogs(), talos.Agents
 	if w.tracker.explainer.shouldRepoll() {
 		facts = talos.Past
