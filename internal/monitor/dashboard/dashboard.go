@@ -109,7 +109,7 @@ Timeline
 const keyHint = "   ? help  q quit"
 
 func (m *model) handleKey(key string) tea.Cmd {
-	rows := newOverview(m.Clusters()).Names()
+	rows := watch.Overview(m.Clusters()).Names()
 	at := max(0, slices.Index(rows, m.selected))
 	switch key {
 	case "q", "ctrl+c":

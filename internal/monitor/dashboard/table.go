@@ -14,21 +14,11 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/report"
 )
-
-// newOverview returns the status of all clusters in the order of "vipctl status", least healthy first.
-func newOverview(states []watch.State) *report.StatusReport {
-	var rows []report.ClusterStatus
-	for _, s := range states {
-		rows = append(rows, s.Status())
-	}
-	return report.NewStatus(rows)
-}
 
 // renderTable renders one row per cluster and scrolls to keep the selected row visible.
 func (m *model) renderTable(states []watch.State, now time.Time) []string {
-	overview := newOverview(states)
+	overview := watch.Overview(states)
 	all := overview.Clusters
 	rows := [][]string{{"CLUSTER", "VIP", "OWNER", "NODES", "ETCD", "PROBLEM"}}
 	for _, c := range all {
@@ -39,16 +29,17 @@ func (m *model) renderTable(states []watch.State, now time.Time) []string {
 		rows = append(rows, cells)
 	}
 	lines := alignColumns(rows, math.MaxInt)
+	selected := max(0, slices.Index(overview.Names(), m.selected))
+	header, lines := "  "+lines[0], lines[1:]
 	for i, c := range all {
-		paint := map[checks.Status]func(string) string{checks.Fail: m.paint.bad, checks.Unknown: m.paint.bad, checks.Warn: m.paint.warn}[c.Verdict]
-		if line := lines[i+1]; paint != nil {
-			lines[i+1] = paint(line)
+		switch c.Verdict {
+		case checks.Fail, checks.Unknown:
+			lines[i] = m.paint.bad(lines[i])
+		case checks.Warn:
+			lines[i] = m.paint.warn(lines[i])
 		}
-	}
-	selected := max(0, slices.IndexFunc(all, func(c report.ClusterStatus) bool { return c.Context == m.selected }))
-	for i := range lines {
 		mark := "  "
-		if i == selected+1 {
+		if i == selected {
 			mark = "> "
 		}
 		lines[i] = mark + lines[i]
@@ -56,7 +47,7 @@ func (m *model) renderTable(states []watch.State, now time.Time) []string {
 	room := max(1, m.height-3)
 	from := min(max(0, selected-room/2), max(0, len(all)-room))
 	head := m.justify(fmt.Sprintf("%d/%d clusters available", overview.Answering(), len(all)), now.Format(time.TimeOnly)+keyHint)
-	return append([]string{head, "", lines[0]}, lines[1+from:min(len(lines), 1+from+room)]...)
+	return append([]string{head, "", header}, lines[from:min(len(lines), from+room)]...)
 }
 
 // justify returns a line with one text aligned left and the other aligned right.

@@ -130,7 +130,7 @@ func (od *outageDetector) decrementSuspectedOutageCount(d *suspectedOutage) {
 // and stop while no node is reachable.
 func (od *outageDetector) adjustProbeRate(v *watchedVIP) {
 	switch lasted := od.now - v.suspect.since; {
-	case od.planner.path == nil || od.planner.path.IsLost(od.now):
+	case od.planner.path == nil || od.planner.isDisconnected():
 		v.suspect.interval = 0
 	case lasted > fastProbeDuration, lasted > inconclusiveAfter && !v.suspect.down:
 		v.suspect.interval = monitor.SlowInterval
@@ -161,9 +161,8 @@ func (od *outageDetector) evaluateSuspectedOutage(v *watchedVIP) {
 	v.samples = e.LastSamples(samplesAfterOutage)
 	outages := slices.DeleteFunc(e.Outages(), func(g monitor.Downtime) bool { return g.Open }) // open outages carry over to the next suspected outage
 	for _, downtime := range outages {
-		x := od.explainer.newExplanation(v, d, downtime)
+		x := od.explainer.addOutage(v, d, downtime)
 		x.disconnected = min(e.DisconnectedTimeBeforeOutage(downtime), downtime.Start-d.since+monitor.Interval) // the VIP still responded before the suspected outage
-		od.explainer.unexplained = append(od.explainer.unexplained, x)
 		od.record(x.Event)
 		d.id, d.owner = ulid.Make().String(), x.NewOwner // for the next outage
 	}
@@ -190,14 +189,13 @@ func (od *outageDetector) hasRecovered(v *watchedVIP) bool {
 	if n := len(v.suspect.changes); n > 0 {
 		after = max(after, v.suspect.changes[n-1].At)
 	}
-	if od.planner.path != nil { // only responses after connectivity returned count
-		if od.planner.path.IsLost(now) {
-			return false
-		}
-		for _, b := range od.planner.path.Disconnections(now) {
-			if b.To-b.From >= minGap { // ignore the frequent short pauses of a busy machine
-				after = max(after, b.To)
-			}
+	if od.planner.isDisconnected() {
+		return false
+	}
+	e := od.evidence(v)
+	for _, b := range e.Disconnected { // only responses after connectivity returned count
+		if b.To-b.From >= minGap { // ignore the frequent short pauses of a busy machine
+			after = max(after, b.To)
 		}
 	}
 	steady := monitor.Settle + monitor.Timeout // probes that are still in flight may yet fail
@@ -207,7 +205,7 @@ func (od *outageDetector) hasRecovered(v *watchedVIP) bool {
 	if !v.isProbed {
 		return v.owner != ""
 	}
-	return od.evidence(v).HasRecovered(after, steady, now)
+	return e.HasRecovered(after, steady, now)
 }
 
 func (od *outageDetector) evidence(v *watchedVIP) monitor.Evidence {
@@ -226,13 +224,9 @@ func (od *outageDetector) recordDownIfConfirmed(v *watchedVIP) {
 	now, since := od.now, v.suspect.since
 	e := monitor.Event{ID: v.suspect.id, Type: monitor.Down, VIP: v.addr.String(), OldOwner: v.suspect.owner}
 	downtime, confirmed := od.confirmOutage(v)
-	owner := od.nodes[v.suspect.owner]
 	hasNoOwner := !v.isProbed && v.owner == "" && now-since > unownedAfter
-	allNodesUnreachable := od.planner.path != nil && od.planner.path.IsLost(now) && now-v.suspect.noticed > downAfter && !v.respondedSince(now-downAfter)
+	allNodesUnreachable := od.planner.isDisconnected() && now-v.suspect.noticed > downAfter && !v.respondedSince(now-downAfter)
 	isConfirmed := confirmed && now-max(downtime.Start, v.suspect.noticed) >= downAfter
-	if !hasNoOwner && !allNodesUnreachable && !isConfirmed {
-		return
-	}
 	switch {
 	case hasNoOwner:
 		e.Reason = "no node reports owning the VIP"
@@ -241,8 +235,10 @@ func (od *outageDetector) recordDownIfConfirmed(v *watchedVIP) {
 		if why := od.untestable(v.addr); why != "" { // this machine has lost its network
 			e.Type, e.Reason = monitor.Gap, why
 		}
-	case owner != nil && owner.last.Gap != nil:
-		since, e.Cause, e.Reason = downtime.Start, monitor.Silent, "the owner, "+owner.name+", is unreachable"
+	case !isConfirmed:
+		return
+	case od.isNodeUnreachable(v.suspect.owner):
+		since, e.Cause, e.Reason = downtime.Start, monitor.Silent, "the owner, "+v.suspect.owner+", is unreachable"
 	default:
 		since = downtime.Start
 		if o := od.explainer.ownerStateDuringOutage(v.suspect, downtime); o.Found != "" || o.NotServing { // other causes can be determined only after the outage
@@ -285,9 +281,8 @@ func (od *outageDetector) recordConnectivityGap(v *watchedVIP, d *suspectedOutag
 		since, until = max(since, e.Disconnected[0].From), e.Disconnected[n-1].To
 	}
 	lasted := until - since
-	x := od.explainer.newExplanation(v, d, monitor.Downtime{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
+	x := od.explainer.addOutage(v, d, monitor.Downtime{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
 	x.onlyIfRebooted = true
-	od.explainer.unexplained = append(od.explainer.unexplained, x)
 	od.record(monitor.Event{ID: d.id, Type: monitor.Gap, VIP: x.VIP, StartedAt: x.StartedAt, Seconds: x.Seconds, Reason: "all nodes were unreachable from this machine (the VIP is reachable again)"})
 	od.pollNow()
 }

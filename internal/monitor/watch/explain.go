@@ -29,6 +29,7 @@ type explainer struct {
 // explanation is a finished outage whose cause is being determined.
 type explanation struct {
 	monitor.Event
+	addr     netip.Addr // the VIP
 	downtime monitor.Downtime
 	// before is the last known state of the previous owner before the outage, or nil.
 	before *cluster.Node
@@ -47,10 +48,10 @@ type explanation struct {
 	settled time.Time
 }
 
-// newExplanation creates the event for an outage, without a cause.
-func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, downtime monitor.Downtime) *explanation {
+// addOutage creates the event for an outage, and queues the event until its cause is known.
+func (ex *explainer) addOutage(v *watchedVIP, d *suspectedOutage, downtime monitor.Downtime) *explanation {
 	owner := d.owner
-	x := &explanation{downtime: downtime, before: d.before[owner], observed: ex.ownerStateDuringOutage(d, downtime), created: ex.wall}
+	x := &explanation{addr: v.addr, downtime: downtime, before: d.before[owner], observed: ex.ownerStateDuringOutage(d, downtime), created: ex.wall}
 	x.began, x.ended = ex.wall.Add(downtime.Start-ex.now), ex.wall.Add(downtime.End-ex.now)
 	x.Event = monitor.Event{
 		ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(ex.toWallTime(downtime.Start)),
@@ -79,6 +80,7 @@ func (ex *explainer) newExplanation(v *watchedVIP, d *suspectedOutage, downtime 
 	if x.RevokedAfterSeconds == nil && d.down {
 		x.NotRevoked = d.notRevoked
 	}
+	ex.unexplained = append(ex.unexplained, x)
 	return x
 }
 
@@ -106,17 +108,13 @@ func (ex *explainer) recordOutageCauses(began time.Time) {
 // shouldRepoll reports whether polling again could reveal the cause of an outage. An unreachable owner need not be polled:
 // its watch fires when it reconnects.
 func (ex *explainer) shouldRepoll() bool {
-	return slices.ContainsFunc(ex.unexplained, func(x *explanation) bool {
-		owner := ex.nodes[x.OldOwner]
-		return owner == nil || owner.last.Gap == nil
-	})
+	return slices.ContainsFunc(ex.unexplained, func(x *explanation) bool { return !ex.isNodeUnreachable(x.OldOwner) })
 }
 
 // applyAgentLog records whether an agent moved the VIP. If the move was so fast that no probe failed, the agent's log also
 // supplies the downtime.
 func (ex *explainer) applyAgentLog(x *explanation) {
-	addr, _ := netip.ParseAddr(x.VIP)
-	m, ok := agentlog.FindClosestMove(ex.lastPoll.moves, addr, x.OldOwner, x.EndedAt())
+	m, ok := agentlog.FindClosestMove(ex.lastPoll.moves, x.addr, x.OldOwner, x.EndedAt())
 	if !ok || !x.Moved() {
 		return
 	}
@@ -188,7 +186,7 @@ func (ex *explainer) recordDisconnection(x *explanation, ownerWasDown bool) {
 // findAddressConflict returns the finding of a foreign host that claimed the VIP around the time of the
 // outage. Packets still go to that host for a while after it has left.
 func (ex *explainer) findAddressConflict(x *explanation) (f finding, found bool) {
-	if v := ex.vipOf(x); v != nil {
+	if v := ex.vips[x.addr]; v != nil {
 		f = v.foreign
 	}
 	return f, f.cause != "" && (x.downtime.Start-f.at).Abs() < neighborTimeout
@@ -227,7 +225,7 @@ func (ex *explainer) ownerStateDuringOutage(d *suspectedOutage, downtime monitor
 // previousOwnerState returns the state of the previous owner, from the last poll and its address watch.
 func (ex *explainer) previousOwnerState(x *explanation) monitor.Owner {
 	o, now := x.observed, ex.lastPoll.Snapshot.Node(x.OldOwner)
-	if v := ex.vipOf(x); v != nil && !x.reported && o.Found == "" && v.found.cause == monitor.ForeignHost { // the foreign host is still present
+	if v := ex.vips[x.addr]; v != nil && !x.reported && o.Found == "" && v.found.cause == monitor.ForeignHost { // the foreign host is still present
 		o.Found, o.FoundReason = v.found.cause, v.found.reason
 	}
 	bootedSince := now != nil && now.BootTime.Value.After(*x.StartedAt)
@@ -253,7 +251,7 @@ func (ex *explainer) previousOwnerState(x *explanation) monitor.Owner {
 // lost its etcd session or because another node won the election.
 func (ex *explainer) releaseReasonFromLog(x *explanation) (session, election bool) {
 	for _, turn := range ex.lastPoll.logs[x.OldOwner].Turns {
-		if turn.VIP.String() == x.VIP && turn.At.After(ex.toWallTime(x.downtime.Start).Add(-maxClockSkew)) {
+		if turn.VIP == x.addr && turn.At.After(ex.toWallTime(x.downtime.Start).Add(-maxClockSkew)) {
 			session, election = session || turn.SessionLost, election || turn.Replaced
 		}
 	}
@@ -336,7 +334,8 @@ func (ex *explainer) markOwnersReachedByPeers() {
 			continue
 		}
 		owner := ex.lastPoll.Snapshot.Node(v.suspect.owner)
-		reachedByPeers := owner != nil && owner.Reachable.Known() && owner.ViaReason != ""
-		v.suspect.reachedByPeers = v.suspect.reachedByPeers || reachedByPeers
+		if owner != nil && owner.Reachable.Known() && owner.ViaReason != "" {
+			v.suspect.reachedByPeers = true
+		}
 	}
 }

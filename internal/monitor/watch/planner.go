@@ -60,6 +60,9 @@ func (pp *probePlanner) updateConnectivityTracking() {
 	}
 }
 
+// isDisconnected reports whether the node probes show that no node is reachable.
+func (pp *probePlanner) isDisconnected() bool { return pp.path != nil && pp.path.IsLost(pp.now) }
+
 // target is an address that is probed at a fixed interval.
 type target struct {
 	vip      netip.Addr // zero if the target is a node's own address

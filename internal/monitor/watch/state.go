@@ -128,12 +128,12 @@ func (t *tracker) vipStatesAndUnreachableNodes() (vips []VIP, unreachable map[st
 	}
 	for addr, v := range t.vips {
 		one := VIP{Address: addr.String(), Owner: v.owner, Untestable: v.untestable, Lost: v.lost}
-		if n := t.nodes[v.owner]; n != nil && n.last.Gap != nil { // the owner is unreachable
+		if t.isNodeUnreachable(v.owner) {
 			one.Owner = ""
 		}
 		one.Since = t.ownerSince(v)
-		switch isDown := v.suspect != nil && v.suspect.down; {
-		case isDown:
+		switch {
+		case v.suspect != nil && v.suspect.down:
 			one.Reachability = Down
 		case !v.isProbed, len(v.samples) == 0: // reachability is unknown
 		case v.suspect != nil:
@@ -181,6 +181,15 @@ func (s State) Status() report.ClusterStatus {
 		}
 	}
 	return row
+}
+
+// Overview returns the status of all clusters in the order of "vipctl status", least healthy first.
+func Overview(states []State) *report.StatusReport {
+	var rows []report.ClusterStatus
+	for _, s := range states {
+		rows = append(rows, s.Status())
+	}
+	return report.NewStatus(rows)
 }
 
 func (w *Watch) storePoll(l pollResult) {

@@ -23,12 +23,6 @@ type clusterView struct {
 	foreignCerts map[string]bool
 }
 
-// vipOf returns the VIP of an outage, or nil if it is no longer configured.
-func (cv *clusterView) vipOf(x *explanation) *watchedVIP {
-	addr, _ := netip.ParseAddr(x.VIP)
-	return cv.vips[addr]
-}
-
 // isNodeCert reports whether a certificate belongs to a node's kube-apiserver.
 func (cv *clusterView) isNodeCert(fingerprint string) bool {
 	return slices.ContainsFunc(cv.lastPoll.Snapshot.Nodes, func(n cluster.Node) bool { return n.APIServer.Value.Certificate.Fingerprint == fingerprint })
@@ -55,13 +49,18 @@ func (cv *clusterView) requiresPoll(n *watchedNode, c talos.AddressChange) bool 
 
 // ownerSince returns when the owner acquired the VIP, or the zero time if the last poll does not show it.
 func (cv *clusterView) ownerSince(v *watchedVIP) time.Time {
-	owner := cv.lastPoll.Snapshot.Node(v.owner)
-	if owner == nil {
-		return time.Time{}
+	if owner := cv.lastPoll.Snapshot.Node(v.owner); owner != nil {
+		for _, a := range owner.Addresses.Value {
+			if a.Prefix.Addr() == v.addr {
+				return a.Since
+			}
+		}
 	}
-	i := slices.IndexFunc(owner.Addresses.Value, func(a cluster.Address) bool { return a.Prefix.Addr() == v.addr })
-	if i < 0 {
-		return time.Time{}
-	}
-	return owner.Addresses.Value[i].Since
+	return time.Time{}
+}
+
+// isNodeUnreachable reports whether a node is known and its address watch is disconnected.
+func (cv *clusterView) isNodeUnreachable(name string) bool {
+	n := cv.nodes[name]
+	return n != nil && n.last.Gap != nil
 }

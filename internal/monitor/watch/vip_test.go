@@ -168,7 +168,7 @@ func TestForeignHostIsBlamedOnlyIfRecentlyDetected(t *testing.T) {
 		tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
 		tracker.lastPoll.Assessment = checks.Assess(&cluster.Snapshot{})
 		tracker.vips[theVIP] = &watchedVIP{addr: theVIP, foreign: finding{10 * time.Second, monitor.ForeignHost, "another host has it"}}
-		x := &explanation{
+		x := &explanation{addr: theVIP,
 			Event:    monitor.Event{VIP: theVIP.String(), StartedAt: new(start.Add(began))},
 			downtime: monitor.Downtime{Window: outage.Window{Start: began}},
 		}

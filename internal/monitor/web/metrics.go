@@ -14,8 +14,13 @@ import (
 // statuses maps check results to values of vipctl_check_status. A skipped check counts as passed.
 var statuses = map[checks.Status]float64{checks.Pass: 0, checks.Skip: 0, checks.Unknown: 1, checks.Warn: 2, checks.Fail: 3}
 
+// stateDescs lists the results of newDesc, so that Describe cannot omit a metric.
+var stateDescs []*prometheus.Desc
+
 func newDesc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("vipctl_"+name, help, append([]string{"context"}, labels...), nil)
+	desc := prometheus.NewDesc("vipctl_"+name, help, append([]string{"context"}, labels...), nil)
+	stateDescs = append(stateDescs, desc)
+	return desc
 }
 
 // The metrics that describe the current state. docs/monitor.md documents each metric.
@@ -53,22 +58,23 @@ type metrics struct {
 }
 
 func newMetrics(clusters func() []watch.State) *metrics {
+	labels := []string{"context", "vip"}
 	return &metrics{
 		clusters: clusters,
 		moves: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "vipctl_vip_moves_total", Help: "Total number of times the VIP moved to another node.",
-		}, []string{"context", "vip"}),
+		}, labels),
 		revoked: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "vipctl_fast_failovers_total", Help: "Total number of fast failovers performed by this monitor.",
-		}, []string{"context", "vip"}),
+		}, labels),
 		outages: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "vipctl_vip_outage_duration_seconds", Help: "Duration of VIP outages, in seconds.",
 			Buckets: []float64{0.1, 0.5, 1, 5, 15, 30, 45, 60, 75, 120, 300, 900, 3600},
-		}, []string{"context", "vip"}),
+		}, labels),
 		agents: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "vipctl_agent_failover_duration_seconds", Help: "VIP downtime in seconds that vipctl-agent reported for each failover.",
 			Buckets: []float64{0.3, 0.5, 0.7, 1, 1.5, 2, 5, 15},
-		}, []string{"context", "vip"}),
+		}, labels),
 	}
 }
 
@@ -96,7 +102,7 @@ func (m *metrics) RecordEvent(e monitor.Event) {
 
 // Describe implements prometheus.Collector.
 func (m *metrics) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{vipReachable, vipOwner, etcdVoters, etcdHealthy, etcdQuorum, etcdTolerance, etcdSize, etcdInUse, etcdQuota, nodeInfo, nodeStage, serviceUp, certExpiry, configExpiry, lostProbes, problem, checkStatus, nodeReboot, failoverReady, lastPoll, pollFailed} {
+	for _, d := range stateDescs {
 		to <- d
 	}
 	m.moves.Describe(to)

@@ -83,16 +83,14 @@ func (s *Site) newView(now time.Time) *view {
 	v := &view{At: now.Format(time.DateTime + " MST")}
 	clusters := s.clusters()
 	summaries, now := s.summarize(now)
-	var rows []report.ClusterStatus
 	for _, c := range clusters {
-		rows = append(rows, c.Status())
 		v.Clusters = append(v.Clusters, newClusterView(c, summaries, now))
 	}
 	if len(clusters) == 1 {
 		v.Status, v.Headline = clusterHeadline(v.Clusters[0])
 		return v
 	}
-	overview := report.NewStatus(rows)
+	overview := watch.Overview(clusters)
 	v.Overview = overview.Clusters
 	order := overview.Names()
 	slices.SortStableFunc(v.Clusters, func(a, b clusterView) int { return slices.Index(order, a.Name) - slices.Index(order, b.Name) })

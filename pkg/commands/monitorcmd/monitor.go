@@ -4,7 +4,6 @@ package monitorcmd
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -108,14 +107,15 @@ Credentials are reloaded when their file changes.`,
 		},
 	}
 	cmd.PersistentFlags().StringVar(&opts.State, "state", "", "directory for the monitor's records (default $STATE_DIRECTORY, or else $XDG_STATE_HOME/vipctl/monitor)")
-	cmd.Flags().StringVar(&opts.Keep, "keep", "400d", "how long to keep outage and failover records")
-	cmd.Flags().StringVar(&opts.Exec, "exec", "", "shell command to run for each event, with the event as JSON on stdin")
-	cmd.Flags().DurationVar(&opts.PollInterval, "look-every", 0, "interval between runs of the doctor checks (default 1m, or 0.5s per cluster with more than 120 clusters)")
-	cmd.Flags().StringVar(&opts.Listen, "listen", "", "address to serve the status page and metrics on, such as 127.0.0.1:9633")
-	cmd.Flags().StringVar(&opts.WebConfig, "web.config.file", "", "Prometheus web configuration file that enables TLS and basic authentication for --listen")
-	cmd.Flags().BoolVar(&opts.FastFailover, "fast-failover", false, "move the VIP when its owner is unreachable or stops serving the Kubernetes API (requires the os:admin role)")
-	cmd.Flags().StringVar(&opts.ClusterName, "cluster-name", "", "cluster name to use in notifications, metrics and records (default: the talosconfig context name, or \"default\" when running in a pod)")
-	opts.Notify.registerFlags(cmd.Flags())
+	flags := cmd.Flags()
+	flags.StringVar(&opts.Keep, "keep", "400d", "how long to keep outage and failover records")
+	flags.StringVar(&opts.Exec, "exec", "", "shell command to run for each event, with the event as JSON on stdin")
+	flags.DurationVar(&opts.PollInterval, "look-every", 0, "interval between runs of the doctor checks (default 1m, or 0.5s per cluster with more than 120 clusters)")
+	flags.StringVar(&opts.Listen, "listen", "", "address to serve the status page and metrics on, such as 127.0.0.1:9633")
+	flags.StringVar(&opts.WebConfig, "web.config.file", "", "Prometheus web configuration file that enables TLS and basic authentication for --listen")
+	flags.BoolVar(&opts.FastFailover, "fast-failover", false, "move the VIP when its owner is unreachable or stops serving the Kubernetes API (requires the os:admin role)")
+	flags.StringVar(&opts.ClusterName, "cluster-name", "", "cluster name to use in notifications, metrics and records (default: the talosconfig context name, or \"default\" when running in a pod)")
+	opts.Notify.registerFlags(flags)
 	cmd.AddCommand(f.WithOutputFormats(&report.MonitorReport{}, f.MakeInterruptible(newMonitorReportCommand(f, opts))))
 	return cmd
 }
@@ -224,11 +224,11 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 // listen opens the port before monitoring starts, so that configuration errors are reported immediately.
 func listen(opts *monitorOptions) (net.Listener, error) {
 	if err := web.ValidateConfig(opts.WebConfig); err != nil {
-		return nil, usererr.WithHint(&usererr.UsageError{Err: fmt.Errorf("--web.config.file: %w", err)}, "specify a file in the Prometheus web configuration format")
+		return nil, usererr.WithHint(asUsageError("--web.config.file", err), "specify a file in the Prometheus web configuration format")
 	}
 	l, err := net.Listen("tcp", opts.Listen)
 	if err != nil {
-		return nil, usererr.WithHint(&usererr.UsageError{Err: fmt.Errorf("--listen: %w", err)}, "specify an address with an unused port, such as 127.0.0.1:9633")
+		return nil, usererr.WithHint(asUsageError("--listen", err), "specify an address with an unused port, such as 127.0.0.1:9633")
 	}
 	return l, nil
 }

@@ -53,7 +53,7 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 	if o.File != "" {
 		lines, err := userfile.Read(o.File, 1<<20)
 		if err != nil {
-			return usererr.WithHint(&usererr.UsageError{Err: fmt.Errorf("--notify-file: %w", err)}, "specify a file with one URL per line")
+			return usererr.WithHint(asUsageError("--notify-file", err), "specify a file with one URL per line")
 		}
 		if err := o.addURLs(o.File, string(text.ToUTF8(lines))); err != nil {
 			return err
