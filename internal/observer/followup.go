@@ -40,8 +40,8 @@ func (o *Observer) findConflictingServices(ctx context.Context, assessment *chec
 
 // markNodesRebootedByDrill marks the nodes whose last boot was caused by a drill.
 func markNodesRebootedByDrill(snap *cluster.Snapshot) {
-	for i := range snap.Nodes {
-		if n := &snap.Nodes[i]; n.StaticPod.Value.Ended.Reason != "" && n.BootTime.Known() {
+	for _, n := range snap.Each() {
+		if n.StaticPod.Value.Ended.Reason != "" && n.BootTime.Known() {
 			n.Drilled = runs.Disturbed(n.Cluster.Value, n.Name, n.BootTime.Value)
 		}
 	}

@@ -35,6 +35,8 @@ type Tick struct{}
 type AddressChange struct {
 	Node string
 	talos.AddressChange
+
+	watch *nodeWatch // the origin, so that late results of a stopped watch can be dropped
 }
 
 // Loop delivers inputs to a Handler. Send is safe for concurrent use. The other methods must be called before Run or by
@@ -49,12 +51,6 @@ type nodeWatch struct {
 	addr     netip.Addr
 	revision string
 	stop     context.CancelFunc
-}
-
-// watchResult is an AddressChange with its origin, so that late results of a stopped watch can be dropped.
-type watchResult struct {
-	watch  *nodeWatch
-	change AddressChange
 }
 
 // collectionResult marks the end of a collection.
@@ -85,11 +81,10 @@ func (l *Loop) Run(ctx context.Context, h Handler) error {
 		switch result := input.(type) {
 		case collectionResult:
 			collecting, input = false, result.input
-		case watchResult:
-			if l.watches[result.change.Node] != result.watch {
+		case AddressChange:
+			if l.watches[result.Node] != result.watch {
 				continue
 			}
-			input = result.change
 		}
 		if err := h.Handle(ctx, input); err != nil {
 			return err
@@ -102,9 +97,7 @@ func (l *Loop) Run(ctx context.Context, h Handler) error {
 func (l *Loop) receive(ctx context.Context, deadline time.Time) any {
 	var expired <-chan time.Time
 	if !deadline.IsZero() {
-		timer := time.NewTimer(time.Until(deadline))
-		defer timer.Stop()
-		expired = timer.C
+		expired = time.After(time.Until(deadline))
 	}
 	select {
 	case input := <-l.inputs:
@@ -142,7 +135,7 @@ func (l *Loop) WatchNode(ctx context.Context, client AddressWatcher, n cluster.N
 	watch := &nodeWatch{addr: n.Addr, revision: revision, stop: stop}
 	l.watches[n.Name] = watch
 	go client.Watch(ctx, n, func(c talos.AddressChange) {
-		l.Send(ctx, watchResult{watch: watch, change: AddressChange{Node: n.Name, AddressChange: c}})
+		l.Send(ctx, AddressChange{Node: n.Name, AddressChange: c, watch: watch})
 	})
 	return true
 }

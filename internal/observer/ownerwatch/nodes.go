@@ -40,17 +40,15 @@ func (n *watchedNode) update(c talos.AddressChange) []report.OwnershipEvent {
 		return nil
 	}
 	n.reportedUnreachable = isUnreachable
+	e, lastResponse := n.newEvent(report.EventSeen, c.At), previous.LastAnswer
 	if isUnreachable {
-		e := n.newEvent(report.EventGap, c.At)
-		e.Error = c.Gap.Error()
-		if !c.LastAnswer.IsZero() {
-			e.HeardAt, e.SinceSeconds = &c.LastAnswer, new(c.At.Sub(c.LastAnswer).Seconds())
-		}
-		return []report.OwnershipEvent{e}
+		e.Type, e.Error, lastResponse = report.EventGap, c.Gap.Error(), c.LastAnswer
 	}
-	e := n.newEvent(report.EventSeen, c.At)
-	if !previous.LastAnswer.IsZero() {
-		e.SinceSeconds = new(c.At.Sub(previous.LastAnswer).Seconds())
+	if !lastResponse.IsZero() {
+		e.SinceSeconds = new(c.At.Sub(lastResponse).Seconds())
+		if isUnreachable {
+			e.HeardAt = &lastResponse
+		}
 	}
 	return []report.OwnershipEvent{e}
 }
