@@ -97,16 +97,20 @@ func findContradictions(witnesses []Witness, owners, silent []string) []Finding 
 	note := func(kind Trouble, node, format string, args ...any) {
 		found = append(found, Finding{kind, node, fmt.Sprintf(format, args...)})
 	}
+	ownership := describeOwners(owners)
 	if len(owners) > 1 {
-		note(TwoOwners, "", "%s", describeOwners(owners))
+		note(TwoOwners, "", "%s", ownership)
 	}
-	ownerAnswersARP := slices.ContainsFunc(witnesses, func(w Witness) bool { return w.Source == ARP && slices.Contains(owners, w.Owner) })
-	strangerAnswersARP := func(stranger string) bool {
-		return stranger != "" && slices.ContainsFunc(witnesses, func(w Witness) bool { return w.Source == ARP && w.Stranger == stranger })
-	}
-	anyStrangerAnswersARP := slices.ContainsFunc(witnesses, func(w Witness) bool { return w.Source == ARP && w.Stranger != "" })
-	answersBesideOwner := func(node string) bool {
-		return ownerAnswersARP && slices.ContainsFunc(witnesses, func(w Witness) bool { return w.Source == ARP && w.Owner == node })
+	arpNodes, arpUnknownHosts, ownerAnswersARP := map[string]bool{}, map[string]bool{}, false
+	for _, w := range witnesses {
+		if w.Source != ARP {
+			continue
+		}
+		arpNodes[w.Owner] = true
+		ownerAnswersARP = ownerAnswersARP || slices.Contains(owners, w.Owner)
+		if w.Stranger != "" {
+			arpUnknownHosts[w.Stranger] = true
+		}
 	}
 	for _, w := range witnesses {
 		// If no owner is known, an unreachable node may be the owner, so a source that names that node is no
@@ -123,25 +127,25 @@ func findContradictions(witnesses []Witness, owners, silent []string) []Finding 
 		case w.Source == Address:
 		case w.Source == Election:
 			found = append(found, findElectionMismatches(w, owners, excused)...)
-		case w.Stranger != "" && w.Source == Certificate && anyStrangerAnswersARP: // the ARP finding covers the same host
+		case w.Stranger != "" && w.Source == Certificate && len(arpUnknownHosts) > 0: // the ARP finding covers the same host
 		case w.Stranger != "" && w.Source == Certificate:
-			note(ForeignHost, "", "foreign host: %s, but the VIP presents certificate %s, which %s", describeOwners(owners), text.Truncate(w.Stranger, 16), describeForeignHost(w))
+			note(ForeignHost, "", "foreign host: %s, but the VIP presents certificate %s, which %s", ownership, text.Truncate(w.Stranger, 16), describeForeignHost(w))
 		case w.Stranger != "" && w.Source == ARP:
-			note(ForeignHost, "", "foreign host: %s, but an ARP reply came from %s, which %s", describeOwners(owners), w.Stranger, describeForeignHost(w))
+			note(ForeignHost, "", "foreign host: %s, but an ARP reply came from %s, which %s", ownership, w.Stranger, describeForeignHost(w))
 		case slices.Contains(owners, w.Owner): // the source agrees
 		case excused:
-		case strangerAnswersARP(w.Stranger): // the ARP finding covers this host
+		case arpUnknownHosts[w.Stranger]: // the ARP finding covers this host
 		case w.Stranger != "": // a host in this machine's neighbor table that did not reply to ARP
-			note(StaleARP, "", "stale ARP: %s, but this host's ARP cache still points to %s, which %s", describeOwners(owners), w.Stranger, describeForeignHost(w))
+			note(StaleARP, "", "stale ARP: %s, but this host's ARP cache still points to %s, which %s", ownership, w.Stranger, describeForeignHost(w))
 		case w.Source == Certificate:
-			note(AnsweredElsewhere, w.Owner, "wrong destination: %s, but connections from this host reach %s", describeOwners(owners), w.Owner)
+			note(AnsweredElsewhere, w.Owner, "wrong destination: %s, but connections from this host reach %s", ownership, w.Owner)
 		case w.Source == ARP && ownerAnswersARP:
 			note(ProxyARP, w.Owner, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP", text.List(append(slices.Clone(owners), w.Owner)), w.Owner)
 		case w.Source == ARP:
-			note(StaleARP, w.Owner, "stale ARP: %s, but ARP replies carry the MAC address of %s", describeOwners(owners), w.Owner)
-		case w.Source == Neighbour && answersBesideOwner(w.Owner): // the ARP finding covers this node
+			note(StaleARP, w.Owner, "stale ARP: %s, but ARP replies carry the MAC address of %s", ownership, w.Owner)
+		case w.Source == Neighbour && ownerAnswersARP && arpNodes[w.Owner]: // the ARP finding covers this node
 		case w.Source == Neighbour:
-			note(StaleARP, w.Owner, "stale ARP: %s, but this host's ARP cache still points to %s", describeOwners(owners), w.Owner)
+			note(StaleARP, w.Owner, "stale ARP: %s, but this host's ARP cache still points to %s", ownership, w.Owner)
 		}
 	}
 	slices.SortFunc(found, func(a, b Finding) int { // most severe first

@@ -116,7 +116,12 @@ func Moves(addr netip.Addr, owner string, logs []Log, lease time.Duration, now t
 	}
 	m := last.newMoveToUnknownOwner(successors)
 	if len(successors) == 0 {
-		m.setDowntime(last, max(0, now.Sub(last.ended)))
+		downtime := max(0, now.Sub(last.ended)).Seconds()
+		if last.release.Crashed {
+			m.GoneAtMostSeconds = &downtime
+		} else {
+			m.GoneSeconds = &downtime
+		}
 		m.Reason = joinReasons(last.endReason(), "no node has acquired the VIP since then")
 	}
 	return append(moves, m)
@@ -256,15 +261,6 @@ func (m *Move) recordOwnerlessGap(a tenure, gap time.Duration, logs []Log, lease
 		return
 	}
 	m.GoneSeconds = new(gap.Seconds())
-}
-
-// setDowntime records how long the VIP had no owner after the tenure.
-func (m *Move) setDowntime(after tenure, d time.Duration) {
-	if after.release.Crashed {
-		m.GoneAtMostSeconds = new(d.Seconds())
-	} else {
-		m.GoneSeconds = new(d.Seconds())
-	}
 }
 
 // newMoveToUnknownOwner returns the move from the tenure to one of the given nodes, whose logs do not cover
