@@ -11,21 +11,21 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
 // newEtcdState builds the output form of the etcd analysis.
 func newEtcdState(a *Assessment) *EtcdState {
-	s, voters := a.Snapshot, a.diagnosis.Etcd.Quorum.Voters
-	certain, _ := a.diagnosis.Etcd.Quorum.VotesWithout()
+	analyzed := a.diagnosis.Etcd
+	s, voters := a.Snapshot, analyzed.Quorum.Voters
+	certain, _ := analyzed.Quorum.VotesWithout()
 	e := &EtcdState{
-		Voters: len(voters.Votes), Healthy: a.diagnosis.Etcd.Quorum.HealthyVoterCount(), Quorum: voters.QuorumSize(),
-		Alarms: s.Alarms(), Differences: newEtcdDifferences(s), without: a.diagnosis.Etcd.Quorum.SurvivesWithout,
+		Voters: len(voters.Votes), Healthy: analyzed.Quorum.HealthyVoterCount(), Quorum: voters.QuorumSize(),
+		Alarms: s.Alarms(), Differences: []EtcdDifference{}, without: analyzed.Quorum.SurvivesWithout,
 		Reasons: []string{}, Notes: []EtcdNote{}, Indispensable: []string{}, Doubtful: []string{},
 		Members: []EtcdMember{}, Outsiders: []EtcdOutsider{}, URLsOnVIP: []EtcdURL{}, Views: []EtcdView{},
 	}
-	for _, m := range a.diagnosis.Etcd.Members {
+	for _, m := range analyzed.Members {
 		e.Members = append(e.Members, newMember(a, m))
 		for _, u := range slices.Concat(m.PeerURLs, m.ClientURLs) {
 			if s.VIP(analysis.AddrFromURL(u)) != nil {
@@ -33,15 +33,18 @@ func newEtcdState(a *Assessment) *EtcdState {
 			}
 		}
 	}
-	if a.diagnosis.Etcd.Leader != nil {
-		e.Leader = a.diagnosis.Etcd.Leader.Hostname
+	for _, difference := range analysis.MemberListDifferences(s) {
+		e.Differences = append(e.Differences, EtcdDifference(difference))
 	}
-	for _, o := range a.diagnosis.Etcd.NonMembers {
+	if analyzed.Leader != nil {
+		e.Leader = analyzed.Leader.Hostname
+	}
+	for _, o := range analyzed.NonMembers {
 		n := o.Node
 		e.Outsiders = append(e.Outsiders, EtcdOutsider{n.Name, o.Detail, n.Via, n.ViaReason, n.Reachable.Known(), MemberState(o.State), etcd.DescribeNonMember(a.diagnosis, o)})
 	}
-	if a.diagnosis.Etcd.Raft != nil {
-		e.Raft = new(EtcdRaft(a.diagnosis.Etcd.Raft.Samples))
+	if analyzed.Raft != nil {
+		e.Raft = new(EtcdRaft(analyzed.Raft.Samples))
 	}
 	for _, n := range a.Snapshot.Each() {
 		view := EtcdView{Node: n.Name, Members: []string{}, Error: n.Members.Why()}
@@ -53,9 +56,9 @@ func newEtcdState(a *Assessment) *EtcdState {
 		}
 		e.Views = append(e.Views, view)
 	}
-	currentQuorum := a.diagnosis.Etcd.Quorum.CurrentStatus()
+	currentQuorum := analyzed.Quorum.CurrentStatus()
 	if currentQuorum != quorum.Lost {
-		needed, doubtful := a.diagnosis.Etcd.Quorum.CriticalMembers()
+		needed, doubtful := analyzed.Quorum.CriticalMembers()
 		e.Indispensable, e.Doubtful = append(e.Indispensable, needed...), append(e.Doubtful, doubtful...)
 	}
 	if len(e.Indispensable) == 0 {
@@ -74,14 +77,6 @@ func newEtcdState(a *Assessment) *EtcdState {
 		e.Verdict = EtcdHealthy
 	}
 	return e
-}
-
-func newEtcdDifferences(s *cluster.Snapshot) []EtcdDifference {
-	list := []EtcdDifference{}
-	for _, differs := range analysis.MemberListDifferences(s) {
-		list = append(list, EtcdDifference(differs))
-	}
-	return list
 }
 
 func newMember(a *Assessment, m *analysis.Member) EtcdMember {
@@ -139,33 +134,37 @@ const (
 	fragmentationThreshold = 0.5       // the unused fraction of the file
 )
 
+type noteList []EtcdNote
+
+// The values of EtcdNote.Quiet.
+const shownNote, quietNote = false, true
+
+func (l *noteList) add(isQuiet bool, about, hint, format string, args ...any) {
+	*l = append(*l, EtcdNote{About: about, Message: fmt.Sprintf(format, args...), Hint: hint, Quiet: isQuiet})
+}
+
+// talosctlOn returns the start of a talosctl command for a node.
+func (a *Assessment) talosctlOn(node string) string {
+	if n := a.Snapshot.Node(node); n != nil {
+		return "talosctl -n " + text.ShellQuote(n.At())
+	}
+	return "talosctl -n "
+}
+
 // etcdNotes returns information that does not affect the verdict. Quiet notes are for scripts only, because
 // the member table or a problem already shows the same information.
 func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a list
-	notes := []EtcdNote{}
-	add := func(isQuiet, applies bool, about, hint, format string, args ...any) {
-		if applies {
-			notes = append(notes, EtcdNote{About: about, Message: fmt.Sprintf(format, args...), Hint: hint, Quiet: isQuiet})
-		}
+	analyzed := a.diagnosis.Etcd
+	notes := noteList{}
+	if !a.diagnosis.Nodes.WasEtcdQueried() {
+		notes.add(shownNote, "notAsked", "save a snapshot that includes etcd with vipctl etcd --save FILE",
+			"the snapshot has no etcd data because it was saved by another command, such as vipctl owner")
 	}
-	note := func(applies bool, about, hint, format string, args ...any) {
-		add(false, applies, about, hint, format, args...)
+	if quorum.HasRedundantVoter(e.Voters) {
+		notes.add(quietNote, "evenVoters", "use three or five control plane nodes",
+			"%d voting members have the same fault tolerance as %d", e.Voters, e.Voters-1)
 	}
-	quietly := func(applies bool, about, hint, format string, args ...any) {
-		add(true, applies, about, hint, format, args...)
-	}
-	on := func(node string) string {
-		if n := a.Snapshot.Node(node); n != nil {
-			return "talosctl -n " + text.ShellQuote(n.At())
-		}
-		return "talosctl -n "
-	}
-
-	note(!a.diagnosis.Nodes.WasEtcdQueried(), "notAsked", "save a snapshot that includes etcd with vipctl etcd --save FILE",
-		"the snapshot has no etcd data because it was saved by another command, such as vipctl owner")
-	quietly(quorum.HasRedundantVoter(e.Voters), "evenVoters", "use three or five control plane nodes",
-		"%d voting members have the same fault tolerance as %d", e.Voters, e.Voters-1)
-	versions, talos := []string{}, []string{}
+	var versions, talos []string
 	for _, m := range e.Members {
 		if m.Version != "" {
 			versions = text.AppendUnique(versions, m.Version)
@@ -174,34 +173,54 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 			talos = text.AppendUnique(talos, m.TalosVersion)
 		}
 		n := a.Snapshot.Node(m.Node)
-		note(m.Fragmentation > fragmentationThreshold && m.DBInUse > minBytesInUse, "fragmentation", on(m.Node)+" etcd defrag",
-			"%.0f%% of the etcd database on %s (%d MiB) is unused space", 100*m.Fragmentation, m.Label(), m.DBSize>>20)
-		quietly(n != nil && a.diagnosis.Nodes.IsDatabaseNearQuota(n), "databaseSize", on(m.Node)+" etcd defrag",
-			"the etcd database on %s (%d MiB) is close to its quota", m.Label(), m.DBSize>>20)
+		if m.Fragmentation > fragmentationThreshold && m.DBInUse > minBytesInUse {
+			notes.add(shownNote, "fragmentation", a.talosctlOn(m.Node)+" etcd defrag",
+				"%.0f%% of the etcd database on %s (%d MiB) is unused space", 100*m.Fragmentation, m.Label(), m.DBSize>>20)
+		}
+		if n != nil && a.diagnosis.Nodes.IsDatabaseNearQuota(n) {
+			notes.add(quietNote, "databaseSize", a.talosctlOn(m.Node)+" etcd defrag",
+				"the etcd database on %s (%d MiB) is close to its quota", m.Label(), m.DBSize>>20)
+		}
 	}
-	note(len(versions) > 1, "etcdVersions", "if vipctl can-i upgrade allows it, finish the Talos upgrade", "the members run %d different etcd versions", len(versions))
-	quietly(len(talos) > 1, "talosVersions", "", "the nodes run different Talos versions: %s", strings.Join(talos, ", "))
+	if len(versions) > 1 {
+		notes.add(shownNote, "etcdVersions", "if vipctl can-i upgrade allows it, finish the Talos upgrade", "the members run %d different etcd versions", len(versions))
+	}
+	if len(talos) > 1 {
+		notes.add(quietNote, "talosVersions", "", "the nodes run different Talos versions: %s", strings.Join(talos, ", "))
+	}
 	for _, v := range a.VIPs {
-		leads := a.diagnosis.Etcd.Leadership(v.Owner) == vip.OwnerLeads && a.diagnosis.Etcd.Quorum.SurvivesWithout(v.Owner) == quorum.Won
-		note(leads && !a.Timing().Agents, "leaderOwnsVIP", on(v.Owner)+" etcd forfeit-leadership",
-			"%s is the etcd leader and owns %s, so failover after a crash takes %s instead of %s",
-			v.Owner, v.Addr, formatRange(a.Timing().Crash(vip.OwnerLeads)), formatRange(a.Timing().Crash(vip.OwnerFollows)))
+		leads := analyzed.Leadership(v.Owner) == vip.OwnerLeads && analyzed.Quorum.SurvivesWithout(v.Owner) == quorum.Won
+		if leads && !a.Timing().Agents {
+			notes.add(shownNote, "leaderOwnsVIP", a.talosctlOn(v.Owner)+" etcd forfeit-leadership",
+				"%s is the etcd leader and owns %s, so failover after a crash takes %s instead of %s",
+				v.Owner, v.Addr, formatRange(a.Timing().Crash(vip.OwnerLeads)), formatRange(a.Timing().Crash(vip.OwnerFollows)))
+		}
 	}
 	for _, o := range e.Outsiders {
-		quietly(!o.Answers, "elsewhere", "", "%s", o.Error)
+		if !o.Answers {
+			notes.add(quietNote, "elsewhere", "", "%s", o.Error)
+		}
 	}
 	unreachable, hasStatus, listed := a.diagnosis.Nodes.NamesMatching(analysis.IsUnreachable), false, false
 	for _, n := range a.Snapshot.Each() {
 		hasStatus, listed = hasStatus || n.LatestEtcd().Known(), listed || n.Alarms.Known()
-		quietly(n.ViaReason != "" && !a.Snapshot.Forwarded, "readVia", "", "%s was queried through %s because the direct connection failed: %s", n.Name, n.Via, n.ViaReason)
+		if n.ViaReason != "" && !a.Snapshot.Forwarded {
+			notes.add(quietNote, "readVia", "", "%s was queried through %s because the direct connection failed: %s", n.Name, n.Via, n.ViaReason)
+		}
 	}
-	quietly(e.Voters == 0 && len(unreachable) > 0, "silentNodes", "",
-		"the reachable nodes have no quorum, but the unreachable nodes (%s) may have quorum", strings.Join(unreachable, ", "))
-	note(a.diagnosis.Nodes.AreAlarmsForbidden(), "alarmsNotListed", "use a talosconfig with the os:operator role", "%s", etcd.AlarmsHidden)
-	quietly(hasStatus && !listed, "alarmsNotListed", "", "no node returned the etcd alarm list, so only alarms in each member's own status are shown")
-	if a.diagnosis.Etcd.Raft != nil {
-		for _, name := range a.diagnosis.Etcd.Raft.Lagging {
-			quietly(true, "behind", "", "the Raft log on %s is advancing but lags behind the other members", name)
+	if e.Voters == 0 && len(unreachable) > 0 {
+		notes.add(quietNote, "silentNodes", "",
+			"the reachable nodes have no quorum, but the unreachable nodes (%s) may have quorum", strings.Join(unreachable, ", "))
+	}
+	if a.diagnosis.Nodes.AreAlarmsForbidden() {
+		notes.add(shownNote, "alarmsNotListed", "use a talosconfig with the os:operator role", "%s", etcd.AlarmsHidden)
+	}
+	if hasStatus && !listed {
+		notes.add(quietNote, "alarmsNotListed", "", "no node returned the etcd alarm list, so only alarms in each member's own status are shown")
+	}
+	if analyzed.Raft != nil {
+		for _, name := range analyzed.Raft.Lagging {
+			notes.add(quietNote, "behind", "", "the Raft log on %s is advancing but lags behind the other members", name)
 		}
 	}
 	return notes
@@ -223,7 +242,8 @@ func statusForVoteResult(answer quorum.VoteResult) Status {
 // Without predicts the effect of losing the given nodes. Each argument is a node's name or address, or a
 // member's hostname or ID. Anything else yields an *UnknownNameError.
 func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
-	loss := &EtcdLoss{Nodes: []string{}, Needed: a.diagnosis.Etcd.Quorum.Voters.QuorumSize(), VIPs: []LostVIP{}}
+	analyzed := a.diagnosis.Etcd
+	loss := &EtcdLoss{Nodes: []string{}, Needed: analyzed.Quorum.Voters.QuorumSize(), VIPs: []LostVIP{}}
 	for _, name := range query {
 		found, err := a.resolveNodeOrMember(name)
 		if err != nil {
@@ -231,15 +251,15 @@ func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
 		}
 		loss.Nodes = text.AppendUnique(loss.Nodes, found)
 	}
-	certain, most := a.diagnosis.Etcd.Quorum.VotesWithout(loss.Nodes...)
+	certain, most := analyzed.Quorum.VotesWithout(loss.Nodes...)
 	loss.Healthy, loss.Silent = certain, most-certain
-	loss.Tolerance = quorum.FaultTolerance(certain, len(a.diagnosis.Etcd.Quorum.Voters.Votes))
-	loss.Already = a.diagnosis.Etcd.Quorum.CurrentStatus() == quorum.Lost
-	loss.Quorum = statusForVoteResult(a.diagnosis.Etcd.Quorum.SurvivesWithout(loss.Nodes...))
+	loss.Tolerance = quorum.FaultTolerance(certain, len(analyzed.Quorum.Voters.Votes))
+	loss.Already = analyzed.Quorum.CurrentStatus() == quorum.Lost
+	loss.Quorum = statusForVoteResult(analyzed.Quorum.SurvivesWithout(loss.Nodes...))
 	if loss.Already {
 		loss.Quorum = Fail
 	}
-	leader := a.diagnosis.Etcd.Leader
+	leader := analyzed.Leader
 	loss.Leader = leader != nil && slices.Contains(loss.Nodes, leader.Name())
 	for i := range a.diagnosis.VIPs {
 		v := &a.diagnosis.VIPs[i]
@@ -249,7 +269,7 @@ func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
 		}
 		lost := LostVIP{VIP: v.Addr.String(), Owner: owner}
 		if loss.Quorum == Pass {
-			leads := a.diagnosis.Etcd.Leadership(owner)
+			leads := analyzed.Leadership(owner)
 			if loss.Leader { // a leader election resets every lease
 				leads = vip.OwnerLeads
 			}

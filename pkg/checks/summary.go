@@ -322,31 +322,24 @@ func (a *Assessment) apiServersLine() string {
 	}
 	servers := a.diagnosis.Nodes.APIServers
 	ready := a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return servers.IsServing(n) && analysis.IsAPIServerReady(n.APIServer) })
-	if passing := a.diagnosis.Nodes.Count(servers.IsServing); passing > ready {
-		return runningAPIServersLine(a, passing)
+	total, passing := len(a.Snapshot.Nodes), a.diagnosis.Nodes.Count(servers.IsServing)
+	unknown := ""
+	if n := total - passing - a.diagnosis.Nodes.Count(servers.HasFailed); n > 0 {
+		unknown = fmt.Sprintf(", %d unknown", n)
 	}
-	line := fmt.Sprintf("%d/%d API servers ready", ready, len(a.Snapshot.Nodes))
-	if unknown := len(a.Snapshot.Nodes) - ready - a.diagnosis.Nodes.Count(servers.HasFailed); unknown > 0 {
-		line += fmt.Sprintf(", %d unknown", unknown)
+	lackEtcd := a.diagnosis.Nodes.NamesMatching(a.isServerEtcdFailing)
+	switch {
+	case passing == ready:
+		return fmt.Sprintf("%d/%d API servers ready%s", ready, total, unknown)
+	case len(lackEtcd) > 0:
+		return fmt.Sprintf("%d/%d API servers running, possibly failing on %s", passing+len(lackEtcd), total, text.List(lackEtcd))
+	default:
+		return fmt.Sprintf("%d/%d API servers running%s, readiness not verified", passing, total, unknown)
 	}
-	return line
 }
 
 func (a *Assessment) isServerEtcdFailing(n *cluster.Node) bool {
 	return a.diagnosis.Nodes.APIServers.State(n) == analysis.ServerEtcdFailing
-}
-
-// runningAPIServersLine summarizes kube-apiservers that are running but did not confirm their readiness.
-func runningAPIServersLine(a *Assessment, passing int) string {
-	lackEtcd := a.diagnosis.Nodes.NamesMatching(a.isServerEtcdFailing)
-	line := fmt.Sprintf("%d/%d API servers running", passing+len(lackEtcd), len(a.Snapshot.Nodes))
-	if len(lackEtcd) > 0 {
-		return line + ", possibly failing on " + text.List(lackEtcd)
-	}
-	if unknown := len(a.Snapshot.Nodes) - passing - a.diagnosis.Nodes.Count(a.diagnosis.Nodes.APIServers.HasFailed); unknown > 0 {
-		line += fmt.Sprintf(", %d unknown", unknown)
-	}
-	return line + ", readiness not verified"
 }
 
 func (a *Assessment) etcdLine() string {
