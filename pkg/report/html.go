@@ -1,10 +1,10 @@
 package report
 
 import (
+	"bytes"
 	_ "embed" // the page
 	"fmt"
 	"html/template"
-	"io"
 	"math"
 	"strings"
 	"sync"
@@ -42,12 +42,10 @@ var pageFuncs = template.FuncMap{
 	"plus":             func(a, b int) int { return a + b },
 }
 
-func writeHTML(_ Style, w io.Writer, doc any) error {
-	var out strings.Builder
-	if err := pageTemplate().Execute(&out, doc); err != nil {
-		return err
-	}
-	return writePrintable(w, out.String())
+func encodeHTML(doc any) ([]byte, error) {
+	var out bytes.Buffer
+	err := pageTemplate().Execute(&out, doc)
+	return out.Bytes(), err
 }
 
 // Dimensions of a drawing, in SVG viewBox units.

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/xml"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -21,7 +20,7 @@ type Tested interface {
 	Suites() []junit.Testsuite
 }
 
-func writeJUnit(_ Style, w io.Writer, doc any) error {
+func encodeJUnit(doc any) ([]byte, error) {
 	tested, _ := doc.(Tested) // lookupFormat has checked the type
 	all := junit.Testsuites{Name: "vipctl"}
 	for i, suite := range tested.Suites() {
@@ -33,10 +32,8 @@ func writeJUnit(_ Style, w io.Writer, doc any) error {
 		all.AddSuite(suite)
 	}
 	out := bytes.NewBufferString(xml.Header)
-	if err := all.WriteXML(out); err != nil {
-		return err
-	}
-	return writePrintable(w, out.String())
+	err := all.WriteXML(out)
+	return out.Bytes(), err
 }
 
 const noTime = "0.000"

@@ -1,15 +1,14 @@
 package report
 
 import (
-	"io"
 	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// writeMarkdown prints the tables of a document as GitHub Flavored Markdown.
-func writeMarkdown(_ Style, w io.Writer, doc any) error {
+// encodeMarkdown returns the tables of a document as GitHub Flavored Markdown.
+func encodeMarkdown(doc any) ([]byte, error) {
 	shown, _ := doc.(Tabular) // lookupFormat has checked the type
 	var out strings.Builder
 	grids := shown.Grids(true)
@@ -31,7 +30,7 @@ func writeMarkdown(_ Style, w io.Writer, doc any) error {
 		}
 		if len(g.Drawing) > 0 {
 			if err := (Style{}).WriteGrids(&out, []Grid{{Title: "```", Drawing: g.Drawing, Footer: []string{"```", ""}}}); err != nil {
-				return err
+				return nil, err
 			}
 		}
 		for _, line := range g.Footer {
@@ -42,7 +41,7 @@ func writeMarkdown(_ Style, w io.Writer, doc any) error {
 			}
 		}
 	}
-	return writePrintable(w, strings.TrimRight(out.String(), "\n")+"\n")
+	return []byte(strings.TrimRight(out.String(), "\n") + "\n"), nil
 }
 
 func markdownRow(cells []string) string {

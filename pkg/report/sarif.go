@@ -1,7 +1,6 @@
 package report
 
 import (
-	"io"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -70,7 +69,7 @@ type (
 
 const repository = "https://github.com/vipctl/vipctl"
 
-func writeSARIF(s Style, w io.Writer, doc any) error {
+func encodeSARIF(doc any) ([]byte, error) {
 	report, _ := doc.(*LintReport) // lookupFormat has checked the type
 	run := sarifRun{Results: []sarifResult{}}
 	run.Tool.Driver = sarifDriver{Name: "vipctl", URI: repository}
@@ -95,7 +94,7 @@ func writeSARIF(s Style, w io.Writer, doc any) error {
 		run.Results = append(run.Results, sarifResult{f.ID, string(f.Severity), sarifText{Text: what}, []sarifLocation{at}})
 	}
 	run.Invocations = sarifInvocations(report.Skipped)
-	return jsonWriter("  ")(s, w, sarifLog{"https://json.schemastore.org/sarif-2.1.0.json", "2.1.0", []sarifRun{run}})
+	return encodeJSON(sarifLog{"https://json.schemastore.org/sarif-2.1.0.json", "2.1.0", []sarifRun{run}})
 }
 
 // sarifInvocations describes the skipped files as notifications, which is how SARIF reports an incomplete analysis.

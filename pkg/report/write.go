@@ -29,25 +29,37 @@ const (
 	HTML     = "html"     // a self-contained page
 )
 
-// format is an output format. write prints a single document, and writeStream prints one document of a stream
-// (--watch).
+// format is an output format.
 type format struct {
-	name               string
-	write, writeStream func(s Style, w io.Writer, doc any) error
-	supports           func(doc any) bool // reports whether doc supports the format; nil means that all documents do
+	name     string
+	encode   encoder            // nil for the tables, which depend on the Style
+	supports func(doc any) bool // reports whether doc supports the format; nil means that all documents do
+}
+
+// encoder converts a document to an output format.
+type encoder func(doc any) ([]byte, error)
+
+// writeEncoded prints an encoded document in a single write.
+func writeEncoded(w io.Writer, separator string, encode encoder, doc any) error {
+	data, err := encode(doc)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(w, separator+text.PrintableDocument(string(data)))
+	return err
 }
 
 // formats lists all output formats, in the order in which help shows them.
 var formats = []format{
-	{Table, func(s Style, w io.Writer, doc any) error { return s.writeTables(w, doc, false) }, Style.writeEvent, nil},
-	{Wide, func(s Style, w io.Writer, doc any) error { return s.writeTables(w, doc, true) }, Style.writeEvent, nil},
-	{JSON, jsonWriter("  "), jsonWriter(""), nil},
-	{YAML, yamlWriter(""), yamlWriter("---\n"), nil},
-	{Name, writeNames, writeNames, hasType[nameLister]},
-	{JUnit, writeJUnit, writeJUnit, hasType[Tested]},
-	{SARIF, writeSARIF, writeSARIF, hasType[*LintReport]},
-	{Markdown, writeMarkdown, writeMarkdown, hasType[*DrillReport]},
-	{HTML, writeHTML, writeHTML, hasType[*DrillReport]},
+	{Table, nil, nil},
+	{Wide, nil, nil},
+	{JSON, encodeJSON, nil},
+	{YAML, encodeYAML, nil},
+	{Name, encodeNames, hasType[nameLister]},
+	{JUnit, encodeJUnit, hasType[Tested]},
+	{SARIF, encodeSARIF, hasType[*LintReport]},
+	{Markdown, encodeMarkdown, hasType[*DrillReport]},
+	{HTML, encodeHTML, hasType[*DrillReport]},
 }
 
 func hasType[T any](doc any) bool { _, ok := doc.(T); return ok }
@@ -102,17 +114,25 @@ func (s Style) Write(w io.Writer, format string, v any) error {
 	if err != nil {
 		return err
 	}
-	return f.write(s, w, v)
+	if f.encode == nil {
+		return s.writeTables(w, v, format == Wide)
+	}
+	return writeEncoded(w, "", f.encode, v)
 }
 
 // WriteLine prints one document of a stream in a single write: as one line of compact JSON, as a YAML
 // document with a separator, or as a line of text.
 func (s Style) WriteLine(w io.Writer, format string, v any) error {
-	f, err := lookupFormat(format, v)
-	if err != nil {
-		return err
+	switch format {
+	case Table, Wide:
+		return s.writeEvent(w, v)
+	case JSON:
+		return writeEncoded(w, "", encodeJSONLine, v)
+	case YAML:
+		return writeEncoded(w, "---\n", encodeYAML, v)
+	default:
+		return s.Write(w, format, v)
 	}
-	return f.writeStream(s, w, v)
 }
 
 func lookupFormat(name string, doc any) (format, error) {
@@ -149,40 +169,22 @@ func (s Style) writeEvent(w io.Writer, doc any) error {
 // nameLister is a document that supports -o name.
 type nameLister interface{ Names() []string }
 
-// writeNames prints one name per line.
-func writeNames(_ Style, w io.Writer, doc any) error {
+// encodeNames returns one name per line.
+func encodeNames(doc any) ([]byte, error) {
 	list, _ := doc.(nameLister) // lookupFormat has checked the type
-	_, err := fmt.Fprintln(w, text.PrintableLines(list.Names()))
-	return err
+	return []byte(text.PrintableLines(list.Names()) + "\n"), nil
 }
 
-func jsonWriter(indent string) func(_ Style, w io.Writer, doc any) error {
-	return func(_ Style, w io.Writer, doc any) error {
-		data, err := marshal(doc, indent)
-		if err != nil {
-			return err
-		}
-		return writePrintable(w, string(data))
+func encodeJSON(doc any) ([]byte, error) { return marshal(doc, "  ") }
+
+func encodeJSONLine(doc any) ([]byte, error) { return marshal(doc, "") }
+
+func encodeYAML(doc any) ([]byte, error) {
+	data, err := encodeJSONLine(doc)
+	if err != nil {
+		return nil, err
 	}
-}
-
-func yamlWriter(separator string) func(_ Style, w io.Writer, doc any) error {
-	return func(_ Style, w io.Writer, doc any) error {
-		data, err := marshal(doc, "")
-		if err != nil {
-			return err
-		}
-		out, err := jsonToYAML([]byte(text.PrintableDocument(string(data))), yamlChunkSize) // the converter rejects control characters
-		if err != nil {
-			return err
-		}
-		return writePrintable(w, separator+string(out))
-	}
-}
-
-func writePrintable(w io.Writer, s string) error {
-	_, err := io.WriteString(w, text.PrintableDocument(s))
-	return err
+	return jsonToYAML([]byte(text.PrintableDocument(string(data))), yamlChunkSize) // the converter rejects control characters
 }
 
 // marshal is like json.MarshalIndent, but does not escape HTML characters and adds a trailing newline.
