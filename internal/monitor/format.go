@@ -10,7 +10,7 @@ import (
 )
 
 // Sentence describes the event without its time and context.
-func (e Event) Sentence() string { return e.describe("") }
+func (e Event) Sentence() string { return e.withReasons(e.summary("")) }
 
 // LogMessage describes the event for a log in which each line starts with e.At. An outage is
 // recorded after it starts, so the message includes the start time.
@@ -22,17 +22,18 @@ func (e Event) LogMessage() string {
 	if started.Format(time.DateOnly) != e.At.Local().Format(time.DateOnly) {
 		layout = time.DateTime
 	}
-	return e.describe(started.Format(layout))
+	return e.withReasons(e.summary(started.Format(layout)))
 }
 
-// describe returns the summary of the event, followed by e.Reason if it is set. start is the formatted start time
-// of the event, or "" to omit the time.
-func (e Event) describe(start string) string {
-	message := e.summary(start)
+// withReasons appends the reason for the event to a message, and the reason why fast failover did not act.
+func (e Event) withReasons(message string) string {
 	if e.Reason != "" {
 		message += ": " + e.displayReason()
 	}
-	return message + e.notMovedNote()
+	if e.NotRevoked != "" {
+		message += " (fast failover did not act because " + e.NotRevoked + ")"
+	}
+	return message
 }
 
 // summary returns a one-line description of the event, such as "10.5.0.50 is down". It does not include e.Reason.
@@ -92,13 +93,6 @@ func (e Event) describeMove() string {
 	}
 }
 
-func (e Event) notMovedNote() string {
-	if e.NotRevoked == "" {
-		return ""
-	}
-	return " (fast failover did not act because " + e.NotRevoked + ")"
-}
-
 // displayReason returns the reason in the wording used for display.
 func (e Event) displayReason() string {
 	if e.Reason == AllNodesUnreachable {
@@ -137,10 +131,7 @@ func (e Event) Message() string {
 	switch {
 	case e.Type == Down:
 		message := fmt.Sprintf("The Kubernetes API has been unreachable at %s since %s", e.VIP, e.StartedAt.Local().Format("15:04:05 MST"))
-		if e.Reason != "" {
-			message += ": " + e.displayReason()
-		}
-		return message + e.notMovedNote() + `. Run "vipctl doctor" to diagnose the problem.`
+		return e.withReasons(message) + `. Run "vipctl doctor" to diagnose the problem.`
 	case e.OwnerFailed() && e.Moved() && e.Reason != "":
 		return fmt.Sprintf(`Fast failover moved %s to %s after %s: %s. The Kubernetes API is available. Run "vipctl doctor" to check %s.`,
 			e.VIP, e.NewOwner, e.formatDowntimeWithoutBounds(), e.Reason, e.OldOwner)
