@@ -38,7 +38,7 @@ func (r *Run) events() iter.Seq2[event, error] {
 			if err == nil && json.Unmarshal(line.Text, &e) != nil { // a crash can truncate a line
 				continue
 			}
-			e.at = began.Add(time.Duration(e.RunSeconds * float64(time.Second)))
+			e.at = began.Add(secondsToDuration(e.RunSeconds))
 			if !yield(e, err) {
 				return
 			}

@@ -3,8 +3,9 @@ package runs
 import (
 	"iter"
 	"os"
-	"slices"
 	"time"
+
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // bootAttributionWindow is how long after a drill or roll a boot of the target is attributed to that run.
@@ -64,9 +65,7 @@ func injectionEvents(after time.Time) iter.Seq[event] {
 // Deprecated: use Disturbed, which distinguishes between clusters.
 func Targets(after time.Time) (nodes []string) {
 	for e := range injectionEvents(after) {
-		if !slices.Contains(nodes, e.Target) {
-			nodes = append(nodes, e.Target)
-		}
+		nodes = text.AppendUnique(nodes, e.Target)
 	}
 	return nodes
 }
