@@ -26,10 +26,10 @@ const agentLogLines = 1000
 
 // agentQuery returns a query that checks whether an agent is running, and reads from its log whether it is
 // unable to move the VIPs. Older agents do not log their state and are assumed to be working.
-func agentQuery() query {
-	return query{Agents, Complete, func(ctx context.Context, c *connection) (func(*cluster.Node), error) {
+func agentQuery(n *cluster.Node) query {
+	return query{Agents, Complete, func(ctx context.Context, c *connection) (func(), error) {
 		var last agentlog.State
-		runs := factQuery(Agents, Complete, func(n *cluster.Node) *cluster.Fact[bool] { return &n.Agent }, func(ctx context.Context, c *connection) (bool, error) {
+		runs := factQuery(Agents, Complete, &n.Agent, func(ctx context.Context, c *connection) (bool, error) {
 			agents, err := listContainers(ctx, c, agentContainer)
 			if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
 				return false, newMissingError(cluster.Silent, "the request to list containers timed out")
@@ -45,8 +45,8 @@ func agentQuery() query {
 			return len(agents) > 0, err
 		})
 		store, err := runs.run(ctx, c)
-		return func(n *cluster.Node) {
-			store(n)
+		return func() {
+			store()
 			n.AgentTrouble = last.Problem
 		}, err
 	}}

@@ -17,12 +17,12 @@ import (
 const maxServiceLogs = 12
 
 // digestQuery returns a query that adds the results of read to the node's digests.
-func digestQuery(read func(context.Context, *connection) ([]cluster.LogDigest, error)) query {
-	return query{Past, Complete, func(ctx context.Context, c *connection) (func(*cluster.Node), error) {
+func digestQuery(n *cluster.Node, read func(context.Context, *connection) ([]cluster.LogDigest, error)) query {
+	return query{Past, Complete, func(ctx context.Context, c *connection) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, slowQueryTimeout)
 		defer cancel()
 		digests, err := read(ctx, c)
-		return func(n *cluster.Node) { addDigests(n, digests) }, c.classifyError(err)
+		return func() { addDigests(n, digests) }, c.classifyError(err)
 	}}
 }
 
@@ -36,26 +36,28 @@ func (c *Client) ReadLogs(ctx context.Context, n cluster.Node) []cluster.LogDige
 	defer func() { _ = conn.Close() }()
 	conn.readsAllLogs = true
 	var read cluster.Node
-	pending := slices.Clone(digestQueries)
+	pending := digestQueries(&read)
 	if i := slices.IndexFunc(n.Digests, func(d cluster.LogDigest) bool { return d.Log == "etcd" }); i >= 0 {
 		read.Digests = []cluster.LogDigest{n.Digests[i]}
 	} else {
-		pending = append(pending, etcdLogQuery())
+		pending = append(pending, etcdLogQuery(&read))
 	}
-	stores := make([]func(*cluster.Node), len(pending))
+	stores := make([]func(), len(pending))
 	var wg sync.WaitGroup
 	for i, q := range pending {
 		wg.Go(func() { stores[i], _ = q.run(ctx, conn) }) // a digest records its own error
 	}
 	wg.Wait()
 	for _, store := range stores {
-		store(&read)
+		store()
 	}
 	return logline.RedactNode(read).Digests
 }
 
-// digestQueries read every log except that of etcd.
-var digestQueries = []query{digestQuery(digestKernelLog), digestQuery(digestServiceLogs), digestQuery(digestStaticPodLogs)}
+// digestQueries returns the queries for every log except that of etcd.
+func digestQueries(n *cluster.Node) []query {
+	return []query{digestQuery(n, digestKernelLog), digestQuery(n, digestServiceLogs), digestQuery(n, digestStaticPodLogs)}
+}
 
 // addDigests keeps the digests sorted by name. It allocates a new slice, because earlier readings share the old slice.
 func addDigests(n *cluster.Node, digests []cluster.LogDigest) {

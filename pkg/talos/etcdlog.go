@@ -18,8 +18,8 @@ const etcdLogLines = 3000
 
 // etcdLogQuery returns a query that reads the node's etcd log once, for its error, its digest and its past events. Unless
 // all logs are requested, the log of a healthy etcd is not read.
-func etcdLogQuery() query {
-	return query{Elections, Complete, func(ctx context.Context, c *connection) (func(*cluster.Node), error) {
+func etcdLogQuery(n *cluster.Node) query {
+	return query{Elections, Complete, func(ctx context.Context, c *connection) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, slowQueryTimeout)
 		defer cancel()
 		services, err := readServices(ctx, c)
@@ -29,7 +29,7 @@ func etcdLogQuery() query {
 		}
 		isFailing := service.State != "Running" || (service.HealthKnown && !service.Healthy)
 		if err = c.classifyError(err); !isFailing && !c.readsAllLogs {
-			return func(*cluster.Node) {}, err
+			return func() {}, err
 		}
 		log, err := c.readServiceLog(ctx, "etcd", etcdLogLines)
 		if err == nil && len(log.text) == 0 {
@@ -37,7 +37,7 @@ func etcdLogQuery() query {
 		}
 		digests := c.digestLog(logline.Source{Name: "etcd"}, log, err)
 		events, err := parsePastEvents(log.text), c.classifyError(err)
-		return func(n *cluster.Node) {
+		return func() {
 			if c.readsAllLogs {
 				n.Past = cluster.See(append([]cluster.Event{}, events...), err) // the schema has no null list
 			}

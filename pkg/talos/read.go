@@ -3,6 +3,7 @@ package talos
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	clusterres "github.com/siderolabs/talos/pkg/machinery/resources/cluster"
@@ -65,16 +66,16 @@ func (f Facts) includes(in Facts) bool {
 // go through raft, and hang without quorum. etcd takes 2.8s to report that it has no leader.
 const slowQueryTimeout = 3 * time.Second
 
-// query reads one fact from a node.
+// query reads one fact from a node. Queries run in parallel, so only the store function may access the cluster.Node.
 type query struct {
 	in   Facts
 	step Step // the step that waits for this query
-	run  func(context.Context, *connection) (store func(*cluster.Node), err error)
+	run  func(context.Context, *connection) (store func(), err error)
 }
 
 // factQuery returns a query that calls read and stores the value or error in a field of the node.
-func factQuery[T any](in Facts, step Step, field func(*cluster.Node) *cluster.Fact[T], read func(context.Context, *connection) (T, error)) query {
-	return query{in, step, func(ctx context.Context, c *connection) (func(*cluster.Node), error) {
+func factQuery[T any](in Facts, step Step, field *cluster.Fact[T], read func(context.Context, *connection) (T, error)) query {
+	return query{in, step, func(ctx context.Context, c *connection) (func(), error) {
 		if step == Complete {
 			limited, cancel := context.WithTimeout(ctx, slowQueryTimeout)
 			defer cancel()
@@ -84,28 +85,25 @@ func factQuery[T any](in Facts, step Step, field func(*cluster.Node) *cluster.Fa
 		if err = c.classifyError(err); !isUnreachable(err) {
 			c.firstResponse.CompareAndSwap(0, time.Now().UnixNano())
 		}
-		return func(n *cluster.Node) { *field(n) = cluster.See(v, err) }, err
+		return func() { *field = cluster.See(v, err) }, err
 	}}
 }
 
 // etcdQuery returns a query that the node passes on to its etcd member. The query also records etcd's
 // response time. That time is counted from the node's first response at the earliest, to exclude network
 // delay.
-func etcdQuery[T any](in Facts, field func(*cluster.Node) *cluster.Fact[T], read func(context.Context, *connection) (T, error)) query {
+func etcdQuery[T any](n *cluster.Node, in Facts, field *cluster.Fact[T], read func(context.Context, *connection) (T, error)) query {
 	q := factQuery(in, Complete, field, func(ctx context.Context, c *connection) (T, error) {
 		v, err := read(ctx, c)
-		if err != nil {
-			err = classifyEtcdError(err)
-		}
-		return v, err
+		return v, classifyEtcdError(err)
 	})
 	run := q.run
-	q.run = func(ctx context.Context, c *connection) (func(*cluster.Node), error) {
+	q.run = func(ctx context.Context, c *connection) (func(), error) {
 		started := time.Now()
 		store, err := run(ctx, c)
 		took := min(time.Since(started), time.Since(time.Unix(0, c.firstResponse.Load()))).Seconds()
-		return func(n *cluster.Node) {
-			store(n)
+		return func() {
+			store()
 			n.EtcdTook = cluster.Got(max(n.EtcdTook.Value, took))
 		}, err
 	}
@@ -113,14 +111,14 @@ func etcdQuery[T any](in Facts, field func(*cluster.Node) *cluster.Fact[T], read
 }
 
 // bootQuery returns a query that reads the kernel's uptime and derives the boot time on the local clock.
-func bootQuery() query {
-	q := factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[cluster.Kernel] { return &n.Kernel }, readBootTimeAndUptime)
+func bootQuery(n *cluster.Node) query {
+	q := factQuery(Everything, Described, &n.Kernel, readBootTimeAndUptime)
 	run := q.run
-	q.run = func(ctx context.Context, c *connection) (func(*cluster.Node), error) {
+	q.run = func(ctx context.Context, c *connection) (func(), error) {
 		store, err := run(ctx, c)
 		respondedAt := time.Now().UTC()
-		return func(n *cluster.Node) {
-			store(n)
+		return func() {
+			store()
 			n.BootTime = cluster.Fact[time.Time]{Reason: n.Kernel.Reason, Detail: n.Kernel.Detail}
 			if n.Kernel.Known() {
 				n.BootTime = cluster.Got(respondedAt.Add(-time.Duration(n.Kernel.Value.Uptime * float64(time.Second))))
@@ -130,86 +128,97 @@ func bootQuery() query {
 	return q
 }
 
-// queries lists the query for each fact.
-var queries = append([]query{
-	factQuery(Ownership, Identified, func(n *cluster.Node) *cluster.Fact[string] { return &n.Hostname }, readHostname),
-	factQuery(Ownership, Identified, func(n *cluster.Node) *cluster.Fact[string] { return &n.Type },
-		getResource(config.NamespaceName, config.MachineTypeType, config.MachineTypeID, func(r *config.MachineType) string { return r.MachineType().String() })),
-	factQuery(Ownership, Identified, func(n *cluster.Node) *cluster.Fact[[]cluster.Address] { return &n.Addresses },
-		listResources(network.NamespaceName, network.AddressStatusType, func(r *network.AddressStatus) cluster.Address {
-			spec := r.TypedSpec()
-			return cluster.Address{Prefix: spec.Address, Link: spec.LinkName, Broadcast: spec.Broadcast, Flags: spec.Flags.String(), Since: r.Metadata().Created()}
-		})),
-	factQuery(Ownership, Identified, func(n *cluster.Node) *cluster.Fact[[]netip.Addr] { return &n.VIPs },
-		getResource(etcd.NamespaceName, etcd.ConfigType, etcd.ConfigID, configuredVIPs)),
-	factQuery(Ownership, Identified, func(n *cluster.Node) *cluster.Fact[[]netip.Addr] { return &n.NodeIPs },
-		getResource(k8s.NamespaceName, k8s.NodeIPType, k8s.KubeletID, func(r *k8s.NodeIP) []netip.Addr { return r.TypedSpec().Addresses })),
-	factQuery(Ownership, Identified, func(n *cluster.Node) *cluster.Fact[[]cluster.PeerAddress] { return &n.Discovery },
-		listResources(clusterres.NamespaceName, clusterres.MemberType, func(r *clusterres.Member) cluster.PeerAddress {
-			spec := r.TypedSpec()
-			return cluster.PeerAddress{NodeID: spec.NodeID, Hostname: spec.Hostname, ControlPlane: spec.MachineType.IsControlPlane(), Addresses: spec.Addresses}
-		})),
-	factQuery(Ownership, Identified, func(n *cluster.Node) *cluster.Fact[uint16] { return &n.APIServerPort }, readAPIServerPort),
-	// The network namespace holds the merged address specs that are in effect. The specs of the individual
-	// configuration layers are in network-config.
-	factQuery(Ownership, Described, func(n *cluster.Node) *cluster.Fact[[]cluster.Layered] { return &n.Layers },
-		listResources(network.NamespaceName, network.AddressSpecType, func(r *network.AddressSpec) cluster.Layered {
-			spec := r.TypedSpec()
-			return cluster.Layered{Prefix: spec.Address, Link: spec.LinkName, Layer: spec.ConfigLayer.String()}
-		})),
-	factQuery(Ownership, Described, func(n *cluster.Node) *cluster.Fact[[]cluster.Link] { return &n.Links }, readLinks),
-	factQuery(Ownership, Described, func(n *cluster.Node) *cluster.Fact[cluster.Version] { return &n.Version }, readVersion),
-	factQuery(Ownership, Described, func(n *cluster.Node) *cluster.Fact[cluster.Stage] { return &n.Stage },
-		getResource(runtime.NamespaceName, runtime.MachineStatusType, runtime.MachineStatusID, convertMachineStage)),
-	factQuery(Ownership, Described, func(n *cluster.Node) *cluster.Fact[[]string] { return &n.Campaigns }, readElectionInterfaces),
-	etcdQuery(Ownership, func(n *cluster.Node) *cluster.Fact[[]cluster.Member] { return &n.Members }, readMembers),
-	etcdQuery(Ownership, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.Etcd }, readEtcdStatus),
-	factQuery(Elections, Described, func(n *cluster.Node) *cluster.Fact[cluster.EtcdConfig] { return &n.EtcdConfig }, readEtcdConfig),
-	factQuery(Elections, Complete, func(n *cluster.Node) *cluster.Fact[[]cluster.Connection] { return &n.Peers }, readPeerConnections),
-	factQuery(Elections, Described, func(n *cluster.Node) *cluster.Fact[bool] { return &n.KubernetesReady },
-		newNodeStatusFlagReader(func(r *k8s.NodeStatus) bool { return r.TypedSpec().NodeReady })),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[bool] { return &n.Cordoned },
-		newNodeStatusFlagReader(func(r *k8s.NodeStatus) bool { return r.TypedSpec().Unschedulable })),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[string] { return &n.KubernetesName },
-		getResource(k8s.NamespaceName, k8s.NodenameType, k8s.NodenameID, func(r *k8s.Nodename) string { return r.TypedSpec().Nodename })),
-	factQuery(Elections, Described, func(n *cluster.Node) *cluster.Fact[[]cluster.Service] { return &n.Services }, readServices),
-	factQuery(Elections, Described, func(n *cluster.Node) *cluster.Fact[cluster.APIServerPod] { return &n.StaticPod }, readAPIServerPod),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[string] { return &n.Cluster },
-		getResource(clusterres.NamespaceName, clusterres.InfoType, clusterres.InfoID, func(r *clusterres.Info) string { return r.TypedSpec().ClusterID })),
-	bootQuery(),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[string] { return &n.BootID }, readBootID),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[string] { return &n.Endpoint }, readClusterEndpoint),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[bool] { return &n.KubePrism }, readKubePrismEnabled),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[[]string] { return &n.PrismServers },
-		getResource(k8s.NamespaceName, k8s.KubePrismEndpointsType, k8s.KubePrismEndpointsID, func(r *k8s.KubePrismEndpoints) (hosts []string) {
-			for _, e := range r.TypedSpec().Endpoints {
-				hosts = append(hosts, e.Host)
-			}
-			return hosts
-		})),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[cluster.KubeSpan] { return &n.KubeSpan }, readKubeSpan),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[bool] { return &n.NDISCNotify }, func(ctx context.Context, c *connection) (bool, error) {
-		links, err := readLinksWithSysctlEnabled(ctx, c, "ndisc_notify")
-		return len(links) > 0, err
-	}),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[[]string] { return &n.ProxyARP }, func(ctx context.Context, c *connection) ([]string, error) {
-		return readLinksWithSysctlEnabled(ctx, c, "proxy_arp_pvlan")
-	}),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[cluster.Machine] { return &n.Machine },
-		getResource(hardware.NamespaceName, hardware.SystemInformationType, hardware.SystemInformationID, func(r *hardware.SystemInformation) cluster.Machine {
-			return cluster.Machine{UUID: r.TypedSpec().UUID, Serial: r.TypedSpec().SerialNumber}
-		})),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[[]netip.Addr] { return &n.Advertise },
-		getResource(etcd.NamespaceName, etcd.SpecType, etcd.SpecID, func(r *etcd.Spec) []netip.Addr { return r.TypedSpec().AdvertisedAddresses })),
-	factQuery(Everything, Described, func(n *cluster.Node) *cluster.Fact[cluster.TimeSync] { return &n.TimeSync }, readTimeSync),
-	etcdQuery(Everything, func(n *cluster.Node) *cluster.Fact[[]cluster.Alarm] { return &n.Alarms }, readAlarms),
-	factQuery(Everything, Complete, func(n *cluster.Node) *cluster.Fact[cluster.Clock] { return &n.Clock }, readClock),
-	factQuery(nodeHealth, Described, func(n *cluster.Node) *cluster.Fact[[]cluster.Diagnostic] { return &n.Diagnostics }, readDiagnostics),
-	factQuery(nodeHealth, Complete, func(n *cluster.Node) *cluster.Fact[[]cluster.Volume] { return &n.Volumes }, readVolumes),
-	factQuery(nodeHealth, Complete, func(n *cluster.Node) *cluster.Fact[cluster.DiskUsage] { return &n.DiskUsage }, readDiskUsage),
-	factQuery(nodeHealth, Described, func(n *cluster.Node) *cluster.Fact[cluster.Capacity] { return &n.Memory }, readMemory),
-	factQuery(nodeHealth, Described, func(n *cluster.Node) *cluster.Fact[[]cluster.StaticPod] { return &n.StaticPods }, readStaticPods),
-	factQuery(nodeHealth, Described, func(n *cluster.Node) *cluster.Fact[string] { return &n.Schematic }, readSchematic),
-	agentQuery(),
-	etcdLogQuery(),
-}, digestQueries...)
+// queriesFor returns the query for each fact of n.
+func queriesFor(n *cluster.Node) []query {
+	return slices.Concat(ownershipQueries(n), healthQueries(n), digestQueries(n))
+}
+
+func ownershipQueries(n *cluster.Node) []query {
+	return []query{
+		factQuery(Ownership, Identified, &n.Hostname, readHostname),
+		factQuery(Ownership, Identified, &n.Type,
+			getResource(config.NamespaceName, config.MachineTypeType, config.MachineTypeID, func(r *config.MachineType) string { return r.MachineType().String() })),
+		factQuery(Ownership, Identified, &n.Addresses,
+			listResources(network.NamespaceName, network.AddressStatusType, func(r *network.AddressStatus) cluster.Address {
+				spec := r.TypedSpec()
+				return cluster.Address{Prefix: spec.Address, Link: spec.LinkName, Broadcast: spec.Broadcast, Flags: spec.Flags.String(), Since: r.Metadata().Created()}
+			})),
+		factQuery(Ownership, Identified, &n.VIPs,
+			getResource(etcd.NamespaceName, etcd.ConfigType, etcd.ConfigID, configuredVIPs)),
+		factQuery(Ownership, Identified, &n.NodeIPs,
+			getResource(k8s.NamespaceName, k8s.NodeIPType, k8s.KubeletID, func(r *k8s.NodeIP) []netip.Addr { return r.TypedSpec().Addresses })),
+		factQuery(Ownership, Identified, &n.Discovery,
+			listResources(clusterres.NamespaceName, clusterres.MemberType, func(r *clusterres.Member) cluster.PeerAddress {
+				spec := r.TypedSpec()
+				return cluster.PeerAddress{NodeID: spec.NodeID, Hostname: spec.Hostname, ControlPlane: spec.MachineType.IsControlPlane(), Addresses: spec.Addresses}
+			})),
+		factQuery(Ownership, Identified, &n.APIServerPort, readAPIServerPort),
+		// The network namespace holds the merged address specs that are in effect. The specs of the individual
+		// configuration layers are in network-config.
+		factQuery(Ownership, Described, &n.Layers,
+			listResources(network.NamespaceName, network.AddressSpecType, func(r *network.AddressSpec) cluster.Layered {
+				spec := r.TypedSpec()
+				return cluster.Layered{Prefix: spec.Address, Link: spec.LinkName, Layer: spec.ConfigLayer.String()}
+			})),
+		factQuery(Ownership, Described, &n.Links, readLinks),
+		factQuery(Ownership, Described, &n.Version, readVersion),
+		factQuery(Ownership, Described, &n.Stage,
+			getResource(runtime.NamespaceName, runtime.MachineStatusType, runtime.MachineStatusID, convertMachineStage)),
+		factQuery(Ownership, Described, &n.Campaigns, readElectionInterfaces),
+		etcdQuery(n, Ownership, &n.Members, readMembers),
+		etcdQuery(n, Ownership, &n.Etcd, readEtcdStatus),
+	}
+}
+
+func healthQueries(n *cluster.Node) []query {
+	return []query{
+		factQuery(Elections, Described, &n.EtcdConfig, readEtcdConfig),
+		factQuery(Elections, Complete, &n.Peers, readPeerConnections),
+		factQuery(Elections, Described, &n.KubernetesReady,
+			newNodeStatusFlagReader(func(r *k8s.NodeStatus) bool { return r.TypedSpec().NodeReady })),
+		factQuery(Everything, Described, &n.Cordoned,
+			newNodeStatusFlagReader(func(r *k8s.NodeStatus) bool { return r.TypedSpec().Unschedulable })),
+		factQuery(Everything, Described, &n.KubernetesName,
+			getResource(k8s.NamespaceName, k8s.NodenameType, k8s.NodenameID, func(r *k8s.Nodename) string { return r.TypedSpec().Nodename })),
+		factQuery(Elections, Described, &n.Services, readServices),
+		factQuery(Elections, Described, &n.StaticPod, readAPIServerPod),
+		factQuery(Everything, Described, &n.Cluster,
+			getResource(clusterres.NamespaceName, clusterres.InfoType, clusterres.InfoID, func(r *clusterres.Info) string { return r.TypedSpec().ClusterID })),
+		bootQuery(n),
+		factQuery(Everything, Described, &n.BootID, readBootID),
+		factQuery(Everything, Described, &n.Endpoint, readClusterEndpoint),
+		factQuery(Everything, Described, &n.KubePrism, readKubePrismEnabled),
+		factQuery(Everything, Described, &n.PrismServers,
+			getResource(k8s.NamespaceName, k8s.KubePrismEndpointsType, k8s.KubePrismEndpointsID, func(r *k8s.KubePrismEndpoints) (hosts []string) {
+				for _, e := range r.TypedSpec().Endpoints {
+					hosts = append(hosts, e.Host)
+				}
+				return hosts
+			})),
+		factQuery(Everything, Described, &n.KubeSpan, readKubeSpan),
+		factQuery(Everything, Described, &n.NDISCNotify, func(ctx context.Context, c *connection) (bool, error) {
+			links, err := readLinksWithSysctlEnabled(ctx, c, "ndisc_notify")
+			return len(links) > 0, err
+		}),
+		factQuery(Everything, Described, &n.ProxyARP, func(ctx context.Context, c *connection) ([]string, error) {
+			return readLinksWithSysctlEnabled(ctx, c, "proxy_arp_pvlan")
+		}),
+		factQuery(Everything, Described, &n.Machine,
+			getResource(hardware.NamespaceName, hardware.SystemInformationType, hardware.SystemInformationID, func(r *hardware.SystemInformation) cluster.Machine {
+				return cluster.Machine{UUID: r.TypedSpec().UUID, Serial: r.TypedSpec().SerialNumber}
+			})),
+		factQuery(Everything, Described, &n.Advertise,
+			getResource(etcd.NamespaceName, etcd.SpecType, etcd.SpecID, func(r *etcd.Spec) []netip.Addr { return r.TypedSpec().AdvertisedAddresses })),
+		factQuery(Everything, Described, &n.TimeSync, readTimeSync),
+		etcdQuery(n, Everything, &n.Alarms, readAlarms),
+		factQuery(Everything, Complete, &n.Clock, readClock),
+		factQuery(nodeHealth, Described, &n.Diagnostics, readDiagnostics),
+		factQuery(nodeHealth, Complete, &n.Volumes, readVolumes),
+		factQuery(nodeHealth, Complete, &n.DiskUsage, readDiskUsage),
+		factQuery(nodeHealth, Described, &n.Memory, readMemory),
+		factQuery(nodeHealth, Described, &n.StaticPods, readStaticPods),
+		factQuery(nodeHealth, Described, &n.Schematic, readSchematic),
+		agentQuery(n),
+		etcdLogQuery(n),
+	}
+}

@@ -48,11 +48,12 @@ func (c *Client) ReadInTurn(ctx context.Context, route Route, want Facts, rest <
 	defer func() { _ = conn.Close() }()
 	conn.readsAllLogs = want.includes(Past) || want == OwnerHistory
 	r := &reader{ctx: ctx, conn: conn, results: make(chan queryResult), pending: map[Step]int{}}
-	r.startQuery(query{step: Identified, run: func(ctx context.Context, conn *connection) (func(*cluster.Node), error) {
+	n := &r.reading.Node
+	r.startQuery(query{step: Identified, run: func(ctx context.Context, conn *connection) (func(), error) {
 		id, err := readID(ctx, conn)
-		return func(n *cluster.Node) { n.ID = id }, conn.classifyError(err)
+		return func() { n.ID = id }, conn.classifyError(err)
 	}})
-	for _, q := range queries {
+	for _, q := range queriesFor(n) {
 		switch {
 		case !want.includes(q.in):
 		case rest != nil && q.in != Ownership:
@@ -62,9 +63,9 @@ func (c *Client) ReadInTurn(ctx context.Context, route Route, want Facts, rest <
 		}
 	}
 	if resampleAfter > 0 {
-		r.startQuery(query{step: Complete, run: func(ctx context.Context, conn *connection) (func(*cluster.Node), error) {
+		r.startQuery(query{step: Complete, run: func(ctx context.Context, conn *connection) (func(), error) {
 			_ = pause.For(ctx, resampleAfter)
-			return secondEtcdStatusQuery().run(ctx, conn)
+			return secondEtcdStatusQuery(n).run(ctx, conn)
 		}})
 	}
 	for len(r.deferred) > 0 || r.hasPending() {
@@ -100,7 +101,7 @@ type reader struct {
 // queryResult is the result of one query.
 type queryResult struct {
 	step  Step
-	store func(*cluster.Node)
+	store func()
 	err   error
 }
 
@@ -132,7 +133,7 @@ func (r *reader) hasPending() bool {
 
 // storeResult stores a result in the reading, and reports whether the result completes a step.
 func (r *reader) storeResult(a queryResult) bool {
-	a.store(&r.reading.Node)
+	a.store()
 	r.pending[a.step]--
 	switch {
 	case !isUnreachable(a.err):

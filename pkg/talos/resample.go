@@ -17,12 +17,12 @@ func (c *Client) ResampleEtcd(ctx context.Context, n *cluster.Node) {
 		return
 	}
 	defer func() { _ = conn.Close() }()
-	store, _ := secondEtcdStatusQuery().run(ctx, conn) // store records the error too
-	store(n)
+	store, _ := secondEtcdStatusQuery(n).run(ctx, conn) // store records the error too
+	store()
 	n.EtcdLater = logline.RedactNode(cluster.Node{EtcdLater: n.EtcdLater}).EtcdLater
 }
 
 // secondEtcdStatusQuery returns the query for the second sample of an etcd member's status.
-func secondEtcdStatusQuery() query {
-	return etcdQuery(Elections, func(n *cluster.Node) *cluster.Fact[cluster.EtcdStatus] { return &n.EtcdLater }, readEtcdStatus)
+func secondEtcdStatusQuery(n *cluster.Node) query {
+	return etcdQuery(n, Elections, &n.EtcdLater, readEtcdStatus)
 }
