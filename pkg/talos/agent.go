@@ -2,15 +2,12 @@ package talos
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
 	"github.com/vipctl/vipctl/internal/health/logline"
@@ -31,7 +28,7 @@ func agentQuery(n *cluster.Node) query {
 		var last agentlog.State
 		runs := factQuery(Agents, Complete, &n.Agent, func(ctx context.Context, c *connection) (bool, error) {
 			agents, err := listContainers(ctx, c, agentContainer)
-			if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
+			if isTimeout(err) {
 				return false, newMissingError(cluster.Silent, "the request to list containers timed out")
 			}
 			agents = slices.DeleteFunc(agents, func(a *machineapi.ContainerInfo) bool { return a.GetStatus() != "CONTAINER_RUNNING" })
@@ -80,7 +77,7 @@ func (c *Client) AgentMoves(ctx context.Context, n cluster.Node) (moves []agentl
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	agents, err := listContainers(queryCtx, conn, agentContainer)

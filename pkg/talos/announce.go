@@ -34,7 +34,7 @@ func (c *Client) Announcements(ctx context.Context, n cluster.Node, addr netip.A
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	packets, err := conn.PacketCapture(ctx, &machineapi.PacketCaptureRequest{
 		Interface: nearest.Link, SnapLen: arpFrame, BpfFilter: gratuitousARPFilter(addr),
 	})

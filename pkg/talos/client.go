@@ -87,6 +87,8 @@ type connection struct {
 	firstResponse atomic.Int64  // time of the node's first response, in Unix nanoseconds, or 0
 }
 
+func (c *connection) close() { _ = c.Close() }
+
 // lenientConn ignores the write errors that occur when the peer closes early. A node that rejects the client
 // certificate sends a TLS alert and closes while the client is still writing. The next read then returns the
 // alert, which is the more useful error.
@@ -140,7 +142,7 @@ func (c *Client) connect(ctx context.Context, route Route) (*connection, context
 	connecting, cancel := context.WithTimeout(ctx, c.cfg.Timeout/2)
 	defer cancel()
 	if err := conn.waitReady(connecting); err != nil {
-		_ = conn.Close()
+		conn.close()
 		err = conn.classifyError(err)
 		addr, _ := conn.dialed.Load().(string)
 		isProxy := route.Addr == ""

@@ -79,8 +79,8 @@ type Config struct {
 	// Dial opens the connections. If it is nil, the client connects as talosctl does.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
-	dial    func(ctx context.Context, addr string) (net.Conn, error) // used if Dial is nil
-	proxy   string                                                   // the context's proxy-url, or ""
+	dial    dialFunc // used if Dial is nil
+	proxy   string   // the context's proxy-url, or ""
 	cluster string
 	keysDir string
 	file    *clientconfig.Config
@@ -215,7 +215,8 @@ func parseTalosconfig(data []byte) (*File, error) {
 			c.DeprecatedTarget = ""
 		}
 	}
-	proxies := parseProxyURLs(document)
+	var proxies proxySettings
+	_ = document.Decode(&proxies) // the document has already been decoded successfully
 	return &File{parsed: file, proxies: &proxies}, nil
 }
 
@@ -268,7 +269,7 @@ type File struct {
 	Path string
 
 	parsed  *clientconfig.Config // immutable
-	proxies *map[string]string   // by context name; the pointer keeps File comparable
+	proxies *proxySettings       // the pointer keeps File comparable
 }
 
 // maxFileSize is the size limit for a talosconfig, in bytes.
@@ -318,7 +319,7 @@ func (f *File) Select(opts Options) (*Config, error) {
 		Heartbeat: opts.Heartbeat,
 		keysDir:   clientconfig.CustomSideroV1KeysDirPath(opts.KeysDir),
 		Forwarded: selected.Auth.SideroV1 != nil,
-		proxy:     (*f.proxies)[name],
+		proxy:     f.proxies.Contexts[name].ProxyURL,
 	}
 	if len(opts.Endpoints) > 0 {
 		cfg.Endpoints = opts.Endpoints

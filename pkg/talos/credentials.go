@@ -19,12 +19,12 @@ func (c *Client) EtcdCredentials(ctx context.Context, node netip.Addr) (*tls.Con
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close() }()
-	root, err := getResource(secrets.NamespaceName, secrets.EtcdRootType, secrets.EtcdRootID, (*secrets.EtcdRoot).TypedSpec)(ctx, conn)
+	defer conn.close()
+	root, err := getResource(secrets.EtcdRootID, (*secrets.EtcdRoot).TypedSpec)(ctx, conn)
 	if err != nil {
 		return nil, explainEtcdPermissionError(conn.classifyError(err))
 	}
-	own, err := getResource(secrets.NamespaceName, secrets.EtcdType, secrets.EtcdID, (*secrets.Etcd).TypedSpec)(ctx, conn)
+	own, err := getResource(secrets.EtcdID, (*secrets.Etcd).TypedSpec)(ctx, conn)
 	if err != nil {
 		return nil, explainEtcdPermissionError(conn.classifyError(err))
 	}
@@ -48,8 +48,8 @@ func (c *Client) KubernetesCredentials(ctx context.Context, node netip.Addr) (*t
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close() }()
-	certs, err := getResource(secrets.NamespaceName, secrets.KubernetesDynamicCertsType, secrets.KubernetesDynamicCertsID, (*secrets.KubernetesDynamicCerts).TypedSpec)(ctx, conn)
+	defer conn.close()
+	certs, err := getResource(secrets.KubernetesDynamicCertsID, (*secrets.KubernetesDynamicCerts).TypedSpec)(ctx, conn)
 	if err != nil {
 		return nil, conn.classifyError(err)
 	}

@@ -17,7 +17,7 @@ import (
 const maxServiceLogs = 12
 
 // digestQuery returns a query that adds the results of read to the node's digests.
-func digestQuery(n *cluster.Node, read func(context.Context, *connection) ([]cluster.LogDigest, error)) query {
+func digestQuery(n *cluster.Node, read readFunc[[]cluster.LogDigest]) query {
 	return query{Past, Complete, func(ctx context.Context, c *connection) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, slowQueryTimeout)
 		defer cancel()
@@ -33,7 +33,7 @@ func (c *Client) ReadLogs(ctx context.Context, n cluster.Node) []cluster.LogDige
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	conn.readsAllLogs = true
 	var read cluster.Node
 	pending := digestQueries(&read)

@@ -87,7 +87,7 @@ func (c *connection) classifyError(err error) error {
 		return newMissingError(cluster.Unauthorized, "not authorized")
 	case code == codes.Unauthenticated:
 		return newMissingError(cluster.Unauthorized, "the proxy rejected the credentials")
-	case code != codes.Unavailable && code != codes.DeadlineExceeded && !errors.Is(err, context.DeadlineExceeded):
+	case code != codes.Unavailable && !isTimeout(err):
 		return newMissingError(cluster.Failed, logline.Redact(message))
 	}
 	return &connectError{c.classifyConnectError(text.OneLine(message))}
@@ -127,6 +127,11 @@ func (c *connection) classifyConnectError(text string) error {
 func hasReason(err error, reasons ...cluster.Reason) bool {
 	why, ok := errors.AsType[*cluster.MissingError](err)
 	return ok && slices.Contains(reasons, why.Reason)
+}
+
+// isTimeout reports whether a request exceeded its deadline. The server can detect the deadline before the client does.
+func isTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded
 }
 
 // isNoResponse reports whether err is a timeout, or a failed or refused connection. An error that the server

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cosi-project/runtime/pkg/controller/generic"
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
@@ -28,9 +29,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	timeres "github.com/siderolabs/talos/pkg/machinery/resources/time"
-	"github.com/siderolabs/talos/pkg/machinery/resources/v1alpha1"
 	"go.yaml.in/yaml/v4"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -41,10 +40,13 @@ import (
 
 var errEmpty = errors.New("the node returned an empty response")
 
+// readFunc reads one value from a node.
+type readFunc[T any] func(context.Context, *connection) (T, error)
+
 // getResource returns a function that reads one resource by ID and converts it.
-func getResource[T resource.Resource, V any](ns resource.Namespace, typ resource.Type, id resource.ID, convert func(T) V) func(context.Context, *connection) (V, error) {
+func getResource[T generic.ResourceWithRD, V any](id resource.ID, convert func(T) V) readFunc[V] {
 	return func(ctx context.Context, c *connection) (v V, err error) {
-		r, err := safe.StateGet[T](ctx, c.COSI, resource.NewMetadata(ns, typ, id, resource.VersionUndefined))
+		r, err := safe.StateGetByID[T](ctx, c.COSI, id)
 		if err != nil {
 			return v, err
 		}
@@ -53,22 +55,18 @@ func getResource[T resource.Resource, V any](ns resource.Namespace, typ resource
 }
 
 // listResources returns a function that reads and converts all resources of a type.
-func listResources[T resource.Resource, V any](ns resource.Namespace, typ resource.Type, convert func(T) V) func(context.Context, *connection) ([]V, error) {
+func listResources[T generic.ResourceWithRD, V any](convert func(T) V) readFunc[[]V] {
 	return func(ctx context.Context, c *connection) ([]V, error) {
-		found, err := safe.StateList[T](ctx, c.COSI, resource.NewMetadata(ns, typ, "", resource.VersionUndefined))
+		found, err := safe.StateListAll[T](ctx, c.COSI)
 		if err != nil {
 			return nil, err
 		}
-		out := make([]V, 0, found.Len())
-		for r := range found.All() {
-			out = append(out, convert(r))
-		}
-		return out, nil
+		return safe.ToSlice(found, convert), nil
 	}
 }
 
 // readID reads the node ID, which is also the node's ID in Talos discovery.
-var readID = getResource(clusterres.NamespaceName, clusterres.IdentityType, clusterres.LocalIdentity,
+var readID = getResource(clusterres.LocalIdentity,
 	func(r *clusterres.Identity) string { return r.TypedSpec().NodeID })
 
 // firstMessage returns the message of the single node in a response. On error, the message is nil, and its
@@ -185,7 +183,7 @@ func addrPort(ip string, port uint32) netip.AddrPort {
 // internal/app/machined/pkg/controllers/k8s/kubeprism_endpoints.go). The os:reader role cannot read it from
 // the machine configuration.
 func readClusterEndpoint(ctx context.Context, c *connection) (string, error) {
-	found, err := safe.StateGet[*k8s.KubePrismEndpoints](ctx, c.COSI, k8s.NewKubePrismEndpoints(k8s.NamespaceName, k8s.KubePrismEndpointsID).Metadata())
+	found, err := safe.StateGetByID[*k8s.KubePrismEndpoints](ctx, c.COSI, k8s.KubePrismEndpointsID)
 	if err == nil && len(found.TypedSpec().Endpoints) > 0 {
 		first := found.TypedSpec().Endpoints[0]
 		return "https://" + net.JoinHostPort(first.Host, strconv.Itoa(int(first.Port))), nil
@@ -205,7 +203,7 @@ func readAPIServerPort(ctx context.Context, c *connection) (uint16, error) {
 
 // readAPIServerArg reads an argument of the node's kube-apiserver.
 func readAPIServerArg(ctx context.Context, c *connection, name string) (string, error) {
-	pod, err := safe.StateGet[*k8s.StaticPod](ctx, c.COSI, k8s.NewStaticPod(k8s.NamespaceName, "kube-apiserver").Metadata())
+	pod, err := safe.StateGetByID[*k8s.StaticPod](ctx, c.COSI, "kube-apiserver")
 	if err != nil {
 		return "", err
 	}
@@ -226,7 +224,7 @@ func readAPIServerArg(ctx context.Context, c *connection, name string) (string, 
 }
 
 func readKubePrismEnabled(ctx context.Context, c *connection) (bool, error) {
-	_, err := safe.StateGet[*k8s.KubePrismStatuses](ctx, c.COSI, k8s.NewKubePrismStatuses(k8s.NamespaceName, k8s.KubePrismStatusesID).Metadata())
+	_, err := safe.StateGetByID[*k8s.KubePrismStatuses](ctx, c.COSI, k8s.KubePrismStatusesID)
 	if state.IsNotFoundError(err) {
 		return false, nil
 	}
@@ -236,7 +234,7 @@ func readKubePrismEnabled(ctx context.Context, c *connection) (bool, error) {
 // readLinksWithSysctlEnabled returns the interfaces for which the machine configuration enables a kernel
 // parameter. For example, proc.sys.net.ipv4.conf.eth0/100.proxy_arp_pvlan yields eth0.100.
 func readLinksWithSysctlEnabled(ctx context.Context, c *connection, parameter string) ([]string, error) {
-	links, err := listResources(runtime.NamespaceName, runtime.KernelParamStatusType, func(r *runtime.KernelParamStatus) string {
+	links, err := listResources(func(r *runtime.KernelParamStatus) string {
 		of, name := path.Split((&kernelparams.Param{Key: r.Metadata().ID()}).Path())
 		if name != parameter || r.TypedSpec().Current != "1" {
 			return ""
@@ -247,9 +245,9 @@ func readLinksWithSysctlEnabled(ctx context.Context, c *connection, parameter st
 }
 
 // newNodeStatusFlagReader returns a function that reads one flag of the node's Kubernetes status.
-func newNodeStatusFlagReader(convert func(*k8s.NodeStatus) bool) func(context.Context, *connection) (bool, error) {
+func newNodeStatusFlagReader(convert func(*k8s.NodeStatus) bool) readFunc[bool] {
 	return func(ctx context.Context, c *connection) (bool, error) {
-		own, err := listResources(k8s.NamespaceName, k8s.NodeStatusType, convert)(ctx, c)
+		own, err := listResources(convert)(ctx, c)
 		if err != nil {
 			return false, err
 		}
@@ -336,7 +334,7 @@ func classifyEtcdError(err error) error {
 	grpcStatus, ok := status.FromError(err)
 	message := grpcStatus.Message()
 	switch of := strings.Index(message, "etcdserver: "); {
-	case errors.Is(err, context.DeadlineExceeded) || grpcStatus.Code() == codes.DeadlineExceeded:
+	case isTimeout(err):
 		return newMissingError(cluster.Silent, "the etcd request timed out")
 	case ok && of >= 0:
 		return newMissingError(cluster.Failed, logline.Redact(message[of:]))
@@ -407,7 +405,7 @@ func readAlarms(ctx context.Context, c *connection) ([]cluster.Alarm, error) {
 // internal/app/machined/pkg/controllers/network/operator/vip.go).
 func readElectionInterfaces(ctx context.Context, c *connection) ([]string, error) {
 	links := []string{}
-	r, err := safe.StateGet[*k8s.KubeletLifecycle](ctx, c.COSI, k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID).Metadata())
+	r, err := safe.StateGetByID[*k8s.KubeletLifecycle](ctx, c.COSI, k8s.KubeletLifecycleID)
 	switch {
 	case state.IsNotFoundError(err): // without this resource, the node cannot join an election
 		return links, nil
@@ -427,17 +425,16 @@ func readElectionInterfaces(ctx context.Context, c *connection) ([]string, error
 
 // readTimeServers reads the node's time servers, which come from its configuration, DHCP or the Talos
 // default.
-var readTimeServers = getResource(network.NamespaceName, network.TimeServerStatusType, network.TimeServerID,
+var readTimeServers = getResource(network.TimeServerID,
 	func(r *network.TimeServerStatus) []string { return append([]string{}, r.TypedSpec().NTPServers...) })
 
 func readTimeSync(ctx context.Context, c *connection) (cluster.TimeSync, error) {
-	disabled, err := getResource(v1alpha1.NamespaceName, timeres.StatusType, timeres.StatusID,
-		func(r *timeres.Status) bool { return r.TypedSpec().SyncDisabled })(ctx, c)
+	status, err := safe.StateGetByID[*timeres.Status](ctx, c.COSI, timeres.StatusID)
 	if err != nil {
 		return cluster.TimeSync{}, err
 	}
 	servers, err := readTimeServers(ctx, c)
-	return cluster.TimeSync{Disabled: disabled, Servers: servers}, err
+	return cluster.TimeSync{Disabled: status.TypedSpec().SyncDisabled, Servers: servers}, err
 }
 
 // nextServerDelay is the time to wait for one time server before also trying the next.
@@ -481,14 +478,14 @@ func readClock(ctx context.Context, c *connection) (cluster.Clock, error) {
 // time is compared with the midpoint of the call. The node reads its clock later than that, but within
 // Clock.Error.
 func measureClock(ctx context.Context, c *connection, server string) (cluster.Clock, error) {
-	request := func() (*timeapi.TimeResponse, error) { return c.TimeClient.Time(ctx, &emptypb.Empty{}) }
-	if server != "" {
-		request = func() (*timeapi.TimeResponse, error) {
-			return c.TimeClient.TimeCheck(ctx, &timeapi.TimeRequest{Server: server})
-		}
-	}
+	var m *timeapi.Time
+	var err error
 	started := time.Now()
-	m, err := firstMessage(talosclient.FilterMessages(request()))
+	if server == "" {
+		m, err = firstMessage(c.Time(ctx))
+	} else {
+		m, err = firstMessage(c.TimeCheck(ctx, server))
+	}
 	took := time.Since(started)
 	if err != nil || m.GetLocaltime() == nil {
 		return cluster.Clock{}, cmp.Or(err, errEmpty)
@@ -497,14 +494,14 @@ func measureClock(ctx context.Context, c *connection, server string) (cluster.Cl
 }
 
 func readLinks(ctx context.Context, c *connection) ([]cluster.Link, error) {
-	list, err := listResources(network.NamespaceName, network.LinkStatusType, func(r *network.LinkStatus) *network.LinkStatus { return r })(ctx, c)
+	list, err := safe.StateListAll[*network.LinkStatus](ctx, c.COSI)
 	names := map[uint32]string{}
-	for _, l := range list {
+	for l := range list.All() {
 		names[l.TypedSpec().Index] = l.Metadata().ID()
 	}
 	names[0] = "" // index 0 means that a link has no master
 	var links []cluster.Link
-	for _, l := range list {
+	for l := range list.All() {
 		spec := l.TypedSpec()
 		links = append(links, cluster.Link{Name: l.Metadata().ID(), State: spec.OperationalState.String(), Type: spec.Type.String(), Kind: spec.Kind,
 			HardwareAddr: spec.HardwareAddr.String(), MTU: spec.MTU, Master: names[spec.MasterIndex]})

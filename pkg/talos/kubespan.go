@@ -17,7 +17,7 @@ func readKubeSpan(ctx context.Context, c *connection) (cluster.KubeSpan, error) 
 	if err != nil {
 		return cluster.KubeSpan{}, err
 	}
-	affiliate, err := safe.StateGet[*clusterres.Affiliate](ctx, c.COSI, clusterres.NewAffiliate(clusterres.NamespaceName, id).Metadata())
+	affiliate, err := safe.StateGetByID[*clusterres.Affiliate](ctx, c.COSI, id)
 	if state.IsNotFoundError(err) { // cluster discovery, which KubeSpan requires, is disabled
 		return cluster.KubeSpan{}, nil
 	}

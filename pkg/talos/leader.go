@@ -19,7 +19,7 @@ func (c *Client) Leaders(ctx context.Context, n cluster.Node, report func(member
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	for last := ""; ctx.Err() == nil; _ = pause.For(ctx, leaderPollInterval) {
 		queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 		status, err := readEtcdStatus(queryCtx, conn)

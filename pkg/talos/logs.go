@@ -35,7 +35,7 @@ func (c *Client) Log(ctx context.Context, n cluster.Node, name string) (string, 
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	var log logTail
 	switch {
 	case name == cluster.KernelLog:

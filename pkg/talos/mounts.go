@@ -2,16 +2,11 @@ package talos
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
-	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -28,8 +23,8 @@ func readDiskUsage(ctx context.Context, c *connection) (cluster.DiskUsage, error
 	if mountsBackoff.isBackingOff(nodeID) {
 		return usage, errMountsTimedOut
 	}
-	m, err := firstMessage(talosclient.FilterMessages(c.MachineClient.Mounts(ctx, &emptypb.Empty{})))
-	if status.Code(err) == codes.DeadlineExceeded || errors.Is(err, context.DeadlineExceeded) {
+	m, err := firstMessage(c.Mounts(ctx))
+	if isTimeout(err) {
 		mountsBackoff.recordTimeout(nodeID)
 		return usage, errMountsTimedOut
 	}

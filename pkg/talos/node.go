@@ -98,7 +98,7 @@ func (n *NodeClient) call(ctx context.Context, action string, do func(context.Co
 	if err != nil {
 		return &CallError{Node: n.node.Name, Call: action, Err: err, hint: "check the status of the nodes: vipctl owner -o wide"}
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	err = do(ctx, conn)
 	if err == nil {
 		return nil
@@ -133,7 +133,7 @@ func (c *Client) connectToNode(ctx context.Context, n cluster.Node) (*connection
 		err = errOtherMachine
 	}
 	if isOther || isNoResponse(err) {
-		_ = conn.Close()
+		conn.close()
 		return nil, ctx, err
 	}
 	return conn, ctx, nil // tolerate other errors: the node responded, but did not report its ID

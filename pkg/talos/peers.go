@@ -20,7 +20,7 @@ func (c *Client) WatchPeers(ctx context.Context, route Route, report func([]clus
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	for ; ctx.Err() == nil; _ = pause.For(ctx, peerPollInterval) {
 		peers, err := readPeerConnections(ctx, conn)
 		if err != nil {

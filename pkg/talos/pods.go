@@ -13,8 +13,8 @@ import (
 var controlPlanePods = []string{k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID}
 
 var (
-	listPodManifests = listResources(k8s.NamespaceName, k8s.StaticPodType, (*k8s.StaticPod).Metadata)
-	listPodStatuses  = listResources(k8s.NamespaceName, k8s.StaticPodStatusType, func(r *k8s.StaticPodStatus) *k8s.StaticPodStatus { return r })
+	listPodManifests = listResources((*k8s.StaticPod).Metadata)
+	listPodStatuses  = listResources(func(r *k8s.StaticPodStatus) *k8s.StaticPodStatus { return r })
 )
 
 // readAPIServerPod reads the status of the kube-apiserver pod, which the kubelet reports to Talos.

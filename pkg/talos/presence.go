@@ -22,11 +22,11 @@ func (c *Client) Presence(ctx context.Context, node netip.Addr) (p Presence, err
 	if err != nil {
 		return p, err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	kernel, err := readBootTimeAndUptime(ctx, conn)
 	if err == nil {
 		p.Uptime, p.Booted = time.Duration(kernel.Uptime*float64(time.Second)), kernel.BootedAt
-		p.Addresses, err = listResources(network.NamespaceName, network.AddressStatusType, func(r *network.AddressStatus) netip.Addr { return r.TypedSpec().Address.Addr() })(ctx, conn)
+		p.Addresses, err = listResources(func(r *network.AddressStatus) netip.Addr { return r.TypedSpec().Address.Addr() })(ctx, conn)
 	}
 	return p, conn.classifyError(err)
 }
@@ -43,7 +43,7 @@ func (c *Client) AnswersThrough(ctx context.Context, via, node netip.Addr) bool 
 	if err != nil {
 		return false
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	_, err = readHostname(ctx, conn)
 	return err == nil
 }

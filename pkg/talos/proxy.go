@@ -15,7 +15,6 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/client/dialer"
 
-	"github.com/vipctl/vipctl/internal/util/yamlfile"
 	"golang.org/x/net/proxy"
 )
 
@@ -23,25 +22,19 @@ import (
 // instead.
 var proxySchemes = []string{"socks5", "http", "https"}
 
-// parseProxyURLs returns the proxy-url of each context, or "" for a context without one. talosctl 1.14 writes
-// this field, but the 1.13 machinery does not parse it.
-func parseProxyURLs(talosconfig *yamlfile.Document) map[string]string {
-	var file struct {
-		Contexts map[string]struct {
-			ProxyURL string `yaml:"proxy-url"`
-		}
+// proxySettings holds the proxy-url of each context. talosctl 1.14 writes this field, but the 1.13 machinery does not parse it.
+type proxySettings struct {
+	Contexts map[string]struct {
+		ProxyURL string `yaml:"proxy-url"`
 	}
-	_ = talosconfig.Decode(&file) // the caller has already parsed the file successfully
-	proxies := map[string]string{}
-	for name, c := range file.Contexts {
-		proxies[name] = c.ProxyURL
-	}
-	return proxies
 }
+
+// dialFunc opens a TCP connection.
+type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)
 
 // newDialer returns a dial function for a context's proxy-url. If the URL is empty, the function uses the
 // proxy from the environment.
-func newDialer(text string) (func(ctx context.Context, addr string) (net.Conn, error), error) {
+func newDialer(text string) (dialFunc, error) {
 	direct := dialer.NetDialerWithTCPKeepalive()
 	dial := direct.DialContext
 	u, err := url.Parse(text)
@@ -65,7 +58,7 @@ func newDialer(text string) (func(ctx context.Context, addr string) (net.Conn, e
 }
 
 // dialer returns the function that connects to nodes.
-func (c *Config) dialer() func(ctx context.Context, addr string) (net.Conn, error) {
+func (c *Config) dialer() dialFunc {
 	if c.Dial != nil {
 		return c.Dial
 	}

@@ -74,7 +74,7 @@ type query struct {
 }
 
 // factQuery returns a query that calls read and stores the value or error in a field of the node.
-func factQuery[T any](in Facts, step Step, field *cluster.Fact[T], read func(context.Context, *connection) (T, error)) query {
+func factQuery[T any](in Facts, step Step, field *cluster.Fact[T], read readFunc[T]) query {
 	return query{in, step, func(ctx context.Context, c *connection) (func(), error) {
 		if step == Complete {
 			limited, cancel := context.WithTimeout(ctx, slowQueryTimeout)
@@ -92,7 +92,7 @@ func factQuery[T any](in Facts, step Step, field *cluster.Fact[T], read func(con
 // etcdQuery returns a query that the node passes on to its etcd member. The query also records etcd's
 // response time. That time is counted from the node's first response at the earliest, to exclude network
 // delay.
-func etcdQuery[T any](n *cluster.Node, in Facts, field *cluster.Fact[T], read func(context.Context, *connection) (T, error)) query {
+func etcdQuery[T any](n *cluster.Node, in Facts, field *cluster.Fact[T], read readFunc[T]) query {
 	q := factQuery(in, Complete, field, func(ctx context.Context, c *connection) (T, error) {
 		v, err := read(ctx, c)
 		return v, classifyEtcdError(err)
@@ -137,18 +137,18 @@ func ownershipQueries(n *cluster.Node) []query {
 	return []query{
 		factQuery(Ownership, Identified, &n.Hostname, readHostname),
 		factQuery(Ownership, Identified, &n.Type,
-			getResource(config.NamespaceName, config.MachineTypeType, config.MachineTypeID, func(r *config.MachineType) string { return r.MachineType().String() })),
+			getResource(config.MachineTypeID, func(r *config.MachineType) string { return r.MachineType().String() })),
 		factQuery(Ownership, Identified, &n.Addresses,
-			listResources(network.NamespaceName, network.AddressStatusType, func(r *network.AddressStatus) cluster.Address {
+			listResources(func(r *network.AddressStatus) cluster.Address {
 				spec := r.TypedSpec()
 				return cluster.Address{Prefix: spec.Address, Link: spec.LinkName, Broadcast: spec.Broadcast, Flags: spec.Flags.String(), Since: r.Metadata().Created()}
 			})),
 		factQuery(Ownership, Identified, &n.VIPs,
-			getResource(etcd.NamespaceName, etcd.ConfigType, etcd.ConfigID, configuredVIPs)),
+			getResource(etcd.ConfigID, configuredVIPs)),
 		factQuery(Ownership, Identified, &n.NodeIPs,
-			getResource(k8s.NamespaceName, k8s.NodeIPType, k8s.KubeletID, func(r *k8s.NodeIP) []netip.Addr { return r.TypedSpec().Addresses })),
+			getResource(k8s.KubeletID, func(r *k8s.NodeIP) []netip.Addr { return r.TypedSpec().Addresses })),
 		factQuery(Ownership, Identified, &n.Discovery,
-			listResources(clusterres.NamespaceName, clusterres.MemberType, func(r *clusterres.Member) cluster.PeerAddress {
+			listResources(func(r *clusterres.Member) cluster.PeerAddress {
 				spec := r.TypedSpec()
 				return cluster.PeerAddress{NodeID: spec.NodeID, Hostname: spec.Hostname, ControlPlane: spec.MachineType.IsControlPlane(), Addresses: spec.Addresses}
 			})),
@@ -156,14 +156,14 @@ func ownershipQueries(n *cluster.Node) []query {
 		// The network namespace holds the merged address specs that are in effect. The specs of the individual
 		// configuration layers are in network-config.
 		factQuery(Ownership, Described, &n.Layers,
-			listResources(network.NamespaceName, network.AddressSpecType, func(r *network.AddressSpec) cluster.Layered {
+			listResources(func(r *network.AddressSpec) cluster.Layered {
 				spec := r.TypedSpec()
 				return cluster.Layered{Prefix: spec.Address, Link: spec.LinkName, Layer: spec.ConfigLayer.String()}
 			})),
 		factQuery(Ownership, Described, &n.Links, readLinks),
 		factQuery(Ownership, Described, &n.Version, readVersion),
 		factQuery(Ownership, Described, &n.Stage,
-			getResource(runtime.NamespaceName, runtime.MachineStatusType, runtime.MachineStatusID, convertMachineStage)),
+			getResource(runtime.MachineStatusID, convertMachineStage)),
 		factQuery(Ownership, Described, &n.Campaigns, readElectionInterfaces),
 		etcdQuery(n, Ownership, &n.Members, readMembers),
 		etcdQuery(n, Ownership, &n.Etcd, readEtcdStatus),
@@ -179,17 +179,17 @@ func healthQueries(n *cluster.Node) []query {
 		factQuery(Everything, Described, &n.Cordoned,
 			newNodeStatusFlagReader(func(r *k8s.NodeStatus) bool { return r.TypedSpec().Unschedulable })),
 		factQuery(Everything, Described, &n.KubernetesName,
-			getResource(k8s.NamespaceName, k8s.NodenameType, k8s.NodenameID, func(r *k8s.Nodename) string { return r.TypedSpec().Nodename })),
+			getResource(k8s.NodenameID, func(r *k8s.Nodename) string { return r.TypedSpec().Nodename })),
 		factQuery(Elections, Described, &n.Services, readServices),
 		factQuery(Elections, Described, &n.StaticPod, readAPIServerPod),
 		factQuery(Everything, Described, &n.Cluster,
-			getResource(clusterres.NamespaceName, clusterres.InfoType, clusterres.InfoID, func(r *clusterres.Info) string { return r.TypedSpec().ClusterID })),
+			getResource(clusterres.InfoID, func(r *clusterres.Info) string { return r.TypedSpec().ClusterID })),
 		bootQuery(n),
 		factQuery(Everything, Described, &n.BootID, readBootID),
 		factQuery(Everything, Described, &n.Endpoint, readClusterEndpoint),
 		factQuery(Everything, Described, &n.KubePrism, readKubePrismEnabled),
 		factQuery(Everything, Described, &n.PrismServers,
-			getResource(k8s.NamespaceName, k8s.KubePrismEndpointsType, k8s.KubePrismEndpointsID, func(r *k8s.KubePrismEndpoints) (hosts []string) {
+			getResource(k8s.KubePrismEndpointsID, func(r *k8s.KubePrismEndpoints) (hosts []string) {
 				for _, e := range r.TypedSpec().Endpoints {
 					hosts = append(hosts, e.Host)
 				}
@@ -204,11 +204,11 @@ func healthQueries(n *cluster.Node) []query {
 			return readLinksWithSysctlEnabled(ctx, c, "proxy_arp_pvlan")
 		}),
 		factQuery(Everything, Described, &n.Machine,
-			getResource(hardware.NamespaceName, hardware.SystemInformationType, hardware.SystemInformationID, func(r *hardware.SystemInformation) cluster.Machine {
+			getResource(hardware.SystemInformationID, func(r *hardware.SystemInformation) cluster.Machine {
 				return cluster.Machine{UUID: r.TypedSpec().UUID, Serial: r.TypedSpec().SerialNumber}
 			})),
 		factQuery(Everything, Described, &n.Advertise,
-			getResource(etcd.NamespaceName, etcd.SpecType, etcd.SpecID, func(r *etcd.Spec) []netip.Addr { return r.TypedSpec().AdvertisedAddresses })),
+			getResource(etcd.SpecID, func(r *etcd.Spec) []netip.Addr { return r.TypedSpec().AdvertisedAddresses })),
 		factQuery(Everything, Described, &n.TimeSync, readTimeSync),
 		etcdQuery(n, Everything, &n.Alarms, readAlarms),
 		factQuery(Everything, Complete, &n.Clock, readClock),

@@ -45,7 +45,7 @@ func (c *Client) ReadInTurn(ctx context.Context, route Route, want Facts, rest <
 		report(Reading{Step: Complete, Node: cluster.Node{Reachable: cluster.See(false, err)}})
 		return
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	conn.readsAllLogs = want.includes(Past) || want == OwnerHistory
 	r := &reader{ctx: ctx, conn: conn, results: make(chan queryResult), pending: map[Step]int{}}
 	n := &r.reading.Node

@@ -16,7 +16,7 @@ func (c *Client) ResampleEtcd(ctx context.Context, n *cluster.Node) {
 		n.EtcdLater = cluster.See(cluster.EtcdStatus{}, err)
 		return
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	store, _ := secondEtcdStatusQuery(n).run(ctx, conn) // store records the error too
 	store()
 	n.EtcdLater = logline.RedactNode(cluster.Node{EtcdLater: n.EtcdLater}).EtcdLater

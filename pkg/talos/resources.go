@@ -7,17 +7,15 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/state"
-	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"go.yaml.in/yaml/v4"
-	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // readDiagnostics reads the problems that Talos has detected. It requires Talos 1.8 or later.
-var readDiagnostics = listResources(runtime.NamespaceName, runtime.DiagnosticType, func(r *runtime.Diagnostic) cluster.Diagnostic {
+var readDiagnostics = listResources(func(r *runtime.Diagnostic) cluster.Diagnostic {
 	return cluster.Diagnostic{ID: r.Metadata().ID(), Message: r.TypedSpec().Message, Details: r.TypedSpec().Details}
 })
 
@@ -75,7 +73,7 @@ func readDiskSize(ctx context.Context, c *connection, device string) uint64 {
 
 // readMemory reads MemTotal and MemAvailable from /proc/meminfo, which Talos reports in KiB.
 func readMemory(ctx context.Context, c *connection) (cluster.Capacity, error) {
-	m, err := firstMessage(talosclient.FilterMessages(c.MachineClient.Memory(ctx, &emptypb.Empty{})))
+	m, err := firstMessage(c.Memory(ctx))
 	if err != nil {
 		return cluster.Capacity{}, err
 	}
@@ -88,7 +86,7 @@ func readMemory(ctx context.Context, c *connection) (cluster.Capacity, error) {
 
 // readSchematic reads the schematic ID, which Image Factory records as the version of an extension.
 func readSchematic(ctx context.Context, c *connection) (string, error) {
-	ids, err := listResources(runtime.NamespaceName, runtime.ExtensionStatusType, func(r *runtime.ExtensionStatus) string {
+	ids, err := listResources(func(r *runtime.ExtensionStatus) string {
 		if extension := r.TypedSpec().Metadata; extension.Name == "schematic" {
 			return extension.Version
 		}

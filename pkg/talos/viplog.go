@@ -58,7 +58,7 @@ func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error
 	if err != nil {
 		return vip.Log{}, err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	stat, err := readBootTimeAndUptime(queryCtx, conn)

@@ -3,7 +3,6 @@ package talos
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -14,9 +13,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	cosiclient "github.com/cosi-project/runtime/pkg/state/protobuf/client"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -78,7 +75,7 @@ func (c *Client) watchOnce(ctx context.Context, n cluster.Node, onResponse func(
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.close()
 	ctx = metadata.AppendToOutgoingContext(ctx, "runtime", "Talos", "context", conn.GetClusterName()) // the Talos client library adds this metadata only to its own calls
 	alive := make(chan time.Time, 1)
 	go func() { end(c.runHeartbeat(ctx, conn, alive)) }()
@@ -131,7 +128,7 @@ func (c *Client) runHeartbeat(ctx context.Context, conn *connection, alive chan<
 		queryCtx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 		_, err := readHostname(queryCtx, conn)
 		cancel()
-		timedOut := errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded // the server can report the deadline first
+		timedOut := isTimeout(err)
 		switch err = conn.classifyError(err); {
 		case isNoResponse(err) && timedOut:
 			return newMissingError(cluster.Silent, "heartbeat timed out (the node is hung, disconnected or powered off)")
