@@ -57,7 +57,9 @@ func (c *collector) watchPeers(ctx context.Context) {
 		}
 		call.isWatched = true
 		go func() {
-			_ = c.client.WatchPeers(ctx, call.route, func(peers []cluster.Connection) { sendToCollector(c, c.fromPeers, peerUpdate{call, peers}) })
+			_ = c.client.WatchPeers(ctx, call.route, func(peers []cluster.Connection) {
+				c.update(func() { call.peers = peers })
+			})
 		}()
 	}
 }

@@ -56,8 +56,7 @@ type Options struct {
 func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts Options) (*cluster.Snapshot, error) {
 	c := &collector{
 		client: client, cfg: cfg, opts: opts,
-		fromNodes: make(chan callResult), fromPeers: make(chan peerUpdate), fromTimers: make(chan *bool), fromDNS: make(chan dnsResult),
-		fromSources: make(chan func(*cluster.Snapshot)), finished: make(chan struct{}),
+		updates: make(chan func()), finished: make(chan struct{}),
 	}
 	if opts.Sparing {
 		c.resume = make(chan struct{})
@@ -88,7 +87,8 @@ func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts 
 				c.stopWaitingForUnownedVIPs()
 			}
 		}
-		c.applyNextResult()
+		apply := <-c.updates
+		apply()
 	}
 }
 

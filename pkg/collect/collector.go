@@ -2,13 +2,14 @@ package collect
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
 // collector holds the state of one collection. Only the goroutine of Collect accesses that state. Goroutines
-// that wait for the network send their results over the channels.
+// that wait for the network pass their results to update.
 type collector struct {
 	client *talos.Client
 	cfg    *talos.Config
@@ -28,12 +29,8 @@ type collector struct {
 	pendingSources int
 	sourceResults  []func(*cluster.Snapshot) // each function writes its result into the snapshot
 
-	fromNodes   chan callResult
-	fromPeers   chan peerUpdate
-	fromTimers  chan *bool // receives the flag of a call or subject whose timer has fired, so that the flag can be set
-	fromDNS     chan dnsResult
-	fromSources chan func(*cluster.Snapshot)
-	finished    chan struct{} // closed when Collect returns and stops receiving
+	updates  chan func()
+	finished chan struct{} // closed when Collect returns and stops receiving
 }
 
 // subject is an address for which the sources have been queried.
@@ -44,47 +41,17 @@ type subject struct {
 	synRetried bool // synRetryWait has elapsed since the queries started
 }
 
-// callResult is the partial or final result of a call.
-type callResult struct {
-	call    *call
-	reading talos.Reading
-}
-
-// peerUpdate is a new sample of a node's connections to the other etcd members.
-type peerUpdate struct {
-	call  *call
-	peers []cluster.Connection
-}
-
-// dnsResult holds the addresses that the name of an endpoint resolves to.
-type dnsResult struct {
-	endpoint *endpoint
-	addrs    []netip.Addr
-}
-
-// applyNextResult waits for one result or timer, and applies it to the collector's state.
-func (c *collector) applyNextResult() {
+// update makes the goroutine of Collect call apply. It does nothing if Collect has returned.
+func (c *collector) update(apply func()) {
 	select {
-	case a := <-c.fromNodes:
-		a.call.reading = a.reading
-	case p := <-c.fromPeers:
-		p.call.peers = p.peers
-	case late := <-c.fromTimers:
-		*late = true
-	case l := <-c.fromDNS:
-		l.endpoint.Addresses = l.addrs
-	case fill := <-c.fromSources:
-		c.pendingSources--
-		if fill != nil {
-			c.sourceResults = append(c.sourceResults, fill)
-		}
-	}
-}
-
-// sendToCollector passes a value to the goroutine of Collect. It drops the value if Collect has returned.
-func sendToCollector[T any](c *collector, to chan<- T, value T) {
-	select {
-	case to <- value:
+	case c.updates <- apply:
 	case <-c.finished:
 	}
+}
+
+// setAfter sets a flag of a call or subject after a delay.
+func (c *collector) setAfter(delay time.Duration, flag *bool) {
+	time.AfterFunc(delay, func() {
+		c.update(func() { *flag = true })
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -91,7 +90,7 @@ func (c *collector) resolveEndpoint(ctx context.Context, e *endpoint, host strin
 	for i := range addrs {
 		addrs[i] = addrs[i].Unmap()
 	}
-	sendToCollector(c, c.fromDNS, dnsResult{e, addrs})
+	c.update(func() { e.Addresses = addrs })
 }
 
 // queryNodes queries each newly discovered node. If a node does not respond directly, it is queried once more
@@ -133,11 +132,11 @@ func (c *collector) relayEndpoint() string {
 // step.
 func (c *collector) startCall(ctx context.Context, call *call) *call {
 	c.calls = append(c.calls, call)
-	time.AfterFunc(c.cfg.Timeout/maxAttempts, func() { sendToCollector(c, c.fromTimers, &call.late) })
-	time.AfterFunc(synRetryWait, func() { sendToCollector(c, c.fromTimers, &call.synRetried) })
-	time.AfterFunc(c.cfg.Timeout/3, func() { sendToCollector(c, c.fromTimers, &call.overdue) })
+	c.setAfter(c.cfg.Timeout/maxAttempts, &call.late)
+	c.setAfter(synRetryWait, &call.synRetried)
+	c.setAfter(c.cfg.Timeout/3, &call.overdue)
 	go c.client.ReadInTurn(ctx, call.route, c.opts.Facts, c.resume, c.opts.Again, func(r talos.Reading) {
-		sendToCollector(c, c.fromNodes, callResult{call, r})
+		c.update(func() { call.reading = r })
 	})
 	return call
 }
@@ -177,10 +176,18 @@ func (c *collector) querySources(ctx context.Context) {
 		sourceCtx, stop := context.WithCancelCause(ctx)
 		tracked := &subject{Subject: about, abandon: func() { stop(context.DeadlineExceeded) }}
 		c.subjects = append(c.subjects, tracked)
-		time.AfterFunc(synRetryWait, func() { sendToCollector(c, c.fromTimers, &tracked.synRetried) })
+		c.setAfter(synRetryWait, &tracked.synRetried)
 		for _, source := range c.opts.Sources {
 			c.pendingSources++
-			go func() { sendToCollector(c, c.fromSources, source(sourceCtx, about)) }()
+			go func() {
+				fill := source(sourceCtx, about)
+				c.update(func() {
+					c.pendingSources--
+					if fill != nil {
+						c.sourceResults = append(c.sourceResults, fill)
+					}
+				})
+			}()
 		}
 	}
 }
