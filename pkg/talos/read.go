@@ -119,10 +119,8 @@ func bootQuery(n *cluster.Node) query {
 		respondedAt := time.Now().UTC()
 		return func() {
 			store()
-			n.BootTime = cluster.Fact[time.Time]{Reason: n.Kernel.Reason, Detail: n.Kernel.Detail}
-			if n.Kernel.Known() {
-				n.BootTime = cluster.Got(respondedAt.Add(-time.Duration(n.Kernel.Value.Uptime * float64(time.Second))))
-			}
+			uptime := time.Duration(n.Kernel.Value.Uptime * float64(time.Second))
+			n.BootTime = cluster.See(respondedAt.Add(-uptime), err)
 		}, err
 	}
 	return q

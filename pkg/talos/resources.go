@@ -61,13 +61,7 @@ func decodeVolume(r resource.Resource) (cluster.Volume, error) {
 
 // readDiskSize returns the size of a disk such as /dev/sda, or 0 if the size is unavailable.
 func readDiskSize(ctx context.Context, c *connection, device string) uint64 {
-	type diskSpec struct {
-		Size uint64 `yaml:"size"`
-	}
-	disk, _, err := readSpec[diskSpec](ctx, c, block.NamespaceName, block.DiskType, path.Base(device))
-	if err != nil {
-		return 0
-	}
+	disk, _, _ := readSpec[struct{ Size uint64 }](ctx, c, block.NamespaceName, block.DiskType, path.Base(device))
 	return disk.Size
 }
 
