@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -148,15 +147,7 @@ func Load(path string, known Names) (*Config, error) {
 // readFile returns the content of a file as UTF-8. The error does not contain the path.
 func readFile(path string) ([]byte, error) {
 	data, err := userfile.Read(path, maxSize)
-	return text.ToUTF8(data), unwrapPathError(err)
-}
-
-// unwrapPathError strips the operation and path from an *fs.PathError.
-func unwrapPathError(err error) error {
-	if at, ok := errors.AsType[*fs.PathError](err); ok {
-		return at.Err
-	}
-	return err
+	return text.ToUTF8(data), userfile.StripPath(err)
 }
 
 // parse decodes and validates the content of a file. Every error is an *Error. Errors never quote a value

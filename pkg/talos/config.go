@@ -9,7 +9,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net"
 	"net/netip"
@@ -169,7 +168,7 @@ func Contexts(path string) ([]string, error) {
 func findTalosconfig(path string) (string, error) {
 	if path != "" {
 		if _, err := os.Stat(path); err != nil {
-			return "", &FileError{Path: path, Err: unwrapPathError(err)}
+			return "", &FileError{Path: path, Err: userfile.StripPath(err)}
 		}
 		return path, nil
 	}
@@ -254,14 +253,6 @@ func (c *Config) validate(selected *clientconfig.Context, now time.Time) error {
 	return nil
 }
 
-// unwrapPathError strips the operation and path from an error, because FileError already includes the path.
-func unwrapPathError(err error) error {
-	if path, ok := errors.AsType[*fs.PathError](err); ok {
-		return path.Err
-	}
-	return err
-}
-
 // File is a parsed talosconfig, from which any number of contexts can be selected. It is safe for concurrent
 // use.
 type File struct {
@@ -284,7 +275,7 @@ func Open(path string) (*File, error) {
 	}
 	data, err := userfile.Read(path, maxFileSize)
 	if err != nil {
-		return nil, &FileError{Path: path, Err: unwrapPathError(err)}
+		return nil, &FileError{Path: path, Err: userfile.StripPath(err)}
 	}
 	file, err := parseTalosconfig(text.ToUTF8(data))
 	if err != nil {

@@ -78,3 +78,11 @@ func Check(path string, limit int64) error {
 }
 
 func newTooLargeError(limit int64) error { return fmt.Errorf("file is larger than %d MiB", limit>>20) }
+
+// StripPath removes the operation and path from an *fs.PathError, for a message that already names the file.
+func StripPath(err error) error {
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		return pathErr.Err
+	}
+	return err
+}
