@@ -152,7 +152,7 @@ func readSnapshot(ctx context.Context, stdin io.Reader, path string) (*cluster.S
 		if err != nil {
 			return nil, err
 		}
-		defer func() { _ = file.Close() }()
+		defer file.Close()
 		return readUpTo(maxSnapshotSize, file)
 	})
 	if ctx.Err() != nil {

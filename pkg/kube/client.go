@@ -149,7 +149,7 @@ func (c *Client) probe(ctx context.Context, at netip.AddrPort, name string, serv
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.Close()
 	server.Certificate = describeCertificate(conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
 	transport := &http.Transport{
 		DisableKeepAlives:      true,

@@ -121,7 +121,7 @@ func fetchCertificate(ctx context.Context, at netip.AddrPort, part int) (receive
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.Close()
 	_ = tls.Client(conn, &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // only the certificate's size matters
 		MinVersion:         tls.VersionTLS12,

@@ -181,7 +181,7 @@ func (p *proxmox) request(ctx context.Context, method, path string, into any) er
 	if err != nil {
 		return err
 	}
-	defer func() { _ = resp.Body.Close() }()
+	defer resp.Body.Close()
 	if resp.StatusCode < http.StatusBadRequest {
 		return json.NewDecoder(resp.Body).Decode(&struct{ Data any }{into})
 	}

@@ -39,7 +39,7 @@ func (c *Client) Announcements(ctx context.Context, n cluster.Node, addr netip.A
 		Interface: nearest.Link, SnapLen: arpFrame, BpfFilter: gratuitousARPFilter(addr),
 	})
 	if err == nil {
-		defer func() { _ = packets.Close() }()
+		defer packets.Close()
 		err = readARPSenders(packets, report)
 	}
 	return conn.classifyError(err)

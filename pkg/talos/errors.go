@@ -157,7 +157,7 @@ func (c *Client) isInMaintenanceMode(ctx context.Context, addr string) bool {
 	if err != nil {
 		return false
 	}
-	defer func() { _ = raw.Close() }()
+	defer raw.Close()
 	certRequested := false
 	handshake := tls.Client(raw, &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // only checks for a certificate request, and sends no data

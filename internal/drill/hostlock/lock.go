@@ -115,7 +115,7 @@ func IsLocked(path string) bool {
 	if err != nil {
 		return false
 	}
-	defer func() { _ = file.Close() }() // closing the file releases the lock
+	defer file.Close() // closing the file releases the lock
 	isFree, err := tryLock(file, shared)
 	return err == nil && !isFree
 }

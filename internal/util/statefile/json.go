@@ -23,7 +23,7 @@ func ReadJSON(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = file.Close() }()
+	defer file.Close()
 	if _, err := io.Copy(&jsonScanner{path: path}, file); err != nil {
 		return nil, err
 	}

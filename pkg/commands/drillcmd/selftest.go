@@ -82,7 +82,7 @@ func runSelftest(ctx context.Context, pacer probe.Pacer) (*report.Selftest, erro
 	if err := errors.Join(err, failed); err != nil {
 		return nil, err
 	}
-	defer func() { _ = port.Close() }()
+	defer port.Close()
 	if err := pause.For(ctx, selftestMargin); err != nil {
 		return nil, err
 	}

@@ -108,7 +108,7 @@ func (l *demoLab) output(ctx context.Context, args ...string) ([]byte, cli.ExitC
 	if err != nil {
 		return nil, 0, err
 	}
-	defer func() { _ = stdout.Close() }()
+	defer stdout.Close()
 	code, err := l.exec(ctx, args, stdout, nil)
 	if err != nil {
 		return nil, 0, err
@@ -126,7 +126,7 @@ func (l *demoLab) exec(ctx context.Context, args []string, stdout, stderr *os.Fi
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = null.Close() }()
+	defer null.Close()
 	code, err := l.lab.Exec(ctx, lab.Command{
 		Args:   append([]string{"vipctl"}, args...),
 		Env:    l.env,
