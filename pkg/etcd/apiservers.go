@@ -59,38 +59,22 @@ func endpointSlicePort(stored []byte) uint16 {
 		return 0
 	}
 	const raw, ports, port = 2, 3, 3
-	return uint16(findProtoField(findProtoField(findProtoField(slice, raw).bytes, ports).bytes, port).number) //nolint:gosec // a port
+	endpointSlice, _ := protowire.ConsumeBytes(findProtoField(slice, raw, protowire.BytesType))
+	endpointPort, _ := protowire.ConsumeBytes(findProtoField(endpointSlice, ports, protowire.BytesType))
+	number, _ := protowire.ConsumeVarint(findProtoField(endpointPort, port, protowire.VarintType))
+	return uint16(number) //nolint:gosec // a port
 }
 
-// protoValue is the value of a Protobuf field: bytes or a number.
-type protoValue struct {
-	bytes  []byte
-	number uint64
-}
-
-// findProtoField returns the first field with the given number in a Protobuf message, or the zero value.
-func findProtoField(message []byte, wanted protowire.Number) (found protoValue) {
-	for len(message) > 0 {
-		number, kind, n := protowire.ConsumeTag(message)
-		if n < 0 {
-			return protoValue{}
+// findProtoField returns the encoded value of the first matching field in a Protobuf message, or nil.
+func findProtoField(message []byte, wanted protowire.Number, wantedType protowire.Type) []byte {
+	for {
+		number, wireType, size := protowire.ConsumeField(message)
+		if size < 0 { // the message has ended or is malformed
+			return nil
 		}
-		message = message[n:]
-		switch kind {
-		case protowire.BytesType:
-			found.bytes, n = protowire.ConsumeBytes(message)
-		case protowire.VarintType:
-			found.number, n = protowire.ConsumeVarint(message)
-		default:
-			n = protowire.ConsumeFieldValue(number, kind, message)
+		if number == wanted && wireType == wantedType {
+			return message[protowire.SizeTag(number):size]
 		}
-		switch {
-		case n < 0:
-			return protoValue{}
-		case number == wanted:
-			return found
-		}
-		message, found = message[n:], protoValue{}
+		message = message[size:]
 	}
-	return protoValue{}
 }
