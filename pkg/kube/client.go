@@ -220,8 +220,8 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 			if v := snap.VIP(about.Addr); v != nil && about.VIP {
 				v.APIServer, v.Apid = cluster.Got(server.APIServer), apid
 			}
-			for i := range snap.Nodes {
-				if n := &snap.Nodes[i]; n.Addr == about.Addr && !about.VIP {
+			for _, n := range snap.Each() {
+				if n.Addr == about.Addr && !about.VIP {
 					n.APIServer, n.Apid = cluster.Got(server.APIServer), apid
 					c.adopt(server.accepted, n)
 				}
@@ -237,10 +237,11 @@ func (c *Client) queryServer(ctx context.Context, at netip.AddrPort, readyz, isV
 	defer cancel()
 	if !readyz {
 		cert := cluster.See(c.Certificate(ctx, at))
+		server.Certificate = cert.Value
 		if !cert.Known() {
-			return probeResult{APIServer: cluster.APIServer{Reason: cert.Reason, Error: cert.Detail}}
+			server.Reason, server.Error = cert.Reason, cert.Detail
 		}
-		return probeResult{APIServer: cluster.APIServer{Certificate: cert.Value}}
+		return server
 	}
 	if !isVIP {
 		return c.probeWithServerName(ctx, at, at.Addr().String())

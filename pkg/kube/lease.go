@@ -83,21 +83,18 @@ func (c *Client) HoldLease(ctx context.Context, nodes []netip.Addr, holder strin
 		return nil, err
 	}
 	renewing, stop := context.WithCancel(context.WithoutCancel(ctx))
-	done := make(chan struct{})
-	l.stop = func() { stop(); <-done }
-	go func() {
-		defer close(done)
-		tick := time.NewTicker(leaseRenewal)
-		defer tick.Stop()
-		for {
+	var renewals sync.WaitGroup
+	l.stop = func() { stop(); renewals.Wait() }
+	renewals.Go(func() {
+		for tick := time.Tick(leaseRenewal); ; {
 			select {
 			case <-renewing.Done():
 				return
-			case <-tick.C:
+			case <-tick:
 				_ = l.Renew(renewing) // the drill calls Renew before each fault and sees any lasting error
 			}
 		}
-	}()
+	})
 	return l, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/client-go/rest"
 )
 
@@ -18,11 +19,8 @@ import (
 // which would slow down the start of every command.
 var apiScheme = sync.OnceValue(func() *runtime.Scheme {
 	s := runtime.NewScheme()
-	for _, add := range []func(*runtime.Scheme) error{coordination.AddToScheme, core.AddToScheme, policy.AddToScheme} {
-		if err := add(s); err != nil {
-			panic(err) // a bug in the libraries
-		}
-	}
+	builder := runtime.NewSchemeBuilder(coordination.AddToScheme, core.AddToScheme, policy.AddToScheme)
+	utilruntime.Must(builder.AddToScheme(s))
 	return s
 })
 
