@@ -19,13 +19,12 @@ func (s *Streams) Clock(since time.Time, before, after string) (stop func()) {
 	done := make(chan struct{})
 	var shown sync.WaitGroup
 	shown.Go(func() {
-		second := time.NewTicker(time.Second)
-		defer second.Stop()
+		second := time.Tick(time.Second)
 		for {
 			select {
 			case <-done:
 				return
-			case <-second.C:
+			case <-second:
 				s.Status(fmt.Sprintf("%s... %.0fs%s", before, time.Since(since).Seconds(), after))
 			}
 		}

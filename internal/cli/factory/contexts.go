@@ -105,7 +105,7 @@ func (g *Flags) ValidateContextFlags(cmd *cobra.Command) error {
 		return nil
 	}
 	for _, name := range singleClusterFlags {
-		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed {
+		if cmd.Flags().Changed(name) {
 			return usererr.WithHint(usererr.Usagef("--%s cannot be used with multiple contexts", name), "select a single context with --context")
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -36,12 +37,6 @@ type Flags struct {
 	Output      string
 	NoColor     bool
 	VIPs        []string
-}
-
-// bindOutput adds the output flags to a command and its subcommands.
-func (g *Flags) bindOutput(cmd *cobra.Command) {
-	g.bindFormat(cmd, cmd.PersistentFlags(), nil)
-	cmd.PersistentFlags().BoolVar(&g.NoColor, "no-color", false, "disable colored output (same as setting NO_COLOR)")
 }
 
 // WithOutputFormats makes cmd reject an output format that doc does not support before the command runs. If
@@ -83,12 +78,6 @@ func (g *Flags) bindCluster(fs *pflag.FlagSet) {
 // BindConfig adds the --config flag.
 func (g *Flags) BindConfig(fs *pflag.FlagSet) {
 	fs.StringVar(&g.Config, "config", "", "path to the vipctl configuration file (default $VIPCTL_CONFIG, then $XDG_CONFIG_HOME/vipctl/config.yaml)")
-}
-
-// bindContexts adds the flags of commands that can query several clusters.
-func (g *Flags) bindContexts(fs *pflag.FlagSet) {
-	fs.BoolVar(&g.AllContexts, "all-contexts", false, "query the clusters of all talosconfig contexts")
-	fs.Lookup("context").Usage = "talosconfig contexts to query, separated by commas (default: current context)"
 }
 
 // ParseVIPs parses --vip.
@@ -177,15 +166,7 @@ func RejectEmpty(fs *pflag.FlagSet, names ...string) error {
 func (g *Flags) HasMultipleContexts() bool { return g.AllContexts || len(g.uniqueContexts()) > 1 }
 
 // uniqueContexts returns the names in --context, without duplicates.
-func (g *Flags) uniqueContexts() []string {
-	var names []string
-	for _, name := range g.Contexts {
-		if !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return names
-}
+func (g *Flags) uniqueContexts() []string { return text.AppendUnique(nil, g.Contexts...) }
 
 // singleContextOptions returns the Talos options for the selected context. It returns a usage error if several
 // contexts are selected.
@@ -233,7 +214,8 @@ func (f *Factory) WithClusterFlags(cmd *cobra.Command) *cobra.Command {
 // WithMultiClusterFlags adds the flags that select one or more clusters.
 func (f *Factory) WithMultiClusterFlags(cmd *cobra.Command) *cobra.Command {
 	f.WithClusterFlags(cmd)
-	f.Flags.bindContexts(cmd.Flags())
+	cmd.Flags().BoolVar(&f.Flags.AllContexts, "all-contexts", false, "query the clusters of all talosconfig contexts")
+	cmd.Flag("context").Usage = "talosconfig contexts to query, separated by commas (default: current context)"
 	cmd.PreRunE = withVIPCheck(f.Flags.ValidateContextFlags)
 	return cmd
 }

@@ -34,7 +34,8 @@ func (f *Factory) ConfigureRoot(root *cobra.Command, commands ...*cobra.Command)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usererr.WithHint(&usererr.UsageError{Err: err}, "%s", flagHint(cmd, err))
 	})
-	f.Flags.bindOutput(root)
+	f.Flags.bindFormat(root, root.PersistentFlags(), nil)
+	root.PersistentFlags().BoolVar(&f.Flags.NoColor, "no-color", false, "disable colored output (same as setting NO_COLOR)")
 
 	root.AddCommand(commands...)
 	root.InitDefaultHelpCmd()
