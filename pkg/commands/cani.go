@@ -24,8 +24,9 @@ func newCanICommand(f *factory.Factory) *cobra.Command {
 	var snapshot snapshotFlags
 	var wait time.Duration
 	cmd := &cobra.Command{
-		Use:   "can-i ACTION [NODE]",
-		Short: "Check whether it is safe to take a control plane node down",
+		Use:        "can-i ACTION [NODE]",
+		Short:      "Check whether it is safe to take a control plane node down",
+		SuggestFor: []string{"reboot"},
 		Long: `Check whether etcd keeps quorum and the VIP stays available if a control plane
 node goes down now. ACTION is reboot, shutdown, upgrade, reset or remove. This
 command changes nothing.

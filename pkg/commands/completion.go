@@ -13,9 +13,9 @@ import (
 // shells maps each shell to the writer of its completion script.
 var shells = map[string]func(*cobra.Command, io.Writer) error{
 	"bash":       writeBashCompletion,
-	"zsh":        func(root *cobra.Command, w io.Writer) error { return root.GenZshCompletion(w) },
+	"zsh":        (*cobra.Command).GenZshCompletion,
 	"fish":       writeFishCompletion,
-	"powershell": func(root *cobra.Command, w io.Writer) error { return root.GenPowerShellCompletionWithDesc(w) },
+	"powershell": (*cobra.Command).GenPowerShellCompletionWithDesc,
 }
 
 // writeBashCompletion writes cobra's bash script with the changes in bashPatches.

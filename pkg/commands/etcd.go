@@ -2,7 +2,6 @@ package commands
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -64,7 +63,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 				if len(without) > 0 {
 					loss, err := assessment.Without(without...)
 					if err != nil {
-						return nil, 0, &usererr.UsageError{Err: fmt.Errorf("--without: %w", err)}
+						return nil, 0, usererr.Usagef("--without: %w", err)
 					}
 					doc.Without = loss
 				}

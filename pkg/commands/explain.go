@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/wrap"
 )
 
@@ -49,10 +50,10 @@ func writeMarkdownAsText(out io.Writer, width int, markdown string) error {
 				all = append(append(all, ""), renderPlainRow(row)...)
 			}
 		default:
-			text := strings.ReplaceAll(markdownListItem.ReplaceAllString(block, "\r$1 "), "\n", " ")
-			text = markdownLabel.ReplaceAllString(text, "\r$1")
-			for line := range strings.SplitSeq(text, "\r") {
-				all = append(all, stripMarkdown(strings.Join(strings.Fields(line), " ")))
+			prose := strings.ReplaceAll(markdownListItem.ReplaceAllString(block, "\r$1 "), "\n", " ")
+			prose = markdownLabel.ReplaceAllString(prose, "\r$1")
+			for line := range strings.SplitSeq(prose, "\r") {
+				all = append(all, stripMarkdown(text.OneLine(line)))
 			}
 		}
 	}
@@ -96,16 +97,16 @@ func renderPlainRow(row string) (lines []string) {
 	return lines
 }
 
-// stripMarkdown removes inline code, link and emphasis markup from text. The URLs of HTTPS links are kept.
-func stripMarkdown(text string) string {
-	text = markdownCode.ReplaceAllStringFunc(text, func(code string) string {
-		code = strings.Join(strings.Fields(strings.Trim(code, "`")), " ")
+// stripMarkdown removes inline code, link and emphasis markup from prose. The URLs of HTTPS links are kept.
+func stripMarkdown(prose string) string {
+	prose = markdownCode.ReplaceAllStringFunc(prose, func(code string) string {
+		code = text.OneLine(strings.Trim(code, "`"))
 		if commandPrefix.MatchString(code) {
 			code = strings.ReplaceAll(code, " ", noBreak)
 		}
 		return strings.ReplaceAll(code, "*", "\x00")
 	})
-	text = markdownLink.ReplaceAllStringFunc(text, func(link string) string {
+	prose = markdownLink.ReplaceAllStringFunc(prose, func(link string) string {
 		parts := markdownLink.FindStringSubmatch(link)
 		switch isNumber := strings.HasPrefix(parts[1], "#"); {
 		case !strings.HasPrefix(parts[2], "https:"):
@@ -116,5 +117,5 @@ func stripMarkdown(text string) string {
 			return parts[1] + ", " + parts[2]
 		}
 	})
-	return strings.ReplaceAll(markdownEmphasis.ReplaceAllString(text, "$1"), "\x00", "*")
+	return strings.ReplaceAll(markdownEmphasis.ReplaceAllString(prose, "$1"), "\x00", "*")
 }

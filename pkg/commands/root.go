@@ -88,14 +88,12 @@ func groupCommands(root *cobra.Command) {
 }
 
 func allCommands(f *factory.Factory) []*cobra.Command {
-	canI := newCanICommand(f)
-	canI.SuggestFor = append(canI.SuggestFor, "reboot")
 	all := slices.Concat([]*cobra.Command{
 		f.WithOutputFormats(&report.StatusReport{}, f.WithMultiClusterFlags(newStatusCommand(f))),
 		f.WithMultiClusterFlags(newOwnerCommand(f)),
 		f.WithMultiClusterFlags(newEtcdCommand(f)),
 		f.WithOutputFormats(&report.DoctorReport{}, f.WithMultiClusterFlags(newDoctorCommand(f))),
-		f.WithOutputFormats(&report.Permissions{}, f.WithClusterFlags(canI)),
+		f.WithOutputFormats(&report.Permissions{}, f.WithClusterFlags(newCanICommand(f))),
 		f.WithOutputFormats(&report.LintReport{}, f.MakeInterruptible(newLintCommand(f))),
 	}, monitorcmd.New(f, showStatus), drillcmd.New(f), []*cobra.Command{
 		labcmd.New(f.Streams),
@@ -108,9 +106,9 @@ func allCommands(f *factory.Factory) []*cobra.Command {
 	for _, cmd := range all {
 		switch cmd.Name() {
 		case "owner", "can-i":
-			cmd.Flags().Lookup("nodes").Usage = "show only these nodes" + proxyNote
+			cmd.Flag("nodes").Usage = "show only these nodes" + proxyNote
 		case "failover-test", "roll":
-			cmd.Flags().Lookup("nodes").Usage = "disrupt only these nodes" + proxyNote
+			cmd.Flag("nodes").Usage = "disrupt only these nodes" + proxyNote
 		}
 	}
 	return all

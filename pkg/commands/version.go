@@ -37,7 +37,7 @@ func printVersion(f *factory.Factory) error {
 		return err
 	}
 	v := buildVersion()
-	if format == report.Table || format == report.Wide {
+	if f.IsTableOutput() {
 		_, err := fmt.Fprintf(f.Streams.Out, "vipctl %s (%s, %s)\n", v.Version, v.Go, v.Platform)
 		return err
 	}

@@ -3,7 +3,6 @@ package factory
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -124,7 +123,7 @@ func (g *Flags) ResolveNodes(ctx context.Context, snap *cluster.Snapshot, saved 
 		case at >= 0:
 			nodes[i] = snap.Nodes[at].Name
 		case !slices.ContainsFunc(snap.Nodes, isNameless):
-			return &usererr.UsageError{Err: fmt.Errorf("--nodes: %w", &checks.UnknownNameError{What: "control plane node", Name: name, Known: known})}
+			return usererr.Usagef("--nodes: %w", &checks.UnknownNameError{What: "control plane node", Name: name, Known: known})
 		}
 	}
 	g.Nodes = nodes
@@ -135,7 +134,7 @@ func (g *Flags) ResolveNodes(ctx context.Context, snap *cluster.Snapshot, saved 
 // is not positive.
 func (f *Factory) OutputFormat(doc any) (string, error) {
 	if err := report.CheckFormat(f.Flags.Output, doc); err != nil {
-		return "", &usererr.UsageError{Err: fmt.Errorf("--output: %w", err)}
+		return "", usererr.Usagef("--output: %w", err)
 	}
 	if f.Flags.Timeout <= 0 {
 		return "", usererr.WithHint(usererr.Usagef("--timeout: %s is not a positive duration", f.Flags.Timeout), "for example: --timeout 5s")

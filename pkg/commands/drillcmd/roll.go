@@ -15,7 +15,6 @@ import (
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/outage"
-	"github.com/vipctl/vipctl/pkg/report"
 )
 
 // rollOptions are the flags of roll.
@@ -56,8 +55,7 @@ See docs/roll.md for more examples.`,
   vipctl roll --continue`,
 		ValidArgsFunction: cobrautil.CompleteArgs(5, f.CompleteNodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			_, err := f.OutputFormat(&report.DrillReport{})
-			if err := cmp.Or(opts.validateAndDerive(args, cmd.ArgsLenAtDash()), factory.RejectEmpty(cmd.Flags(), nonEmptyFlags...), err); err != nil {
+			if err := cmp.Or(opts.validateAndDerive(args, cmd.ArgsLenAtDash()), factory.RejectEmpty(cmd.Flags(), nonEmptyFlags...)); err != nil {
 				return err
 			}
 			return opts.run(cmd.Context(), f)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -68,11 +69,9 @@ func runSelftest(ctx context.Context, pacer probe.Pacer) (*report.Selftest, erro
 	clock, samples := probe.NewClock(), probe.Recorder{}
 	probing, stop := context.WithCancel(ctx)
 	defer stop()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		probe.Run(probing, clock, pacer, probe.TCP{Addr: at}, samples.Add)
-	}()
+	var prober sync.WaitGroup
+	prober.Go(func() { probe.Run(probing, clock, pacer, probe.TCP{Addr: at}, samples.Add) })
+
 	err = pause.For(ctx, selftestMargin)
 	from := clock.Now()
 	_ = port.Close()
@@ -87,7 +86,7 @@ func runSelftest(ctx context.Context, pacer probe.Pacer) (*report.Selftest, erro
 		return nil, err
 	}
 	stop()
-	<-done
+	prober.Wait()
 	m := outage.Measure(samples.Samples(0), outage.Config{Fault: from, Settle: selftestMargin / 2, Interval: pacer.Interval, Timeout: pacer.Timeout})
 	return report.NewSelftest(m, from, to-from, pacer.Interval+pacer.Timeout), nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/signal"
 	"strings"
 	"time"
@@ -174,7 +175,7 @@ func (s *session) runSteps(ctx context.Context, spec lab.Spec, steps []demoStep)
 func (s *session) runStep(ctx context.Context, l *demoLab, step demoStep) error {
 	line := "vipctl " + strings.Join(step.args, " ")
 	fmt.Fprintf(s.streams.Out, "\n# %s\n$ %s\n", step.comment, line)
-	code, err := l.run(ctx, step.args)
+	code, err := l.exec(ctx, step.args, os.Stdout, os.Stderr)
 	if err != nil {
 		return err
 	}

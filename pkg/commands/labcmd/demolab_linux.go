@@ -97,11 +97,6 @@ func (l *demoLab) lastDrill(ctx context.Context) (report.Drill, error) {
 	return record.Drills[0], nil
 }
 
-// run runs vipctl in the lab with the standard output and error of this process.
-func (l *demoLab) run(ctx context.Context, args []string) (cli.ExitCode, error) {
-	return l.exec(ctx, args, os.Stdout, os.Stderr)
-}
-
 // output runs vipctl in the lab and returns its standard output. Its standard error is discarded.
 func (l *demoLab) output(ctx context.Context, args ...string) ([]byte, cli.ExitCode, error) {
 	stdout, err := createInMemoryFile()

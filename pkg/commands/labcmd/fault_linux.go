@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/lab"
@@ -82,9 +83,7 @@ func addFaultFlags(flags *pflag.FlagSet) []string {
 	faults, meanings := lab.Faults(), make(map[string][]string)
 	for _, f := range faults {
 		for name, meaning := range f.Flags {
-			if !slices.Contains(meanings[name], meaning) {
-				meanings[name] = append(meanings[name], meaning)
-			}
+			meanings[name] = text.AppendUnique(meanings[name], meaning)
 		}
 	}
 	names := slices.Sorted(maps.Keys(meanings))

@@ -2,7 +2,6 @@ package labcmd
 
 import (
 	"cmp"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -107,7 +106,7 @@ func (s *session) validateFlags(cmd *cobra.Command, _ []string) error {
 	case flag == nil:
 		return usererr.WithHint(usererr.Usagef("%s does not support --output", cmd.CommandPath()), "usage: %s", cmd.UseLine())
 	case !slices.Contains(flag.Annotations[formatsKey], flag.Value.String()):
-		return &usererr.UsageError{Err: fmt.Errorf("--output: %w", &report.FormatError{Format: flag.Value.String(), Known: flag.Annotations[formatsKey]})}
+		return usererr.Usagef("--output: %w", &report.FormatError{Format: flag.Value.String(), Known: flag.Annotations[formatsKey]})
 	}
 	return nil
 }
