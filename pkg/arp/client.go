@@ -54,8 +54,8 @@ func (c *Client) Source(ctx context.Context, about cluster.Subject) func(*cluste
 	neighbor := cluster.See(c.Neighbour(about.Addr))
 	if !about.VIP {
 		return func(snap *cluster.Snapshot) {
-			for i := range snap.Nodes {
-				if n := &snap.Nodes[i]; n.Addr == about.Addr {
+			for _, n := range snap.Each() {
+				if n.Addr == about.Addr {
 					n.Neighbour = neighbor
 				}
 			}

@@ -55,11 +55,8 @@ func (c *Client) Moves(ctx context.Context, addr netip.Addr, report func(net.Har
 	if err := netlink.NeighSubscribeWithOptions(updates, ctx.Done(), netlink.NeighSubscribeOptions{ListExisting: true}); err != nil {
 		return fmt.Errorf("watching the local neighbor table: %w", err)
 	}
-	for last := ""; ; {
-		update, ok := <-updates
-		if !ok {
-			return ctx.Err()
-		}
+	last := ""
+	for update := range updates {
 		of, _ := netip.AddrFromSlice(update.IP)
 		isEntry := of.Unmap() == addr && update.LinkIndex == link.Index
 		if to := update.HardwareAddr.String(); isEntry && to != "" && to != last {
@@ -67,4 +64,5 @@ func (c *Client) Moves(ctx context.Context, addr netip.Addr, report func(net.Har
 			report(update.HardwareAddr)
 		}
 	}
+	return ctx.Err()
 }

@@ -62,14 +62,14 @@ func (c *Client) Source(ctx context.Context, about cluster.Subject) func(*cluste
 	elections, revision, err := c.readElections(ctx, about.Addr)
 	err = classifyError(ctx, err, started)
 	return func(snap *cluster.Snapshot) {
-		for i := range snap.Nodes {
-			if snap.Nodes[i].Addr != about.Addr {
+		for _, n := range snap.Each() {
+			if n.Addr != about.Addr {
 				continue
 			}
 			for j := range snap.VIPs {
 				v := &snap.VIPs[j]
 				e := cluster.Election{Revision: revision, Candidates: append([]cluster.Candidate{}, elections[v.Addr]...)}
-				v.Elections = append(v.Elections, cluster.ElectionView{Node: snap.Nodes[i].Name, Election: cluster.See(e, err)})
+				v.Elections = append(v.Elections, cluster.ElectionView{Node: n.Name, Election: cluster.See(e, err)})
 				slices.SortFunc(v.Elections, func(a, b cluster.ElectionView) int { return cmp.Compare(a.Node, b.Node) })
 			}
 		}

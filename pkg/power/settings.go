@@ -149,11 +149,10 @@ func (s Settings) checkURL(d *driver) error {
 // configuredKeys returns the keys that have a value, other than "driver".
 func (s Settings) configuredKeys() []string {
 	var keys []string
-	v := reflect.ValueOf(s)
-	for i := range v.NumField() {
-		key, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
-		isEmptyList := v.Field(i).Kind() == reflect.Slice && v.Field(i).Len() == 0
-		if key != "driver" && !v.Field(i).IsZero() && !isEmptyList {
+	for field, value := range reflect.ValueOf(s).Fields() {
+		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		isEmptyList := value.Kind() == reflect.Slice && value.Len() == 0
+		if key != "driver" && !value.IsZero() && !isEmptyList {
 			keys = append(keys, key)
 		}
 	}
