@@ -24,9 +24,9 @@ const agentLogLines = 1000
 // agentQuery returns a query that checks whether an agent is running, and reads from its log whether it is
 // unable to move the VIPs. Older agents do not log their state and are assumed to be working.
 func agentQuery(n *cluster.Node) query {
-	return query{Agents, Complete, func(ctx context.Context, c *connection) (func(), error) {
+	return query{Complete, func(ctx context.Context, c *connection) (func(), error) {
 		var last agentlog.State
-		runs := factQuery(Agents, Complete, &n.Agent, func(ctx context.Context, c *connection) (bool, error) {
+		runs := factQuery(Complete, &n.Agent, func(ctx context.Context, c *connection) (bool, error) {
 			agents, err := listContainers(ctx, c, agentContainer)
 			if isTimeout(err) {
 				return false, newMissingError(cluster.Silent, "the request to list containers timed out")

@@ -18,7 +18,7 @@ const maxServiceLogs = 12
 
 // digestQuery returns a query that adds the results of read to the node's digests.
 func digestQuery(n *cluster.Node, read readFunc[[]cluster.LogDigest]) query {
-	return query{Past, Complete, func(ctx context.Context, c *connection) (func(), error) {
+	return query{Complete, func(ctx context.Context, c *connection) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, slowQueryTimeout)
 		defer cancel()
 		digests, err := read(ctx, c)

@@ -19,7 +19,7 @@ const etcdLogLines = 3000
 // etcdLogQuery returns a query that reads the node's etcd log once, for its error, its digest and its past events. Unless
 // all logs are requested, the log of a healthy etcd is not read.
 func etcdLogQuery(n *cluster.Node) query {
-	return query{Elections, Complete, func(ctx context.Context, c *connection) (func(), error) {
+	return query{Complete, func(ctx context.Context, c *connection) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, slowQueryTimeout)
 		defer cancel()
 		services, err := readServices(ctx, c)

@@ -45,37 +45,19 @@ const Forecast Facts = -1
 // the diagnostics, volumes, disk usage, memory, static pods and schematic.
 const OwnerHistory Facts = 100
 
-// nodeHealth marks the queries that are part of Everything, but not of OwnerHistory.
-const nodeHealth Facts = -2
-
-// includes reports whether f selects all queries of the given set of facts.
-func (f Facts) includes(in Facts) bool {
-	switch {
-	case in == nodeHealth:
-		return f >= Everything && f != OwnerHistory
-	case f == Forecast:
-		return in <= Elections || in == Agents
-	case f == OwnerHistory:
-		return in <= Agents
-	default:
-		return in <= f
-	}
-}
-
 // slowQueryTimeout limits the queries that a node passes on to etcd or a time server. Member and alarm lists
 // go through raft, and hang without quorum. etcd takes 2.8s to report that it has no leader.
 const slowQueryTimeout = 3 * time.Second
 
 // query reads one fact from a node. Queries run in parallel, so only the store function may access the cluster.Node.
 type query struct {
-	in   Facts
 	step Step // the step that waits for this query
 	run  func(context.Context, *connection) (store func(), err error)
 }
 
 // factQuery returns a query that calls read and stores the value or error in a field of the node.
-func factQuery[T any](in Facts, step Step, field *cluster.Fact[T], read readFunc[T]) query {
-	return query{in, step, func(ctx context.Context, c *connection) (func(), error) {
+func factQuery[T any](step Step, field *cluster.Fact[T], read readFunc[T]) query {
+	return query{step, func(ctx context.Context, c *connection) (func(), error) {
 		if step == Complete {
 			limited, cancel := context.WithTimeout(ctx, slowQueryTimeout)
 			defer cancel()
@@ -92,8 +74,8 @@ func factQuery[T any](in Facts, step Step, field *cluster.Fact[T], read readFunc
 // etcdQuery returns a query that the node passes on to its etcd member. The query also records etcd's
 // response time. That time is counted from the node's first response at the earliest, to exclude network
 // delay.
-func etcdQuery[T any](n *cluster.Node, in Facts, field *cluster.Fact[T], read readFunc[T]) query {
-	q := factQuery(in, Complete, field, func(ctx context.Context, c *connection) (T, error) {
+func etcdQuery[T any](n *cluster.Node, field *cluster.Fact[T], read readFunc[T]) query {
+	q := factQuery(Complete, field, func(ctx context.Context, c *connection) (T, error) {
 		v, err := read(ctx, c)
 		return v, classifyEtcdError(err)
 	})
@@ -112,7 +94,7 @@ func etcdQuery[T any](n *cluster.Node, in Facts, field *cluster.Fact[T], read re
 
 // bootQuery returns a query that reads the kernel's uptime and derives the boot time on the local clock.
 func bootQuery(n *cluster.Node) query {
-	q := factQuery(Everything, Described, &n.Kernel, readBootTimeAndUptime)
+	q := factQuery(Described, &n.Kernel, readBootTimeAndUptime)
 	run := q.run
 	q.run = func(ctx context.Context, c *connection) (func(), error) {
 		store, err := run(ctx, c)
@@ -126,97 +108,121 @@ func bootQuery(n *cluster.Node) query {
 	return q
 }
 
-// queriesFor returns the query for each fact of n.
-func queriesFor(n *cluster.Node) []query {
-	return slices.Concat(ownershipQueries(n), healthQueries(n), digestQueries(n))
+// queriesBeyondOwnership returns the queries that f selects in addition to ownershipQueries.
+func (f Facts) queriesBeyondOwnership(n *cluster.Node) []query {
+	switch f {
+	case Ownership:
+		return nil
+	case Elections:
+		return electionQueries(n)
+	case Forecast:
+		return append(electionQueries(n), agentQuery(n))
+	case OwnerHistory:
+		return append(Forecast.queriesBeyondOwnership(n), detailQueries(n)...)
+	case Everything:
+		return slices.Concat(electionQueries(n), detailQueries(n), nodeHealthQueries(n))
+	case Agents:
+		return append(Everything.queriesBeyondOwnership(n), agentQuery(n))
+	default: // Past
+		return append(Agents.queriesBeyondOwnership(n), digestQueries(n)...)
+	}
 }
 
 func ownershipQueries(n *cluster.Node) []query {
 	return []query{
-		factQuery(Ownership, Identified, &n.Hostname, readHostname),
-		factQuery(Ownership, Identified, &n.Type,
+		factQuery(Identified, &n.Hostname, readHostname),
+		factQuery(Identified, &n.Type,
 			getResource(config.MachineTypeID, func(r *config.MachineType) string { return r.MachineType().String() })),
-		factQuery(Ownership, Identified, &n.Addresses,
+		factQuery(Identified, &n.Addresses,
 			listResources(func(r *network.AddressStatus) cluster.Address {
 				spec := r.TypedSpec()
 				return cluster.Address{Prefix: spec.Address, Link: spec.LinkName, Broadcast: spec.Broadcast, Flags: spec.Flags.String(), Since: r.Metadata().Created()}
 			})),
-		factQuery(Ownership, Identified, &n.VIPs,
+		factQuery(Identified, &n.VIPs,
 			getResource(etcd.ConfigID, configuredVIPs)),
-		factQuery(Ownership, Identified, &n.NodeIPs,
+		factQuery(Identified, &n.NodeIPs,
 			getResource(k8s.KubeletID, func(r *k8s.NodeIP) []netip.Addr { return r.TypedSpec().Addresses })),
-		factQuery(Ownership, Identified, &n.Discovery,
+		factQuery(Identified, &n.Discovery,
 			listResources(func(r *clusterres.Member) cluster.PeerAddress {
 				spec := r.TypedSpec()
 				return cluster.PeerAddress{NodeID: spec.NodeID, Hostname: spec.Hostname, ControlPlane: spec.MachineType.IsControlPlane(), Addresses: spec.Addresses}
 			})),
-		factQuery(Ownership, Identified, &n.APIServerPort, readAPIServerPort),
-		// The network namespace holds the merged address specs that are in effect. The specs of the individual
+		factQuery(Identified, &n.APIServerPort, readAPIServerPort),
+		// The default namespace holds the merged address specs that are in effect. The specs of the individual
 		// configuration layers are in network-config.
-		factQuery(Ownership, Described, &n.Layers,
+		factQuery(Described, &n.Layers,
 			listResources(func(r *network.AddressSpec) cluster.Layered {
 				spec := r.TypedSpec()
 				return cluster.Layered{Prefix: spec.Address, Link: spec.LinkName, Layer: spec.ConfigLayer.String()}
 			})),
-		factQuery(Ownership, Described, &n.Links, readLinks),
-		factQuery(Ownership, Described, &n.Version, readVersion),
-		factQuery(Ownership, Described, &n.Stage,
+		factQuery(Described, &n.Links, readLinks),
+		factQuery(Described, &n.Version, readVersion),
+		factQuery(Described, &n.Stage,
 			getResource(runtime.MachineStatusID, convertMachineStage)),
-		factQuery(Ownership, Described, &n.Campaigns, readElectionInterfaces),
-		etcdQuery(n, Ownership, &n.Members, readMembers),
-		etcdQuery(n, Ownership, &n.Etcd, readEtcdStatus),
+		factQuery(Described, &n.Campaigns, readElectionInterfaces),
+		etcdQuery(n, &n.Members, readMembers),
+		etcdQuery(n, &n.Etcd, readEtcdStatus),
 	}
 }
 
-func healthQueries(n *cluster.Node) []query {
+func electionQueries(n *cluster.Node) []query {
 	return []query{
-		factQuery(Elections, Described, &n.EtcdConfig, readEtcdConfig),
-		factQuery(Elections, Complete, &n.Peers, readPeerConnections),
-		factQuery(Elections, Described, &n.KubernetesReady,
+		factQuery(Described, &n.EtcdConfig, readEtcdConfig),
+		factQuery(Complete, &n.Peers, readPeerConnections),
+		factQuery(Described, &n.KubernetesReady,
 			newNodeStatusFlagReader(func(r *k8s.NodeStatus) bool { return r.TypedSpec().NodeReady })),
-		factQuery(Everything, Described, &n.Cordoned,
+		factQuery(Described, &n.Services, readServices),
+		factQuery(Described, &n.StaticPod, readAPIServerPod),
+		etcdLogQuery(n),
+	}
+}
+
+func detailQueries(n *cluster.Node) []query {
+	return []query{
+		factQuery(Described, &n.Cordoned,
 			newNodeStatusFlagReader(func(r *k8s.NodeStatus) bool { return r.TypedSpec().Unschedulable })),
-		factQuery(Everything, Described, &n.KubernetesName,
+		factQuery(Described, &n.KubernetesName,
 			getResource(k8s.NodenameID, func(r *k8s.Nodename) string { return r.TypedSpec().Nodename })),
-		factQuery(Elections, Described, &n.Services, readServices),
-		factQuery(Elections, Described, &n.StaticPod, readAPIServerPod),
-		factQuery(Everything, Described, &n.Cluster,
+		factQuery(Described, &n.Cluster,
 			getResource(clusterres.InfoID, func(r *clusterres.Info) string { return r.TypedSpec().ClusterID })),
 		bootQuery(n),
-		factQuery(Everything, Described, &n.BootID, readBootID),
-		factQuery(Everything, Described, &n.Endpoint, readClusterEndpoint),
-		factQuery(Everything, Described, &n.KubePrism, readKubePrismEnabled),
-		factQuery(Everything, Described, &n.PrismServers,
+		factQuery(Described, &n.BootID, readBootID),
+		factQuery(Described, &n.Endpoint, readClusterEndpoint),
+		factQuery(Described, &n.KubePrism, readKubePrismEnabled),
+		factQuery(Described, &n.PrismServers,
 			getResource(k8s.KubePrismEndpointsID, func(r *k8s.KubePrismEndpoints) (hosts []string) {
 				for _, e := range r.TypedSpec().Endpoints {
 					hosts = append(hosts, e.Host)
 				}
 				return hosts
 			})),
-		factQuery(Everything, Described, &n.KubeSpan, readKubeSpan),
-		factQuery(Everything, Described, &n.NDISCNotify, func(ctx context.Context, c *connection) (bool, error) {
+		factQuery(Described, &n.KubeSpan, readKubeSpan),
+		factQuery(Described, &n.NDISCNotify, func(ctx context.Context, c *connection) (bool, error) {
 			links, err := readLinksWithSysctlEnabled(ctx, c, "ndisc_notify")
 			return len(links) > 0, err
 		}),
-		factQuery(Everything, Described, &n.ProxyARP, func(ctx context.Context, c *connection) ([]string, error) {
+		factQuery(Described, &n.ProxyARP, func(ctx context.Context, c *connection) ([]string, error) {
 			return readLinksWithSysctlEnabled(ctx, c, "proxy_arp_pvlan")
 		}),
-		factQuery(Everything, Described, &n.Machine,
+		factQuery(Described, &n.Machine,
 			getResource(hardware.SystemInformationID, func(r *hardware.SystemInformation) cluster.Machine {
 				return cluster.Machine{UUID: r.TypedSpec().UUID, Serial: r.TypedSpec().SerialNumber}
 			})),
-		factQuery(Everything, Described, &n.Advertise,
+		factQuery(Described, &n.Advertise,
 			getResource(etcd.SpecID, func(r *etcd.Spec) []netip.Addr { return r.TypedSpec().AdvertisedAddresses })),
-		factQuery(Everything, Described, &n.TimeSync, readTimeSync),
-		etcdQuery(n, Everything, &n.Alarms, readAlarms),
-		factQuery(Everything, Complete, &n.Clock, readClock),
-		factQuery(nodeHealth, Described, &n.Diagnostics, readDiagnostics),
-		factQuery(nodeHealth, Complete, &n.Volumes, readVolumes),
-		factQuery(nodeHealth, Complete, &n.DiskUsage, readDiskUsage),
-		factQuery(nodeHealth, Described, &n.Memory, readMemory),
-		factQuery(nodeHealth, Described, &n.StaticPods, readStaticPods),
-		factQuery(nodeHealth, Described, &n.Schematic, readSchematic),
-		agentQuery(n),
-		etcdLogQuery(n),
+		factQuery(Described, &n.TimeSync, readTimeSync),
+		etcdQuery(n, &n.Alarms, readAlarms),
+		factQuery(Complete, &n.Clock, readClock),
+	}
+}
+
+func nodeHealthQueries(n *cluster.Node) []query {
+	return []query{
+		factQuery(Described, &n.Diagnostics, readDiagnostics),
+		factQuery(Complete, &n.Volumes, readVolumes),
+		factQuery(Complete, &n.DiskUsage, readDiskUsage),
+		factQuery(Described, &n.Memory, readMemory),
+		factQuery(Described, &n.StaticPods, readStaticPods),
+		factQuery(Described, &n.Schematic, readSchematic),
 	}
 }

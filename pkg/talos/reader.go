@@ -46,21 +46,19 @@ func (c *Client) ReadInTurn(ctx context.Context, route Route, want Facts, rest <
 		return
 	}
 	defer conn.close()
-	conn.readsAllLogs = want.includes(Past) || want == OwnerHistory
+	conn.readsAllLogs = want >= Past // including OwnerHistory
 	r := &reader{ctx: ctx, conn: conn, results: make(chan queryResult), pending: map[Step]int{}}
 	n := &r.reading.Node
 	r.startQuery(query{step: Identified, run: func(ctx context.Context, conn *connection) (func(), error) {
 		id, err := readID(ctx, conn)
 		return func() { n.ID = id }, conn.classifyError(err)
 	}})
-	for _, q := range queriesFor(n) {
-		switch {
-		case !want.includes(q.in):
-		case rest != nil && q.in != Ownership:
-			r.deferred = append(r.deferred, q)
-		default:
-			r.startQuery(q)
-		}
+	for _, q := range ownershipQueries(n) {
+		r.startQuery(q)
+	}
+	r.deferred = want.queriesBeyondOwnership(n)
+	if rest == nil {
+		r.startDeferredQueries()
 	}
 	if resampleAfter > 0 {
 		r.startQuery(query{step: Complete, run: func(ctx context.Context, conn *connection) (func(), error) {

@@ -24,5 +24,5 @@ func (c *Client) ResampleEtcd(ctx context.Context, n *cluster.Node) {
 
 // secondEtcdStatusQuery returns the query for the second sample of an etcd member's status.
 func secondEtcdStatusQuery(n *cluster.Node) query {
-	return etcdQuery(n, Elections, &n.EtcdLater, readEtcdStatus)
+	return etcdQuery(n, &n.EtcdLater, readEtcdStatus)
 }
