@@ -297,8 +297,8 @@ func describeVIP(d *diagnosis.Diagnosis, v VIP, analyzed *analysis.VIP) string {
 
 // describeOwnerState returns a clause about the only owner of a VIP, or "" if the owner serves.
 func describeOwnerState(d *diagnosis.Diagnosis, v VIP, analyzed *analysis.VIP, isUnreachable bool) string {
-	switch servers := d.Nodes.APIServers; {
-	case isUnreachable && !servers.HasFailed(d.Nodes.Node(v.Owners[0])):
+	switch servers, owner := d.Nodes.APIServers, d.Nodes.Node(v.Owners[0]); {
+	case isUnreachable && !servers.HasFailed(owner), servers.State(owner) == analysis.ServerPortFiltered:
 		return ", but unreachable"
 	case v.IsDown():
 		return ", whose kube-apiserver is failing"

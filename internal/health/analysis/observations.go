@@ -35,6 +35,9 @@ func Observations(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 			Error: "cannot list the other control plane nodes from etcd or cluster discovery"})
 	}
 	observations = slices.Concat(observations, observeOwnerByCertificate(s, v), observeMACAddresses(s, v))
+	if !held {
+		ignoreOutdatedAddresses(s, v, observations)
+	}
 	if names, link := NodesWithServiceAddress(s, v.Addr); len(names) > 0 {
 		ignoreServiceLinks(s, v.Addr, link, observations)
 	}
@@ -42,6 +45,17 @@ func Observations(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 		observations = append(observations, observeElection(s, v)...)
 	}
 	return observations
+}
+
+// ignoreOutdatedAddresses discards the address list of a node that announced the VIP while it was being queried.
+func ignoreOutdatedAddresses(s *cluster.Snapshot, v *cluster.VIP, observations []vip.Witness) {
+	for i, n := range s.Each() {
+		for _, reply := range v.ARP.Value {
+			if reply.Announced && HasMACAddress(n, reply.HardwareAddr) {
+				observations[i].Silence, observations[i].Error = vip.NoAnswer, "the node announced the VIP after it had listed its addresses"
+			}
+		}
+	}
 }
 
 // ignoreServiceLinks marks the observations that name a host other than the owner as ambiguous. Every node
@@ -135,7 +149,9 @@ func observeOwnerByCertificate(s *cluster.Snapshot, v *cluster.VIP) []vip.Witnes
 		w = identifyHost(s, v, w, v.APIServer.Value.Certificate.Fingerprint, func(n *cluster.Node) string { return n.APIServer.Value.Certificate.Fingerprint })
 	case v.Apid.Value.Fingerprint != "":
 		w = identifyHost(s, v, w, v.Apid.Value.Fingerprint, func(n *cluster.Node) string {
-			if n.Apid.Value.Fingerprint == "" && isNamed(n) && newNodes(s).Count(isNamed) == 1 {
+			// Talos issues a new certificate when the node acquires the VIP.
+			mayBeOutdated := !slices.Contains(n.Apid.Value.Addresses, v.Addr)
+			if mayBeOutdated && isNamed(n) && newNodes(s).Count(isNamed) == 1 {
 				return v.Apid.Value.Fingerprint
 			}
 			return n.Apid.Value.Fingerprint

@@ -27,10 +27,14 @@ func IsPodOutdated(pod cluster.StaticPod) bool {
 	return pod.Status.StartedAt.Before(changedAt) && pod.Status.Ended.StartedAt.Before(changedAt)
 }
 
-// KeepsExiting reports whether a service has exited repeatedly in the last minute, and has not become healthy since.
+// RecentExits returns the number of unexpected exits of a service in the last minute.
+func (s *Nodes) RecentExits(n *cluster.Node, service cluster.Service) int {
+	return len(slices.DeleteFunc(service.EndedAt.List(), func(at time.Time) bool { return s.Clocks.Since(n, at) > time.Minute }))
+}
+
+// KeepsExiting reports whether a service has exited repeatedly, and has not become healthy since.
 func (s *Nodes) KeepsExiting(n *cluster.Node, service cluster.Service) bool {
-	exits := slices.DeleteFunc(service.EndedAt.List(), func(at time.Time) bool { return s.Clocks.Since(n, at) > time.Minute })
-	return len(exits) >= CrashLoopRestarts && (service.State != "Running" || !service.Healthy)
+	return s.RecentExits(n, service) >= CrashLoopRestarts && (service.State != "Running" || !service.Healthy)
 }
 
 // CrashLoopingComponent returns a core service or static pod that is down after exiting repeatedly, or "" if there is none.
@@ -110,6 +114,9 @@ func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 		if service := Service(n, id); service.State == "Running" {
 			consider("the "+id+" service started", service.Since)
 		}
+	}
+	if s.APIServers.IsServing(n) { // the kubelet and the other pods retry with a backoff
+		consider("the kube-apiserver started", n.StaticPod.Value.StartedAt)
 	}
 	for _, pod := range n.StaticPods.Value {
 		consider("the configuration of the "+pod.Name+" changed", pod.ChangedAt)

@@ -46,18 +46,28 @@ func isCurrentInKernelLog(n *cluster.Node, g Group, age time.Duration) bool {
 // isCurrentInKubernetesLog accepts only a message that is fatal, repeats or ends the log.
 func isCurrentInKubernetesLog(n *cluster.Node, g Group, age, untilLogEnd time.Duration) bool {
 	const (
-		restartDelay = 10 * time.Second  // Talos restarts the kubelet after 5s
+		restartDelay = 10 * time.Second // Talos restarts the kubelet after 5s
+		pollInterval = 20 * time.Second
 		retryDelay   = 150 * time.Second // the kubelet retries a failed mount every two minutes
 	)
 	for _, pod := range n.StaticPods.Value {
-		if strings.Contains(g.Log+g.Line, pod.Name) && g.Last.Before(localTime(n, pod.ChangedAt)) {
+		// The kubelet keeps retrying the old pod until it polls the manifests.
+		changed := localTime(n, pod.ChangedAt)
+		predatesChange := g.Last.Before(changed) || (g.First.Before(changed) && g.Last.Before(changed.Add(pollInterval)))
+		if strings.Contains(g.Log+g.Line, pod.Name) && predatesChange {
 			return false
 		}
 	}
 	if g.Level == cluster.LogFatal {
 		return g.Log != "kubelet" || untilLogEnd < restartDelay
 	}
+	if g.Log == "kubelet" && g.Last.Before(localTime(n, analysis.Service(n, "kubelet").Since).Add(-restartDelay)) { // from an earlier process
+		return false
+	}
 	repeats := g.Last.Sub(g.First) > time.Second && untilLogEnd < retryDelay
+	if g.Secondary { // clients reconnect within 30s
+		repeats = repeats && untilLogEnd < 30*time.Second
+	}
 	endsLog := g.Level == cluster.LogError && untilLogEnd < time.Second
 	return age < ongoingWindow && (repeats || endsLog)
 }

@@ -24,6 +24,7 @@ var (
 	// controlPlaneOOMKill matches the kills of the kernel and of Talos that end a control plane process.
 	controlPlaneOOMKill = text.LazyRegexp(`(?i)(out of memory|oom-kill|SIGKILL to cgroup).*\b(etcd|kubelet|containerd|kube-(apiserver|controller|scheduler))`)
 	runtimeCrash        = text.LazyRegexp(runtimeCrashPattern)
+	pullFailure         = text.LazyRegexp(pullFailurePattern)
 	networkFault        = text.LazyRegexp(networkFaultPattern)
 	// routineDelay matches the warning about a request that took less than a second, which every etcd logs now and then.
 	routineDelay = text.LazyRegexp(`(took too long|took=|time spent=).*\dms\b`)
@@ -48,7 +49,7 @@ func (g Group) isRoutine() bool {
 	if logline.IsFromTalos(g.Line) {
 		return strings.HasPrefix(g.Line, "[talos] service[") && !g.isCritical()
 	}
-	return !g.isCritical() && !networkFault().MatchString(g.Line) && !strings.Contains(g.Line, "failed to pull image")
+	return !g.isCritical() && !networkFault().MatchString(g.Line) && !pullFailure().MatchString(g.Line)
 }
 
 // isFromKubernetes reports whether the kubelet or a static pod logged the message. Both log many errors while healthy.
@@ -69,7 +70,7 @@ func (l *Logs) NotableGroups() []Group {
 		return g.Secondary || g.Last.Before(l.snapshot.TakenAt.Add(-RecentPeriod)) // a message without a time is not known to be recent
 	})
 	notable := slices.DeleteFunc(merge(recent), func(g Group) bool {
-		isCommon := g.isFromKubernetes() || !g.isRepeated()
+		isCommon := g.isFromKubernetes() || strings.Contains(g.Line, "fetch failed") || !g.isRepeated()
 		return g.isRoutine() || (isCommon && !g.isCritical())
 	})
 	slices.SortStableFunc(notable, func(a, b Group) int {

@@ -28,10 +28,11 @@ var kernelLog = []string{cluster.KernelLog}
 
 // The sources.
 var (
-	Etcd      = &Source{logs: []string{"etcd"}, mentionedIn: kernelLog, mention: text.LazyRegexp(`\betcd|error adding member`)}
-	EtcdImage = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`failed to pull image \S*etcd`)}
-	SlowDisk  = &Source{mentionedIn: []string{"etcd"}, mention: text.LazyRegexp(logline.SlowDiskPattern)}
-	Kubelet   = &Source{
+	Etcd         = &Source{logs: []string{"etcd"}, mentionedIn: kernelLog, mention: text.LazyRegexp(`\betcd|error adding member`)}
+	EtcdImage    = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`(failed to pull image |fetch failed.* image=)\S*etcd`)}
+	KubeletImage = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`/kubelet:`)}
+	SlowDisk     = &Source{mentionedIn: []string{"etcd"}, mention: text.LazyRegexp(logline.SlowDiskPattern)}
+	Kubelet      = &Source{
 		logs: []string{"kubelet", "cri"}, mentionedIn: kernelLog,
 		mention: text.LazyRegexp(`\(kubelet\)|/kubelet:|containerd|k8s\.(Kubelet(Service|Spec)|NodeIP|NodeApply)Controller|` + runtimeCrashPattern),
 	}
@@ -44,7 +45,7 @@ var (
 	Reset        = &Source{mentionedIn: kernelLog, isAlwaysRelevant: true, mention: text.LazyRegexp(logline.ResetReasonPattern)}
 	Network      = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(networkFaultPattern + `|network\.(Link|Address|Route)\w*Controller`)}
 	// Boot covers whatever keeps a node from starting or stopping its services.
-	Boot = &Source{isAnyService: true, mentionedIn: kernelLog, mention: text.LazyRegexp(`^\[talos\] |failed to pull image`)}
+	Boot = &Source{isAnyService: true, mentionedIn: kernelLog, mention: text.LazyRegexp(`^\[talos\] |` + pullFailurePattern)}
 )
 
 // StaticPod returns the source for a control plane pod, such as kube-scheduler.
@@ -52,6 +53,8 @@ func StaticPod(name string) *Source {
 	const anyPod = `|[sS]andbox|read pods from URL|k8s\.(Render|ControlPlane)\w*Controller|secrets\.\w*Controller|` + runtimeCrashPattern
 	return &Source{logs: []string{name}, mentionedIn: []string{"kubelet", cluster.KernelLog}, mention: text.LazyRegexp(name + anyPod)}
 }
+
+const pullFailurePattern = `failed to pull image|fetch failed`
 
 // runtimeCrashPattern matches the Talos message about an exit of the container runtime, which stops all containers.
 const runtimeCrashPattern = `service\[cri\].*going to restart forever`

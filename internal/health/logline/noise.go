@@ -41,7 +41,8 @@ var harmless = text.LazyRegexp(strings.Join([]string{
 	`^Terminating all watchers`,
 	`missing content for (CA bundle|serving cert)`, // Talos rewrites the certificates
 	`a mirror pod|Failed to get (status for pod|system container stats)`,
-	`initializing dynamic plugin prober`,
+	`initializing dynamic plugin prober|Failed to set rlimit|checkpoint is not found|no imagefs label`, // at every start
+	`rejecting promote learner|can only promote a learner`,                                             // Talos retries until a joining member has caught up
 	`may not have completed yet`,
 	`cleaning up after shim disconnected`,
 }, "|"))
@@ -118,6 +119,7 @@ func (f *NoiseFilter) Groups(n *cluster.Node, d cluster.LogDigest) (groups []clu
 			noisy = append(noisy, period{from: startup.from.Add(-time.Minute), to: startup.to})
 		}
 		isFromKernel := d.Log == cluster.KernelLog && !IsFromTalos(g.Line)
+		isWorking := isHealthy(n) || (d.Log == "etcd" && n.APIServer.Value.Status == 200) // /readyz checks etcd
 		switch {
 		case harmless().MatchString(g.Line):
 			continue
@@ -125,7 +127,7 @@ func (f *NoiseFilter) Groups(n *cluster.Node, d cluster.LogDigest) (groups []clu
 			noisy = nil
 		case strings.Contains(g.Line, "no suitable node IP") && len(n.NodeIPs.Value) > 0: // Talos logs it until DHCP completes
 			noisy = append(noisy, period{to: n.Kernel.Value.BootedAt.Add(time.Minute)})
-		case isFromKernel, !isHealthy(n), g.Level == cluster.LogFatal && !g.Secondary:
+		case isFromKernel, !isWorking, g.Level == cluster.LogFatal && !g.Secondary:
 		case g.Secondary:
 			noisy = merge(append(noisy, f.outages...))
 		default:

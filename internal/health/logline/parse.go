@@ -43,6 +43,9 @@ func parseProgramLog(log string) (entries []entry) {
 			continue
 		}
 		e := parse(line)
+		if e.at.Year() == 0 {
+			e.at = inferYear(e.at, previous)
+		}
 		if e.isBare && e.at.IsZero() {
 			e.at = previous
 		}
@@ -68,6 +71,17 @@ func parseProgramLog(log string) (entries []entry) {
 		entries = append(entries, e)
 	}
 	return entries
+}
+
+// inferYear adds the year that a klog timestamp lacks. It returns the zero time if the previous line has no time.
+func inferYear(at, previous time.Time) time.Time {
+	if previous.IsZero() {
+		return previous
+	}
+	if at.Month() < previous.Month() {
+		return at.AddDate(previous.Year()+1, 0, 0)
+	}
+	return at.AddDate(previous.Year(), 0, 0)
 }
 
 // continuesMessage reports whether a line without a header belongs to the previous message. Indented lines and single
@@ -126,7 +140,7 @@ func rawField(line, prefix string) string {
 
 // parseTime parses a timestamp in one of the formats of the supported logs. It returns the zero time for other text.
 func parseTime(value string) time.Time {
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700", time.DateTime, "2006/01/02 15:04:05"} {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700", time.DateTime, "2006/01/02 15:04:05", "0102 15:04:05"} {
 		if at, err := time.Parse(layout, value); err == nil {
 			return at.UTC()
 		}
@@ -142,7 +156,7 @@ var levels = map[string]severity{
 // parseText parses the formats of klog, etcd 3.4, zap's console encoder and Go's log package, and lines without a header.
 func parseText(line string) entry {
 	if m := klogHeader.FindStringSubmatch(line); m != nil {
-		return entry{severity: levels[m[1]], message: line[len(m[0]):], at: parseKlogTime(m[2])}
+		return entry{severity: levels[m[1]], message: line[len(m[0]):], at: parseTime(m[2])}
 	}
 	if m := etcd34Header.FindStringSubmatch(line); m != nil {
 		return entry{severity: levels[m[1]], message: line[len(m[0]):], at: leadingTime(line)}
@@ -156,19 +170,6 @@ func parseText(line string) entry {
 		return entry{severity: plain, message: line[len(header):], at: leadingTime(line)}
 	}
 	return entry{severity: plain, message: line, isBare: true}
-}
-
-// parseKlogTime parses a timestamp without a year, and assumes that it is less than a year old.
-func parseKlogTime(value string) time.Time {
-	at, err := time.Parse("0102 15:04:05", value)
-	if err != nil {
-		return time.Time{}
-	}
-	tomorrow := time.Now().AddDate(0, 0, 1)
-	if at = at.AddDate(tomorrow.Year(), 0, 0); at.After(tomorrow) {
-		return at.AddDate(-1, 0, 0)
-	}
-	return at
 }
 
 func leadingTime(line string) time.Time { return parseTime(line[:min(len(line), len(time.DateTime))]) }

@@ -46,7 +46,7 @@ var (
 	// predicate matches a clause about its first word, which can be a secret.
 	predicate = text.LazyRegexp(`^\S+ (is|has|was|does|not|expired|invalid)\b`)
 	// invalidField matches a Kubernetes validation error about a field that holds no secrets.
-	invalidField = text.LazyRegexp(`(Duplicate|Required|Unsupported|(?i:name|label|ip|cidr|port|address|version|uid|pod|url)s?(\[\d+\])?: Invalid) value: $`)
+	invalidField = text.LazyRegexp(`(Duplicate|Required|Unsupported|(?i:name|label|ip|cidr|port|address|version|uid|pod|url|score|percent|seconds|duration|timeout|period)s?(\[\d+\])?: Invalid) value: $`)
 	// ordinaryWords matches words that continue a sentence, as in "the token has expired", and the names of files and objects.
 	ordinaryWords = text.LazyRegexp(`^([,.(]*([a-z]{0,3}|[A-Z]{2,4}|[a-z]+(ed|ing|ion|ly|able|ture|[ae]nce|ment|icate|n't)s?|` +
 		`(?i:from|into|with|that|were|does|must|will|cannot|could|found|invalid|unknown|error|failure|mismatch|auth|token|secret|key|file|data|pair|` +

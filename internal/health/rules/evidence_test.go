@@ -39,6 +39,7 @@ func TestSavedSnapshotsShowFactsAndNoNoise(t *testing.T) {
 		{name: "../reported/dead-member-blocks-replacement", want: `cannot join etcd`, reject: `bootstrap`},
 		{name: "../reported/upgraded-talos-writes-no-static-pods", want: `logs controller-runtime`, reject: `logs -k`},
 		{name: "../owners/kubelets-failed", want: `service kubelet\n`, reject: `cannot own the VIP`},
+		{name: "../owners/vip-acquired-during-bootstrap", want: `do Wait`, reject: `another host|is stale`},
 		{name: "kubelet-1.34-apiserver-restarting", want: `do Wait`, reject: `CA bundle|kubelet restart`},
 		{name: "kubelet-1.34-just-bootstrapped", want: `do Wait`, reject: `Unauthorized|deleted|fail nodes`},
 		{name: "kubelet-1.34-crashing-kubelet-owns-vip", want: `keeps exiting.*--max-podz`, reject: `cannot own|only be restarting|can-i reboot`},
@@ -88,8 +89,22 @@ func TestOnlyErrorsAfterChangeEndNormalStart(t *testing.T) {
 			n.StaticPods = cluster.Got([]cluster.StaticPod{{Name: "kube-apiserver", ChangedAt: snap.TestTime.Add(-changedAgo)}})
 		})
 		badFlag := snap.NewLogGroup(cluster.LogFatal, "unknown flag: --audit", 1, errorAgo)
+		badFlag.First = badFlag.Last
 		return snap.Healthy(3, changed, snap.SetNodeResponse(2, snap.APIServerResponse(2, 500)), snap.AddLogGroups(2, "kube-apiserver", badFlag))
 	}
 	expectOutput(t, "the change added the flag", restarting(changedAgo/2), "--audit.*edit machineconfig", "do Wait")
 	expectOutput(t, "the change removed the flag", restarting(2*changedAgo), "do Wait", "--audit|machineconfig")
+}
+
+func TestKubeletFailuresAreNotRestarts(t *testing.T) {
+	ago := func(d time.Duration) time.Time { return snap.TestTime.Add(-d) }
+	exitedTwice := cluster.Service{
+		ID: "kubelet", State: "Running", HealthKnown: true, Since: ago(time.Second),
+		EndedAt: cluster.TimesOf(ago(12*time.Second), ago(6*time.Second)),
+	}
+	expectOutput(t, "two exits", snap.Healthy(3, withService(2, exitedTwice)), "fail.*keeps exiting", "only be restarting")
+
+	pulling := cluster.Service{ID: "kubelet", State: "Preparing", Since: ago(time.Minute), Why: "Running pre state"}
+	oldError := snap.AddLogGroups(2, "kubelet", snap.NewLogGroup(cluster.LogError, "Failed to sync", 5, 2*time.Minute))
+	expectOutput(t, "missing image", snap.Healthy(3, withService(2, pulling), oldError), "pulling the kubelet image", "Failed to sync")
 }

@@ -69,6 +69,9 @@ func checkInvalidArguments(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if hasAnyExited {
 			s.Severity = diagnosis.Fail
 		}
+		if hasAnyExited && len(invalid) > 1 { // the error shows which argument is wrong
+			s.Error = lastError(analysis.FindFirst(d.Nodes.Each(), hasExited))
+		}
 		if hasExited(n) {
 			s.AddReboot(remedy.ConfirmedBySnapshot(), rebootAfterFix)
 		}

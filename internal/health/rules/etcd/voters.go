@@ -182,6 +182,9 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	}
 	s := found.Add(t, n.Name).With("condition", "unhealthy")
 	s.Error, s.Cause = lastError(n), cause
+	if analysis.Service(n, "etcd").State == "Preparing" {
+		s.Evidence = "Talos is still pulling the etcd image or, if the node has no etcd data, waiting to join the cluster."
+	}
 	if s.Error == "exit code 137" {
 		s.FixIfUnexplained = []string{"That code means that etcd was killed. Check the kernel log for an OOM kill:", "$ talosctl -n {addresses} dmesg"}
 	}

@@ -150,7 +150,9 @@ func reportFailedKubelet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		s.Evidence = "The container runtime (cri) is unhealthy."
 		s.AddReboot(remedy.OnlyIf("the cri service is hung"), "Reboot the node to restart both services:")
 	case s.AddRebootIfItHelps():
-	case !hasCause && (analysis.HasExitedUnexpectedly(kubelet) || d.Nodes.KeepsExiting(n, kubelet)):
+	case kubelet.State == "Preparing" && s.Error == "" && !d.Nodes.IsKubeletRestarting(n) && !d.Nodes.Boots.IsStarting(n):
+		s.Evidence, s.Cause, s.Logs = "Talos is still pulling the kubelet image.", analysis.WrongImage, evidence.KubeletImage
+	case !hasCause && (analysis.HasExitedUnexpectedly(kubelet) || d.Nodes.RecentExits(n, kubelet) > 1):
 		s.With("condition", "keeps exiting")
 		s.FixIfUnexplained = []string{"If a recent change to {kubeletSetting} caused this, revert it:", diagnosis.EditConfig}
 	case d.Nodes.IsKubeletRestarting(n) && !hasCause:

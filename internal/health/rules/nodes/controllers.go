@@ -25,7 +25,7 @@ func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 				s.Impact = "Kubernetes cannot schedule or replace pods."
 			}
 			for _, pod := range n.StaticPods.Value {
-				if pod.Name == name && pod.Status.Phase != "" && !pod.Status.Ready {
+				if pod.Name == name && !pod.Status.Ready && (pod.Status.Phase == "Pending" || d.Nodes.HasPodCrashedRecently(n, pod.Status)) {
 					s.With("status", d.Nodes.DescribePod(n, pod.Status)).Evidence = "Status on {node}: {status}"
 				}
 			}
