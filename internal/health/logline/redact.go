@@ -125,8 +125,10 @@ func dropContinuationLines(message string) string {
 }
 
 var (
-	// harmlessBraces matches a line whose only braces are empty, are quoted by a parser, or enclose kernel flags or addresses.
-	harmlessBraces = text.LazyRegexp(`^([^{}]|'[{}]'|\{\d?\}|\{ (([A-Z]\w{1,10}|10B8B|[\d.-]+D?|[a-z_]+) )+\}|\{("[\d.:/]{7,}",? ?)+\})*$`)
+	// harmlessBraces matches a line whose only braces are empty, are quoted by a parser, or enclose kernel flags, addresses,
+	// a taint or a netlink message.
+	harmlessBraces = text.LazyRegexp(`^([^{}]|'[{}]'|\{\d?\}|\{ (([A-Z]\w{1,10}|10B8B|[\d.-]+D?|[a-z_]+) )+\}|\{("[\d.:/]{7,}",? ?)+\}|` +
+		`\{[\w.-]+\.io/[\w-]+: (true)?\}|\{Family:\d+( \w+:(\{\w+:)?([\da-f.:/]+|<nil>|\[\]))+\}+)*$`)
 	// publicFields matches the leading fields of a Go struct that identify an object or hold an error.
 	publicFields = text.LazyRegexp(`^((s|msg|code|desc|Addr|ServerName|Name|Namespace|Uid|Attempt): ?("[^"{}]*"|[\w.-]+)(, ?|$))*`)
 )

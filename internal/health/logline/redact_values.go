@@ -30,12 +30,12 @@ var (
 	// publicValue matches Booleans, quantities, times, addresses, short IDs, paths and URLs.
 	publicValue = text.LazyRegexp(`^(|true|false|on|off|none|(DID|DRIVER|GFP)_[A-Z_]+|<?nil>?|\(null|-?([\d.]+(ns|[µum]?s|[mh%]|[kKMGT]i?B?)?)+|0x[\dA-Fa-f]+(\(.*)?|` +
 		`[\da-f]{1,16}|[\d:.TZ+-]+|\[?[\da-f]*[:.][\da-f:.\]/]+|/[a-z][\w./-]*|[a-z]+://\S*)$`)
-	// publicStart matches a value that is empty, redacted, an etcd key, or the result of a kubelet probe.
-	publicStart = text.LazyRegexp(`^(, |\[redacted\]|\\*"?((key:\\*")?/registry/|HTTP probe |Get \\*"http|dial tcp ))`)
+	// publicStart matches a value that is empty, redacted, a controller's name, a key of etcd or of a Secret, or the result of a kubelet probe.
+	publicStart = text.LazyRegexp(`^(, |\[redacted\]|\(controller=|[a-z_.-]+ in (Secret|ConfigMap) |\\*"?((key:\\*")?/registry/|HTTP probe |Get \\*"http|dial tcp ))`)
 	// errorStart matches the start of a wrapped error, as in "failed to get token: connection refused".
 	errorStart = text.LazyRegexp(`^\[?((?i:[45]\d\d|\d+ error\S*|failed|error|unable|cannot|can't|could|no|not|is|must|invalid|illegal|unexpected|` +
 		`unknown|unsupported|missing|connection|context|dial|rpc|(open|stat|read|write) (/\S*|tcp|udp|unix)|timed|permission|` +
-		`(get|head|post|put) \W*http\S*|\w+s \\*"\S+ (is|not)|secret \\*"\S+|i/o|transport|incorrect|hardware error|medium error) |` +
+		`(get|head|post|put) \W*http\S*|\w+s \\*"\S+ (is|not)|secret \\*"\S+|i/o|(API|auth|node) key|transport|incorrect|hardware error|medium error) |` +
 		`(?i:x509|tls|asn1|pem|oidc|oauth2|exec|http2?|json|yaml|tpm2?|mount\S*|modprobe|cipher|wgtypes|etcdserver|(net|crypto)/\w+|error|unauthorized): |` +
 		`(EOF|Unauthorized|Forbidden|timeout|expired|unknown$|TPM_RC_\w+)\b)`)
 	// failedAction matches the text that wraps a Go error, as in "failed to unseal the key: ".
@@ -46,7 +46,7 @@ var (
 	// predicate matches a clause about its first word, which can be a secret.
 	predicate = text.LazyRegexp(`^\S+ (is|has|was|does|not|expired|invalid)\b`)
 	// invalidField matches a Kubernetes validation error about a field that holds no secrets.
-	invalidField = text.LazyRegexp(`(Duplicate|Required|Unsupported|(?i:name|label|ip|cidr|port|address|version|uid|pod|url|score|percent|seconds|duration|timeout|period)s?(\[\d+\])?: Invalid) value: $`)
+	invalidField = text.LazyRegexp(`(Duplicate|Required|Unsupported|(?i:name|label|ip|cidr|port|address|version|uid|pod|url|requests|limits|score|percent|seconds|duration|timeout|period)s?(\[\d+\])?: Invalid) value: $`)
 	// ordinaryWords matches words that continue a sentence, as in "the token has expired", and the names of files and objects.
 	ordinaryWords = text.LazyRegexp(`^([,.(]*([a-z]{0,3}|[A-Z]{2,4}|[a-z]+(ed|ing|ion|ly|able|ture|[ae]nce|ment|icate|n't)s?|` +
 		`(?i:from|into|with|that|were|does|must|will|cannot|could|found|invalid|unknown|error|failure|mismatch|auth|token|secret|key|file|data|pair|` +
@@ -230,6 +230,9 @@ func redactUnlessName(before, value, after string) string {
 
 // redactPassword redacts the text between the word "password" and the next wrapped error, because a password can contain spaces.
 func redactPassword(before, rest, _ string) string {
+	if strings.HasPrefix(rest, " in Secret ") { // the word is the name of a key
+		return rest
+	}
 	end := lengthBeforeError(rest)
 	if words, cause, _ := strings.Cut(rest, ": "); isWrappedError(before+": ", cause) {
 		end = len(words)
