@@ -104,6 +104,9 @@ func (s *Nodes) HasPodCrashedRecently(n *cluster.Node, pod cluster.APIServerPod)
 // DescribeRecentStart returns a sentence about the last start or change that the pods of a node may still be
 // completing. It returns "" if there is none within StartingLimit, or if a component is crash-looping.
 func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
+	if len(n.Digests) == 0 { // only the logs distinguish a normal start from one that fails
+		return ""
+	}
 	last, ago := "", StartingLimit
 	consider := func(event string, at time.Time) {
 		if since := s.Clocks.Since(n, at); !at.IsZero() && since < ago {

@@ -26,9 +26,10 @@ func (s *Symptom) selectLogLine() *evidence.Group {
 }
 
 // isExplained reports whether the failing component's own error is known. A failed request to a dependency is not
-// such an error.
+// such an error, unless a Talos controller made the request.
 func (s *Symptom) isExplained() bool {
-	return (s.LogLine != nil && !s.LogLine.Secondary) || analysis.IsError(s.Error) || HasFix(s.Cause)
+	hasOwnLine := s.LogLine != nil && (!s.LogLine.Secondary || s.LogLine.Log == cluster.KernelLog)
+	return hasOwnLine || analysis.IsError(s.Error) || HasFix(s.Cause)
 }
 
 // readLogSteps returns the step templates that read the symptom's log. vipctl may have read that log already, but its

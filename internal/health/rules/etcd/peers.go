@@ -67,7 +67,7 @@ var (
 		Supersedes: []*diagnosis.Type{&inboundBlocked},
 		Summary:    "new connections to port 2380 on {nodes} get no response",
 		Evidence:   "The etcd members still have their established connections.",
-		Impact:     "A member that restarts may be unable to rejoin etcd. Do not reboot {nodes}.",
+		Impact:     "A member that restarts may be unable to rejoin etcd. Do not reboot these nodes.",
 		Fix:        inboundBlocked.Fix,
 	}
 	renumberedPeers = diagnosis.Type{

@@ -76,7 +76,7 @@ var (
 		Check: VotersID, Severity: diagnosis.Warn,
 		Needs: diagnosis.MemberNeeds | diagnosis.LocalEtcd, Logs: evidence.SlowDisk,
 		Summary:  "the {disk|disks} on {nodes} {is|are} slow",
-		Evidence: "In the last hour, etcd logged disk syncs that took more than a second.",
+		Evidence: "etcd recently logged disk syncs that took more than a second.",
 		Impact:   "Every Kubernetes write is delayed, and etcd can lose its leader.",
 		Fix:      []string{checkDiskLoad},
 	}

@@ -122,6 +122,8 @@ func Diagnose(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) 
 		s.Needs = diagnosis.APIServerNeeds
 		if analysis.KubeAPILayerReached(n.APIServer) != analysis.HostReached { // a refusal fails kubectl, whichever host sends it
 			s.Severity = diagnosis.Unknown
+		} else {
+			s.SeverityAtStartup = diagnosis.Fail
 		}
 		return s
 	default:

@@ -24,9 +24,9 @@ var ReadyCheck = diagnosis.Check{
 	RunsLast: true,
 	Details: []string{
 		"If no other check finds the cause, doctor quotes the unmet conditions that Talos reports.",
+		"For two minutes after a start or a configuration change, this is only a warning, unless a component logs a fatal error.",
 		"A kubelet registers its node only at startup, so a node that was deleted from Kubernetes stays missing " +
-			"until the kubelet restarts. An unresponsive admission webhook can prevent the controller manager or " +
-			"the scheduler from running.",
+			"until the kubelet restarts.",
 	},
 }
 
