@@ -1,40 +1,74 @@
 package cli
 
 import (
-	"fmt"
+	"io"
 	"os/signal"
 	"sync"
 	"syscall"
 )
 
 // Detach prevents a slow or closed reader from stopping the process. It buffers writes to Err in memory and
-// ignores SIGPIPE. The returned function waits until the buffer has been written, and must be called only once.
+// ignores SIGPIPE. The returned function waits until the buffer has been written.
 //
 // Writes to Out can still block.
 func (s *Streams) Detach() (flush func()) {
 	signal.Ignore(syscall.SIGPIPE) // by default, a write to a closed stdout or stderr terminates a Go program
+	q := &asyncWriter{to: s.Err, more: make(chan struct{}, 1), empty: make(chan struct{})}
+	go q.run()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lastWrite = &sync.WaitGroup{}
+	s.write = q.write
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.lastWrite.Wait()
-		s.lastWrite = nil
+		q.close()
+		<-q.empty
+		s.write = nil
 	}
 }
 
-// print writes text to Err. After Detach, each write waits in the background for the previous write, which preserves the
-// order. The caller must hold mu.
-func (s *Streams) print(text string) {
-	previous := s.lastWrite
-	if previous == nil {
-		fmt.Fprint(s.Err, text)
-		return
+// asyncWriter buffers text and writes it in order from a separate goroutine.
+type asyncWriter struct {
+	to    io.Writer
+	more  chan struct{} // signals new text or a call to close
+	empty chan struct{} // closed after the last write
+
+	mu     sync.Mutex // guards the fields below
+	text   []byte
+	closed bool
+}
+
+func (q *asyncWriter) write(text string) {
+	q.mu.Lock()
+	q.text = append(q.text, text...)
+	q.mu.Unlock()
+	q.wake()
+}
+
+func (q *asyncWriter) close() {
+	q.mu.Lock()
+	q.closed = true
+	q.mu.Unlock()
+	q.wake()
+}
+
+func (q *asyncWriter) wake() {
+	select {
+	case q.more <- struct{}{}:
+	default:
 	}
-	s.lastWrite = &sync.WaitGroup{}
-	s.lastWrite.Go(func() {
-		previous.Wait()
-		fmt.Fprint(s.Err, text)
-	})
+}
+
+func (q *asyncWriter) run() {
+	defer close(q.empty)
+	for range q.more {
+		q.mu.Lock()
+		text, closed := q.text, q.closed
+		q.text = nil
+		q.mu.Unlock()
+		_, _ = q.to.Write(text) // the reader may have exited
+		if closed {
+			return
+		}
+	}
 }

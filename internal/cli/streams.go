@@ -28,9 +28,10 @@ type Streams struct {
 	// Color is true if Out may contain color escape sequences.
 	Color bool
 
-	mu        sync.Mutex      // guards the fields below and serializes writes to Err
-	hasStatus bool            // whether the last line on Err is a status line
-	lastWrite *sync.WaitGroup // the latest background write to Err; nil unless detached
+	write func(text string) // replaces direct writes to Err after Detach; otherwise nil
+
+	mu        sync.Mutex // guards hasStatus and serializes writes to Err
+	hasStatus bool       // whether the last line on Err is a status line
 }
 
 // StandardStreams returns the standard streams of the process. Color is disabled by NO_COLOR (https://no-color.org),
@@ -109,6 +110,14 @@ func (s *Streams) writeErr(text string) {
 	if text = s.clearStatus() + text; text != "" {
 		s.print(text)
 	}
+}
+
+func (s *Streams) print(text string) {
+	if s.write != nil {
+		s.write(text)
+		return
+	}
+	_, _ = io.WriteString(s.Err, text)
 }
 
 // Report writes err as "error: ..." and its hint, if any, as "hint: ...". It writes nothing for a CodeError without an
