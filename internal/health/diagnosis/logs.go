@@ -10,12 +10,15 @@ import (
 )
 
 // failedProbe matches the errors that only report how a component failed to respond.
-var failedProbe = regexp.MustCompile(`(?i)health check|deadline exceeded|connection refused|no leader`)
+var failedProbe = regexp.MustCompile(`(?i)health check|deadline exceeded|connection refused|no leader|: timeout$`)
+
+func (s *Symptom) hasOwnError() bool {
+	return analysis.IsError(s.Error) && !failedProbe.MatchString(s.Error)
+}
 
 // selectLogLine returns the log message that explains the symptom, or nil. An error that names its cause needs none.
 func (s *Symptom) selectLogLine() *evidence.Group {
-	isOwnError := analysis.IsError(s.Error) && !failedProbe.MatchString(s.Error)
-	if s.Logs == nil || (isOwnError && s.Logs != evidence.Disk) { // only the kernel names the disk
+	if s.Logs == nil || (s.hasOwnError() && s.Logs != evidence.Disk) { // only the kernel names the disk
 		return nil
 	}
 	line := s.d.Logs().Select(s.Logs, s.Nodes)
@@ -29,7 +32,7 @@ func (s *Symptom) selectLogLine() *evidence.Group {
 // such an error, unless a Talos controller made the request.
 func (s *Symptom) isExplained() bool {
 	hasOwnLine := s.LogLine != nil && (!s.LogLine.Secondary || s.LogLine.Log == cluster.KernelLog)
-	return hasOwnLine || analysis.IsError(s.Error) || HasFix(s.Cause)
+	return hasOwnLine || s.hasOwnError() || HasFix(s.Cause)
 }
 
 // readLogSteps returns the step templates that read the symptom's log. vipctl may have read that log already, but its

@@ -123,6 +123,7 @@ func checkCoreServices(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 	case dependency != "":
 		s := found.Add(&coreServicesDown, n.Name).With("evidence", "Both are waiting for the "+dependency+" service.")
 		s.SetServiceError(analysis.Service(n, dependency))
+		s.With("dependency", dependency).FixIfUnexplained = []string{"Read the log of that service:", "$ talosctl -n {address} logs {dependency}"}
 	case d.Nodes.IsPullingImages(n):
 		found.Add(&coreServicesDown, n.Name).With("evidence", "Talos is still pulling their images.").Cause = analysis.NoImage
 	case cause == analysis.NoAddress && analysis.IsAddressExcludedByTalos(n):

@@ -93,8 +93,7 @@ var fixByReason = map[cluster.Reason][]string{
 	cluster.NoConnection: {"Check the power and network of {nodes}, then {its console|their consoles}."},
 	cluster.Refused: {
 		"If connections are still refused in a minute, check the console of {nodes}.",
-		"Talos may be unable to unlock the disk, for example after a firmware update.",
-		"Do not reset {nodes}. The data is still on the disk.",
+		"If the console shows that Talos cannot unlock the disk, as after a firmware update, do not reset {nodes}. The data is still on the disk.",
 	},
 	cluster.Silent: {
 		"Test whether 1500-byte packets get through:",
