@@ -39,6 +39,7 @@ func TestSavedSnapshotsShowFactsAndNoNoise(t *testing.T) {
 		{name: "../reported/dead-member-blocks-replacement", want: `cannot join etcd`, reject: `bootstrap`},
 		{name: "../reported/upgraded-talos-writes-no-static-pods", want: `logs controller-runtime`, reject: `logs -k`},
 		{name: "../reported/two-nodes-never-join-etcd", want: `get members`, reject: `Wipe`},
+		{name: "apiservers-fail-after-boot", want: `logs -k`, reject: `normal start`},
 		{name: "../owners/kubelets-failed", want: `service kubelet\n`, reject: `cannot own the VIP`},
 		{name: "../owners/vip-acquired-during-bootstrap", want: `do Wait`, reject: `another host|is stale`},
 		{name: "kubelet-1.34-apiserver-restarting", want: `do Wait`, reject: `CA bundle|kubelet restart`},

@@ -1,0 +1,54 @@
+package analysis
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// DescribeRecentStart returns a sentence about the last start or change that the pods of a node may still be
+// completing. It returns "" if there is none within StartingLimit, or if a component is crash-looping.
+func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
+	if len(n.Digests) == 0 { // only the logs distinguish a normal start from one that fails
+		return ""
+	}
+	last, ago := "", StartingLimit
+	consider := func(event string, at time.Time) {
+		if since := s.Clocks.Since(n, at); at.After(bootCompletedAt(n)) && since < ago {
+			last, ago = event, since
+		}
+	}
+	for _, id := range []string{"etcd", "kubelet"} {
+		if service := Service(n, id); service.State == "Running" {
+			consider("the "+id+" service started", service.Since)
+		}
+	}
+	if s.APIServers.IsServing(n) { // the kubelet and the other pods retry with a backoff
+		consider("the kube-apiserver started", n.StaticPod.Value.StartedAt)
+	}
+	for _, pod := range n.StaticPods.Value {
+		consider("the configuration of the "+pod.Name+" changed", pod.ChangedAt)
+	}
+	for _, digest := range n.Digests {
+		if last == "" && digest.Log == "kube-apiserver" && n.StaticPod.Value.Phase == "Pending" {
+			consider("the kube-apiserver pod is being replaced, and last logged", digest.To)
+		}
+	}
+	if last == "" || s.CrashLoopingComponent(n) != "" || s.HasPodCrashedRecently(n, n.StaticPod.Value) {
+		return ""
+	}
+	return fmt.Sprintf("On %s, %s %s ago.", n.Name, last, text.ApproximateDuration(max(0, ago).Round(time.Second)))
+}
+
+// bootCompletedAt returns when Talos first reported the node as ready with its current kube-apiserver, or the zero time.
+func bootCompletedAt(n *cluster.Node) time.Time {
+	started := n.StaticPod.Value.StartedAt
+	for _, digest := range n.Digests {
+		if digest.Log == cluster.KernelLog && !started.IsZero() && digest.ReadyAt.After(started) {
+			return digest.ReadyAt
+		}
+	}
+	return time.Time{}
+}
