@@ -71,7 +71,7 @@ var causePatterns = []struct {
 	{NoContainer, regexp.MustCompile(`failed to create (shim )?task|failed to start shim`)},
 	{PortInUse, regexp.MustCompile(`address already in use`)},
 	{InvalidArgument, regexp.MustCompile(`unknown (shorthand )?flag|flag provided but not defined|invalid (boolean )?(value|argument) .* for |` +
-		`verifying flags|unknown field|unrecognized feature gate|\] should be `)},
+		`verify(ing)? flags|unknown field|unrecognized feature gate|\] should be `)},
 	{UsageOnly, regexp.MustCompile(`Usage:`)},
 	{Outdated, regexp.MustCompile(`invalid downgrade`)},
 	{TooManyLearners, regexp.MustCompile(`too many learner`)},

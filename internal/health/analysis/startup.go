@@ -29,6 +29,9 @@ func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 		consider("the kube-apiserver started", n.StaticPod.Value.StartedAt)
 	}
 	for _, pod := range n.StaticPods.Value {
+		if pod.Status.Ended.Reason == "OOMKilled" && pod.Status.Ended.At.After(pod.ChangedAt) && !pod.Status.Ready {
+			return ""
+		}
 		consider("the configuration of the "+pod.Name+" changed", pod.ChangedAt)
 	}
 	for _, digest := range n.Digests {

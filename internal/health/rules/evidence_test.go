@@ -110,3 +110,15 @@ func TestKubeletFailuresAreNotRestarts(t *testing.T) {
 	oldError := snap.AddLogGroups(2, "kubelet", snap.NewLogGroup(cluster.LogError, "Failed to sync", 5, 2*time.Minute))
 	expectOutput(t, "missing image", snap.Healthy(3, withService(2, pulling), oldError), "pulling the kubelet image", "Failed to sync")
 }
+
+func TestOOMKillIsNotNormalStart(t *testing.T) {
+	killed := snap.EditNode(2, func(n *cluster.Node) {
+		end := cluster.ContainerEnd{Reason: "OOMKilled", ExitCode: 137, At: snap.TestTime}
+		n.Stage = cluster.Got(cluster.Stage{Stage: "running", Unmet: []string{"staticPods: kube-system/kube-scheduler-cp-2 not ready"}})
+		n.StaticPods = cluster.Got([]cluster.StaticPod{{
+			Name: "kube-scheduler", ChangedAt: snap.TestTime.Add(-time.Minute),
+			Status: cluster.APIServerPod{Phase: "Running", Restarts: 3, Ended: end},
+		}})
+	})
+	expectOutput(t, "scheduler", snap.Healthy(3, killed, snap.AddLogGroups(2, "kube-scheduler")), "fail.*OOMKilled.*raise the limit", "do Wait")
+}

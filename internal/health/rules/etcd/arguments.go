@@ -21,7 +21,7 @@ var ArgumentsCheck = diagnosis.Check{
 	Title:    "all etcd arguments are valid in the current and the next etcd release",
 	Impact:   "etcd cannot start on the node.",
 	Requires: []diagnosis.Requirement{diagnosis.Fact("etcd configuration", func(n *cluster.Node) cluster.Fact[cluster.EtcdConfig] { return n.EtcdConfig })},
-	Rules:    []diagnosis.Rule{checkInvalidArguments, checkRemovedFlags},
+	Rules:    []diagnosis.Rule{checkInvalidArguments, checkRemovedFlags, checkPendingSettings},
 	Details: []string{
 		"Talos does not validate `cluster.etcd.extraArgs`, and etcd reads the arguments only at its next start.",
 		"An argument is invalid if etcd rejects its value, if etcd has removed the flag, or if Talos manages the flag.",
@@ -60,9 +60,6 @@ func checkInvalidArguments(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
 		invalid := d.Nodes.RejectedEtcdArgs(n)
 		if len(invalid) == 0 {
-			if started := analysis.Service(n, "etcd").Since; !analysis.IsEtcdStopped(n) && !started.IsZero() && n.EtcdConfig.Value.ChangedAt.After(started) {
-				found.Add(&settingsPending, n.Name)
-			}
 			continue
 		}
 		s := found.Add(&invalidArguments, n.Name).With("arguments", invalid)
@@ -99,6 +96,19 @@ func checkRemovedFlags(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 				s.With("replacements", replacements).With("since", etcdflags.RenameRelease)
 				s.AddFix("In Talos 1.{since} and later, you can set {replacements} instead.")
 			}
+		}
+	}
+}
+
+// checkPendingSettings reports valid settings that a running etcd has not read. A change of the VIP also updates the
+// configuration, so nodes without any setting are skipped.
+func checkPendingSettings(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	for _, n := range d.Nodes.Each() {
+		config, started := n.EtcdConfig.Value, analysis.Service(n, "etcd").Since
+		hasValidSettings := len(config.ExtraArgs)+len(config.AdvertisedSubnets) > 0 && len(d.Nodes.RejectedEtcdArgs(n)) == 0
+		isRunning := !analysis.IsEtcdStopped(n) && !started.IsZero()
+		if hasValidSettings && isRunning && config.ChangedAt.After(started) {
+			found.Add(&settingsPending, n.Name)
 		}
 	}
 }

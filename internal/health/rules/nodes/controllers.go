@@ -28,6 +28,9 @@ func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 				if pod.Name == name && !pod.Status.Ready && (pod.Status.Phase == "Pending" || d.Nodes.HasPodCrashedRecently(n, pod.Status)) {
 					s.With("status", d.Nodes.DescribePod(n, pod.Status)).Evidence = "Status on {node}: {status}"
 				}
+				if pod.Name == name && pod.Status.Ended.Reason == "OOMKilled" {
+					s.AddFix("If the machine configuration limits the pod's memory, raise the limit. Otherwise, add memory to the node.")
+				}
 			}
 		}
 	}

@@ -88,7 +88,7 @@ var (
 	notConfigured = diagnosis.Type{
 		Check: ConfiguredID, Severity: diagnosis.Fail, Breaks: diagnosis.Candidacy, Needs: diagnosis.ControlPlane,
 		Summary: "{vip} is not configured on {nodes}",
-		Fix:     []string{"Add the VIP to the machine configuration:", diagnosis.EditConfig},
+		Fix:     []string{"If {vip} is the intended address, add the VIP to the machine configuration:", diagnosis.EditConfig},
 	}
 	notInSubnet = diagnosis.Type{
 		Check: SegmentID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPSubnet,
