@@ -9,11 +9,22 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Blocker is one reason why an action on a node is unsafe now. Its ID is the value that --accept takes, Reason describes
-// it, Certain is false if the facts are incomplete, and Overridable is true if --accept can override it.
+// Blocker is one reason why an action on a node is unsafe now. Its fields and methods are:
+//
+//   - ID string: the value that --accept takes. Several blockers can share an ID.
+//   - Reason string: the description for users.
+//   - Certain bool: false if the facts are incomplete.
+//   - Overridable bool: whether [Override] can accept the blocker.
+//   - Fix() string: the first step to try, or "".
+//   - IsPermanent() bool: whether the cluster is too small, so that waiting does not help.
+//   - Nodes() []string: the nodes that cause the blocker, or nil if the cause is cluster-wide.
+//   - Restates() string: the ID of the blocker that causes this blocker on the same nodes, or "".
+//   - Restating(id string) Blocker: a copy whose Restates returns id.
+//   - WithFix(lines ...string) Blocker: a copy whose Fix returns the first step in lines.
 type Blocker = safety.Blocker
 
-// Blocker IDs. The doctor checks that a drill requires are blocker IDs too. docs/drills.md lists all of them.
+// Blocker IDs, such as "quorum" for BlockerQuorum. The doctor checks that a drill requires are blocker IDs too.
+// docs/drills.md lists all of them.
 const (
 	BlockerQuorum    = safety.BlockerQuorum    // etcd could lose quorum
 	BlockerOwner     = safety.BlockerOwner     // the VIP has no undisputed owner, or the owner cannot release the VIP

@@ -118,7 +118,8 @@ const (
 	MemberUnknown   = "unknown"
 )
 
-// MemberState is the state of an etcd member, or of a control plane node that is not a member.
+// MemberState is the state of an etcd member, or of a control plane node that is not a member. The values
+// follow the names of the constants, such as "noLeader" for StateNoLeader.
 type MemberState string
 
 // The states of a member.

@@ -7,14 +7,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Action is an operation on a node that stops its etcd. Name is its name in vipctl can-i, Does describes it, and Leaves is
-// true if the node's member leaves etcd permanently.
+// Action is an operation on a node: one of [Actions], or [Failover]. Its fields are:
+//
+//   - Name string: the name on the command line.
+//   - Does string: the description for users.
+//   - Leaves bool: whether the node's member leaves etcd permanently.
 type Action = safety.Action
 
 // Reboot is the action that drills and rolls perform.
 var Reboot = safety.Reboot
 
-// Actions lists the actions that CanI can evaluate.
+// Actions lists the actions that CanI can evaluate: "reboot", "shutdown", "upgrade", "reset" and "remove".
 var Actions = []Action{Reboot, safety.Shutdown, safety.Upgrade, safety.Reset, safety.Remove}
 
 // Permission states whether an action on a node is safe now.

@@ -4,7 +4,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/safety"
 )
 
-// Procedure is the way in which an action is carried out.
+// Procedure is the way in which an action is carried out: [Manual] (the zero value), [Drill] or [Roll].
 type Procedure = safety.Procedure
 
 // The procedures.
@@ -22,10 +22,17 @@ const (
 // Failover is the action that moves a VIP and leaves its owner running. It is not in Actions, which all stop etcd.
 var Failover = safety.Failover
 
-// Request is an Action and a Procedure on a Node, for Blockers to evaluate. For a drill, a roll or a failover, it also names
-// the VIPs.
+// Request is the input of [Assessment.Blockers]. Its fields are:
+//
+//   - Action [Action]: the operation to evaluate.
+//   - Procedure [Procedure]: how the action is carried out.
+//   - Node string: the node's name, or "" if a drill or roll has no target yet.
+//   - VIPs []netip.Addr: the addresses that a drill or roll measures, or that a failover moves.
+//   - Owner string: if set, the node that must own the first VIP during a drill.
+//   - ByLease bool: whether a failover revokes the owner's lease, which requires reading the election.
+//   - Successor string: the hostname of the next candidate in that election, if any.
 type Request = safety.Request
 
 // Blockers returns every reason why the request is unsafe now, certain blockers first. Overrides are not an input, but
-// a filter on the result (see Override). The rules are in internal/health/safety.
+// a filter on the result (see Override). docs/drills.md lists the blockers.
 func (a *Assessment) Blockers(r Request) []Blocker { return a.policy.Blockers(r) }
