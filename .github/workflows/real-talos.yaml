@@ -27,6 +27,8 @@ jobs:
         with:
           persist-credentials: false
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends qemu-system-x86 ovmf
+      - name: Add swap for the memory peak of the upgrade
+        run: sudo sh -ec 'umask 077; fallocate -l 8G /mnt/vm.swap; mkswap /mnt/vm.swap; swapon /mnt/vm.swap'
       - name: Upgrade Talos, then run the drills
         env:
           FROM: ${{ matrix.from }}
