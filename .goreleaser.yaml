@@ -95,7 +95,7 @@ nfpms:
 # brew install vipctl/tap/vipctl
 homebrew_casks:
   - repository:
-      owner: vipctl
+      owner: &owner '{{ envOrDefault "GITHUB_REPOSITORY_OWNER" "local" }}'
       name: homebrew-tap
       token: "{{ .Env.TAP_TOKEN }}"
     # Skip the upload without a token, so that a fork without a tap can release.
@@ -152,9 +152,10 @@ signs:
     args: [run, github.com/sigstore/cosign/v3/cmd/cosign@v3.1.6, sign-blob, --yes, --bundle, "${signature}", "${artifact}"]
 
 release:
+  # The repository that the workflow runs in. The defaults let a clone without a remote check this file.
   github:
-    owner: vipctl
-    name: vipctl
+    owner: *owner
+    name: '{{ envOrDefault "GITHUB_REPOSITORY" "local/vipctl" | base }}'
   prerelease: auto
   extra_files:
     - glob: agent.yaml
@@ -168,7 +169,7 @@ release:
     sha256sum --check --ignore-missing checksums.txt
     cosign verify-blob checksums.txt --bundle checksums.txt.sigstore.json \
       --certificate-oidc-issuer https://token.actions.githubusercontent.com \
-      --certificate-identity https://github.com/vipctl/vipctl/.github/workflows/release.yaml@refs/tags/{{ .Tag }}
+      --certificate-identity https://github.com/{{ .Env.GITHUB_REPOSITORY }}/.github/workflows/release.yaml@refs/tags/{{ .Tag }}
     ```
 
 changelog:

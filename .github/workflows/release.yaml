@@ -1,6 +1,6 @@
 # Pushing a tag such as v1.2.3 publishes a release: archives, packages, images, the agent manifest, the
 # Helm chart and the Homebrew cask. The cask requires the secret TAP_TOKEN, a token with write access to
-# the repository vipctl/homebrew-tap.
+# the same owner's repository homebrew-tap.
 name: release
 on:
   push:
@@ -45,6 +45,8 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0 # the changelog needs the history since the previous tag
+      - name: Select the registry of the repository's owner
+        run: echo "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >>"$GITHUB_ENV"
       - name: Publish the images and pin the agent manifest
         env:
           GITHUB_TOKEN: ${{ github.token }}
@@ -52,7 +54,7 @@ jobs:
           go run "$(sed -n 's/^readonly goreleaser=//p' .ci/run)" build --clean
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GITHUB_TOKEN"
           image() { # NAME FLAG...
-            go run -C hack/image . -tag "ghcr.io/vipctl/$1:$tag" -version "$GITHUB_REF_NAME" -push "${@:2}" \
+            go run -C hack/image . -tag "$REGISTRY/$1:$tag" -version "$GITHUB_REF_NAME" -push "${@:2}" \
               "linux/amd64=$(realpath "dist/$1"_linux_amd64*/"$1")" "linux/arm64=$(realpath "dist/$1"_linux_arm64*/"$1")"
           }
           tags=("$GITHUB_REF_NAME")
@@ -61,7 +63,7 @@ jobs:
             image vipctl
             image vipctl-agent -bare -manifest ../../deploy/agent.yaml >agent.yaml
           done
-          go run "$(sed -n 's/.* \(.*cosign@[^,]*\),.*/\1/p' .goreleaser.yaml)" sign --yes ghcr.io/vipctl/vipctl{,-agent}:"$GITHUB_REF_NAME"
+          go run "$(sed -n 's/.* \(.*cosign@[^,]*\),.*/\1/p' .goreleaser.yaml)" sign --yes "$REGISTRY"/vipctl{,-agent}:"$GITHUB_REF_NAME"
       - name: Publish the archives, packages and cask
         env:
           GITHUB_TOKEN: ${{ github.token }}
@@ -70,8 +72,9 @@ jobs:
       - name: Publish the Helm chart
         run: |
           helm=$(sed -n 's/^readonly helm=//p' .ci/run)
+          sed -i "s|ghcr.io/[^/]*/vipctl|$REGISTRY/vipctl|" deploy/vipctl/{values,templates/agent}.yaml
           go run "$helm" package deploy/vipctl --version "${GITHUB_REF_NAME#v}" --app-version "$GITHUB_REF_NAME"
-          go run "$helm" push "vipctl-${GITHUB_REF_NAME#v}.tgz" oci://ghcr.io/vipctl/charts
+          go run "$helm" push "vipctl-${GITHUB_REF_NAME#v}.tgz" "oci://$REGISTRY/charts"
 
   stranger: # verifies that the release can be installed without credentials
     needs: release

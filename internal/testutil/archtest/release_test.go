@@ -51,6 +51,15 @@ func TestReleaseUsesThePushedTag(t *testing.T) {
 	}
 }
 
+func TestReleaseNamesNoOwner(t *testing.T) {
+	fixedOwner := regexp.MustCompile(`ghcr\.io/\w+|owner: \w+|--certificate-identity https://github\.com/\w+`)
+	for _, file := range []string{".github/workflows/release.yaml", ".goreleaser.yaml"} {
+		if found := fixedOwner.FindAllString(readFile(t, file), -1); found != nil {
+			t.Errorf("%s has %q; want the repository that the workflow runs in", file, found)
+		}
+	}
+}
+
 func TestReleaseCanSkipRealTalos(t *testing.T) {
 	const input = "skip-real-talos"
 	release := readWorkflow(t, "release.yaml")
