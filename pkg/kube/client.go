@@ -112,7 +112,8 @@ func (c *Client) Look(ctx context.Context, at netip.AddrPort) cluster.APIServer 
 // probeResult is the result of a request for /readyz.
 type probeResult struct {
 	cluster.APIServer
-	accepted *Config // the candidate whose credentials the server accepted, or nil
+	accepted *Config   // the candidate whose credentials the server accepted, or nil
+	untried  []*Config // the other candidates whose CA verifies the server
 }
 
 // probeWithServerName is like Look, but sends a server name. A proxy can route by that name, and a server can
@@ -122,23 +123,33 @@ func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, nam
 	defer cancel()
 	started := time.Now()
 	var server probeResult
-	if err := c.probe(ctx, at, name, &server); err != nil {
+	if err := c.config().probe(ctx, at, name, &server); err != nil {
 		why := classifyError(ctx, at, started, err)
 		server.Reason, server.Error = why.Reason, why.Detail
+	}
+	if server.Status != http.StatusUnauthorized {
+		return server
+	}
+	for _, candidate := range server.untried {
+		var retry probeResult
+		if err := candidate.probe(ctx, at, name, &retry); err == nil && retry.accepted != nil {
+			return retry
+		}
 	}
 	return server
 }
 
 // probe fills in the certificate and /readyz status of a server. It dials the connection itself, because an
 // http.Transport would keep connecting after the timeout.
-func (c *Client) probe(ctx context.Context, at netip.AddrPort, name string, server *probeResult) error {
+func (c *Config) probe(ctx context.Context, at netip.AddrPort, name string, server *probeResult) error {
 	var credentials *Config
 	config := &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // the certificate is inspected, not trusted
 		MinVersion:         tls.VersionTLS12,
 		ServerName:         name, // SNI is omitted for an IP address
 		VerifyConnection: func(state tls.ConnectionState) error {
-			credentials = c.credentialsFor(state)
+			matching := c.credentialsFor(state)
+			credentials, server.untried = matching[0], matching[1:]
 			return nil
 		},
 		GetClientCertificate: func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {

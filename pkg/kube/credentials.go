@@ -32,18 +32,22 @@ func (c *Client) adopt(candidate *Config, n *cluster.Node) {
 	}
 }
 
-// credentialsFor returns the context whose credentials a server may receive, or an anonymous Config.
-func (c *Client) credentialsFor(server tls.ConnectionState) *Config {
-	cfg := c.config()
-	for _, candidate := range cfg.candidates {
+// credentialsFor returns the contexts whose credentials a server may receive, in order of preference. If there is no
+// such context, the result is one anonymous Config.
+func (c *Config) credentialsFor(server tls.ConnectionState) []*Config {
+	var matching []*Config
+	for _, candidate := range c.candidates {
 		if candidate.verifyServer(server) == nil {
-			return candidate
+			matching = append(matching, candidate)
 		}
 	}
-	if cfg.requiresVerifiedServer() && cfg.verifyServer(server) != nil {
-		return &Config{}
+	if len(matching) > 0 {
+		return matching
 	}
-	return cfg
+	if c.requiresVerifiedServer() && c.verifyServer(server) != nil {
+		return []*Config{{}}
+	}
+	return []*Config{c}
 }
 
 // HasCredentials reports whether probes authenticate, with a client certificate or a token.

@@ -18,8 +18,9 @@ import (
 )
 
 // LoadDefault reads ~/.kube/config, which can have contexts for any number of clusters. A Client starts anonymous,
-// and adopts the first context whose CA verifies the kube-apiserver of a control plane node. Client certificates are
-// tried before tokens, whose expiry is unknown. Among each kind, the current context is first.
+// and adopts the first context whose CA verifies the kube-apiserver of a control plane node and whose credentials that
+// server accepts. Client certificates are tried before tokens, whose expiry is unknown. Among each kind, the
+// current context is first.
 //
 // The user did not ask vipctl to read the file, so an unusable file or context is ignored.
 func LoadDefault() *Config {

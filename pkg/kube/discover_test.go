@@ -13,6 +13,8 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -92,18 +94,21 @@ func writeDefaultKubeconfig(t *testing.T, contexts map[string]testContext) (path
 	return path
 }
 
-// probeNode probes a server as a node's kube-apiserver. It returns the client, and the token or the name in the client
-// certificate that the server received. The server rejects the token "revoked".
+// probeNode probes a server as a node's kube-apiserver. It returns the client, and the tokens or the names in the
+// client certificates that the server received. The server rejects the token or name "revoked".
 func probeNode(t *testing.T, cfg *Config, serving *tls.Certificate, node cluster.Node) (c *Client, received string) {
 	t.Helper()
-	credentials := make(chan string, 1)
+	var mu sync.Mutex
+	var credentials []string
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		credential := r.Header.Get("Authorization")
 		for _, cert := range r.TLS.PeerCertificates {
 			credential += cert.Subject.CommonName
 		}
-		credentials <- credential
-		if credential == "" || credential == "Bearer revoked" {
+		mu.Lock()
+		defer mu.Unlock()
+		credentials = append(credentials, credential)
+		if credential == "" || strings.HasSuffix(credential, "revoked") {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
 	}))
@@ -118,7 +123,9 @@ func probeNode(t *testing.T, cfg *Config, serving *tls.Certificate, node cluster
 	if probe := snap.Nodes[0].APIServer.Value; !probe.Answered {
 		t.Fatalf("probe = %+v; want a response", probe)
 	}
-	return c, <-credentials
+	mu.Lock()
+	defer mu.Unlock()
+	return c, strings.Join(credentials, ", ")
 }
 
 func TestDefaultKubeconfig(t *testing.T) {
@@ -187,6 +194,22 @@ func TestDefaultKubeconfig(t *testing.T) {
 			name:         "the token is rejected",
 			contexts:     map[string]testContext{"current": token(ours, "revoked")},
 			wantReceived: "Bearer revoked",
+		},
+		{
+			name: "rejected contexts are skipped",
+			contexts: map[string]testContext{
+				"current": {ca: ours, user: certificateUser(t, ours, "revoked", time.Time{})},
+				"d":       token(ours, "revoked"),
+				"e":       token(theirs, "theirs"),
+				"f":       token(ours, "valid"),
+				"g":       token(ours, "spare"),
+			},
+			wantReceived: "revoked, Bearer revoked, Bearer valid", wantAdopted: true,
+		},
+		{
+			name:         "every context is rejected",
+			contexts:     map[string]testContext{"current": token(ours, "revoked"), "other": token(ours, "also-revoked")},
+			wantReceived: "Bearer revoked, Bearer also-revoked",
 		},
 		{
 			name:         "the address may belong to another cluster's node",
