@@ -84,7 +84,7 @@ func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 	_ = r.enterPhase(NotRecovered, "")
 }
 
-// RebootLimit is how long a planned reboot may take before its symptoms are diagnosed.
+// RebootLimit is how long a planned reboot may take before its symptoms are diagnosed: 5 minutes.
 const RebootLimit = bootTimeout
 
 // StageError is an error of World.Whole that is expected while the cluster recovers from a planned fault.
