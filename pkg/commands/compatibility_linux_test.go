@@ -53,7 +53,7 @@ func TestPromise(t *testing.T) {
 		return
 	}
 	if *record != "" {
-		save(t, releases+*record+"/surface.txt", currentSurface(t, false).String())
+		recordSurface(t, releases+*record+"/surface.txt")
 	}
 	now, reported := currentSurface(t, true), []string{}
 	for _, file := range globReleases(t, "surface.txt") {
@@ -81,6 +81,27 @@ func TestPromise(t *testing.T) {
 			t.Errorf("%s %s; scripts have relied on it since %s: %s", name, change, strings.Split(file, "/")[2], advice)
 		}
 	}
+}
+
+// recordSurface saves the elements of this version's interface that no other release has recorded.
+func recordSurface(t *testing.T, path string) {
+	t.Helper()
+	added := currentSurface(t, false)
+	for _, file := range globReleases(t, "surface.txt") {
+		if file == path {
+			continue
+		}
+		data, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(data)) {
+			if name, was, _ := strings.Cut(strings.TrimSpace(line), " = "); added[name] == was {
+				delete(added, name)
+			}
+		}
+	}
+	save(t, path, added.String())
 }
 
 // TestPromiseOfAnswers evaluates the snapshots of each release and compares the results with those of that
@@ -120,6 +141,9 @@ func findRegression(was, is any, field string) string {
 	case map[string]any:
 		now, _ := is.(map[string]any)
 		for _, key := range slices.Sorted(maps.Keys(was)) {
+			if key == "logLines" {
+				continue // the selection of quoted lines changes with the noise filter
+			}
 			if _, exists := now[key]; !exists {
 				return field + " has no " + key
 			}

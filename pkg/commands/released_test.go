@@ -16,12 +16,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// releases holds the files that each release wrote in a three-node lab: the snapshots of each command, and
-// three runs. The first run passed, the second was interrupted, and the third was killed after it had cut
-// power to cp-3.
+// releases holds the files that each release wrote in a three-node lab. Up to 9004fa46, these are the snapshots
+// of each command, and three runs. The first run passed, the second was interrupted, and the third was killed
+// after it had cut power to cp-3.
 //
 // Since 816656b, there are also the records of a monitor that was killed once and restarted. Since c835e09,
 // there is a roll that was killed while cp-2 rebooted. The monitor of 9004fa46 had fast failover enabled.
+//
+// Later releases have one snapshot each, and the files whose format they extended:
+//   - a11431b8: a VIP move by an agent in the monitor records
+//   - ecbb7a51: log events in the snapshot
+//   - 1ee4703b: log digests in the snapshot, and an idle watch in a run
+//   - d4a542c1: versions and overrides in a roll, which was killed after cp-1
 const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.
@@ -56,6 +62,36 @@ func TestReleasedSnapshots(t *testing.T) {
 					t.Errorf("exit code %d\n%s\n%s\nwant %d and %q", code, out, errs, tt.code, tt.want)
 				}
 			})
+		}
+	}
+}
+
+// TestReleasedLogs checks that the log events and log digests in a release's snapshot reach the timeline.
+func TestReleasedLogs(t *testing.T) {
+	for snapshot, entries := range map[string][]string{
+		"ecbb7a51/snapshots/doctor.json":       {"leader cp-1", "peer cp-1 (for 7s)"},
+		"1ee4703b/snapshots/doctor-since.json": {"Error running Containerd(kubelet)"},
+	} {
+		out, errs, _ := vipctl(t, "doctor --since 1h --from "+releases+snapshot)
+		_, timeline, _ := strings.Cut(out, "Timeline")
+		for _, want := range entries {
+			if !strings.Contains(timeline, want) {
+				t.Errorf("%s:\n%s\n%s\nwant %q in the timeline", snapshot, out, errs, want)
+			}
+		}
+	}
+}
+
+func TestReleasedIdleWatch(t *testing.T) {
+	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+	xdg.StateHome = t.TempDir()
+	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+"1ee4703b/runs")); err != nil {
+		t.Fatal(err)
+	}
+	for command, want := range map[string]string{"show": "at least 8.2s", "analyze": "match the report"} {
+		out, errs, code := vipctl(t, "runs "+command+" 01MAYK4YD7CGRBZERDWCS2VT9R")
+		if code != 0 || !strings.Contains(out+errs, want) {
+			t.Errorf("vipctl runs %s = %d\n%s\n%s\nwant 0 and %q", command, code, out, errs, want)
 		}
 	}
 }
@@ -128,7 +164,8 @@ func TestReleasedMonitor(t *testing.T) {
 	type outage struct {
 		OldOwner, NewOwner, Cause string
 		Seconds                   float64
-		RevokedAfterSeconds       *float64 // set if fast failover moved the VIP
+		RevokedAfterSeconds       *float64 // set if the monitor moved the VIP
+		MovedByAgentAfterSeconds  *float64
 	}
 	type summary struct {
 		AvailabilityPercent, WatchedSeconds float64
@@ -169,6 +206,12 @@ func TestReleasedMonitor(t *testing.T) {
 				{OldOwner: "cp-1", NewOwner: "cp-2", Cause: "rebooted", Seconds: 0.022},
 			}},
 		},
+		{
+			release: "a11431b8",
+			want: summary{AvailabilityPercent: 99.0, WatchedSeconds: 34.613, Outages: []outage{
+				{OldOwner: "cp-2", NewOwner: "cp-1", Cause: "silent", Seconds: 0.362, MovedByAgentAfterSeconds: new(0.362)},
+			}},
+		},
 	} {
 		out, errs, code := vipctl(t, "monitor report -o json --since 36500d --state "+releases+tt.release+"/monitor")
 		if code != 0 || strings.Contains(errs, "error") {
@@ -182,6 +225,7 @@ func TestReleasedMonitor(t *testing.T) {
 		got := summary{AvailabilityPercent: round(*v.Availability*100, 1), WatchedSeconds: round(v.WatchedSeconds, 3)}
 		for _, o := range v.Outages {
 			entry := outage{OldOwner: o.OldOwner, NewOwner: o.NewOwner, Cause: string(o.Cause), Seconds: round(*o.Seconds, 3)}
+			entry.MovedByAgentAfterSeconds = o.MovedByAgentAfterSeconds
 			if o.RevokedAfterSeconds != nil {
 				entry.RevokedAfterSeconds = new(round(*o.RevokedAfterSeconds, 3))
 			}

@@ -1,10 +1,12 @@
 package drillcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -103,15 +105,31 @@ func TestAcceptedBlockers(t *testing.T) {
 // TestReleasedRoll resumes a roll recorded by each earlier release.
 func TestReleasedRoll(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
-	for release, id := range map[string]string{
-		"c835e09": "7DhBFuRijSMmpj5X6YHaqdQ3GyjgNqwX0f84lsQ2Qjw=", "9004fa46": "3gGXERa9mVJ2kra6cPgxl1KZ3P1GHraYd0aE9byXaMs=",
+	for release, tt := range map[string]struct {
+		clusterID, current string
+		versions           []runstate.NodeVersions
+		overrides          runstate.Overrides
+	}{
+		"c835e09":  {clusterID: "7DhBFuRijSMmpj5X6YHaqdQ3GyjgNqwX0f84lsQ2Qjw=", current: "cp-2"},
+		"9004fa46": {clusterID: "3gGXERa9mVJ2kra6cPgxl1KZ3P1GHraYd0aE9byXaMs=", current: "cp-2"},
+		"d4a542c1": {
+			clusterID: "smmQThCHiLEsHQ8rIuwIdUTDVVLblQcg5x1qozcyJDU=",
+			versions:  []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.2"}},
+			overrides: runstate.Overrides{
+				IDs: []string{"apiserver-ready", "successor"},
+				Scope: checks.Scope{
+					{ID: "apiserver-ready", Node: "cp-1", Certain: true},
+					{ID: "successor", Node: "cp-1", Certain: true},
+				},
+			},
+		},
 	} {
 		xdg.StateHome = t.TempDir()
 		if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS("../testdata/releases/"+release+"/roll")); err != nil {
 			t.Fatal(err)
 		}
 		h, clusterInfo := newHarness(t), clusterres.NewInfo()
-		clusterInfo.TypedSpec().ClusterID = id
+		clusterInfo.TypedSpec().ClusterID = tt.clusterID
 		for _, n := range h.SetUpCluster() {
 			n.PutResources(clusterInfo)
 		}
@@ -124,8 +142,14 @@ func TestReleasedRoll(t *testing.T) {
 		if !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(o.Left, []string{"cp-2", "cp-3"}) {
 			t.Errorf("%s: done %v, left %v; want cp-1 done, and cp-2 and cp-3 left", release, o.Done, o.Left)
 		}
-		if o.Current == nil || o.Current.Name != "cp-2" {
-			t.Errorf("%s: Current = %+v; want cp-2", release, o.Current)
+		if current := cmp.Or(o.Current, &cluster.Node{}).Name; current != tt.current {
+			t.Errorf("%s: Current = %q; want %q", release, current, tt.current)
+		}
+		if !slices.Equal(o.Versions, tt.versions) {
+			t.Errorf("%s: Versions = %+v; want %+v", release, o.Versions, tt.versions)
+		}
+		if !reflect.DeepEqual(o.Progress.Overrides, tt.overrides) {
+			t.Errorf("%s: Overrides = %+v; want %+v", release, o.Progress.Overrides, tt.overrides)
 		}
 	}
 }
