@@ -594,6 +594,8 @@ type Certificate struct {
 type APIServerPod struct {
 	Phase string `json:"phase"`
 	Ready bool   `json:"ready"`
+	// Message is the kubelet's reason for rejecting or evicting the pod, or "".
+	Message string `json:"message,omitempty"`
 	// Restarts is the container's restart count, or 0 if unknown.
 	Restarts int `json:"restarts,omitempty"`
 	// StartedAt is when the container last started, by the node's clock. It is zero if unknown.

@@ -512,7 +512,7 @@ func readLinks(ctx context.Context, c *connection) ([]cluster.Link, error) {
 // convertPodStatus converts the Kubernetes PodStatus of a control plane pod.
 func convertPodStatus(podStatus map[string]any) (pod cluster.APIServerPod) {
 	var status struct {
-		Phase             string
+		Phase, Message    string
 		Conditions        []struct{ Type, Status string }
 		ContainerStatuses []struct {
 			RestartCount int
@@ -527,7 +527,7 @@ func convertPodStatus(podStatus map[string]any) (pod cluster.APIServerPod) {
 		}
 	}
 	_ = convertViaJSON(podStatus, &status) // fields of an unexpected type stay zero
-	pod.Phase = status.Phase
+	pod.Phase, pod.Message = status.Phase, status.Message
 	for _, c := range status.Conditions {
 		if c.Type == "Ready" && c.Status == "True" {
 			pod.Ready = true

@@ -831,3 +831,10 @@ func TestServiceExitTimes(t *testing.T) {
 		t.Errorf("etcd exited at %v and has been running since %v; want %v and %v", got.EndedAt, got.Since, want, at(11))
 	}
 }
+
+func TestPodStatusKeepsRejection(t *testing.T) {
+	want := cluster.APIServerPod{Phase: "Failed", Message: "Pod was rejected"}
+	if got := convertPodStatus(map[string]any{"phase": want.Phase, "message": want.Message}); got != want {
+		t.Errorf("pod = %+v; want %+v", got, want)
+	}
+}

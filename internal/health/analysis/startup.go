@@ -9,7 +9,7 @@ import (
 )
 
 // DescribeRecentStart returns a sentence about the last start or change that the pods of a node may still be
-// completing. It returns "" if there is none within StartingLimit, or if a component is crash-looping.
+// completing. It returns "" if there is none within StartingLimit, or if a component has failed.
 func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 	if len(n.Digests) == 0 { // only the logs distinguish a normal start from one that fails
 		return ""
@@ -29,7 +29,8 @@ func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 		consider("the kube-apiserver started", n.StaticPod.Value.StartedAt)
 	}
 	for _, pod := range n.StaticPods.Value {
-		if pod.Status.Ended.Reason == "OOMKilled" && pod.Status.Ended.At.After(pod.ChangedAt) && !pod.Status.Ready {
+		wasKilled := pod.Status.Ended.Reason == "OOMKilled" && pod.Status.Ended.At.After(pod.ChangedAt)
+		if !pod.Status.Ready && (wasKilled || pod.Status.Message != "") {
 			return ""
 		}
 		consider("the configuration of the "+pod.Name+" changed", pod.ChangedAt)

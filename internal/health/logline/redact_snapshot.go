@@ -42,6 +42,8 @@ func RedactNode(n cluster.Node) cluster.Node {
 	n.EtcdLater.Value.Errors = mapStrings(n.EtcdLater.Value.Errors, Redact)
 	n.Services.Value = editCopy(n.Services.Value, func(s *cluster.Service) { s.Why = Redact(s.Why) })
 	n.Volumes.Value = editCopy(n.Volumes.Value, func(v *cluster.Volume) { v.Error = redactDetail(v.Error) })
+	n.StaticPod.Value.Message = redactDetail(n.StaticPod.Value.Message)
+	n.StaticPods.Value = editCopy(n.StaticPods.Value, func(p *cluster.StaticPod) { p.Status.Message = redactDetail(p.Status.Message) })
 	n.Logs = editCopy(n.Logs, func(l *cluster.LogLine) { l.Line = redactLine(l.Line) })
 	n.Past.Value = editCopy(n.Past.Value, func(e *cluster.Event) { e.Of, e.Why = redactLine(e.Of), redactLine(e.Why) })
 	n.Members.Value = editCopy(n.Members.Value, func(m *cluster.Member) {

@@ -111,14 +111,16 @@ func TestKubeletFailuresAreNotRestarts(t *testing.T) {
 	expectOutput(t, "missing image", snap.Healthy(3, withService(2, pulling), oldError), "pulling the kubelet image", "Failed to sync")
 }
 
-func TestOOMKillIsNotNormalStart(t *testing.T) {
-	killed := snap.EditNode(2, func(n *cluster.Node) {
-		end := cluster.ContainerEnd{Reason: "OOMKilled", ExitCode: 137, At: snap.TestTime}
-		n.Stage = cluster.Got(cluster.Stage{Stage: "running", Unmet: []string{"staticPods: kube-system/kube-scheduler-cp-2 not ready"}})
-		n.StaticPods = cluster.Got([]cluster.StaticPod{{
-			Name: "kube-scheduler", ChangedAt: snap.TestTime.Add(-time.Minute),
-			Status: cluster.APIServerPod{Phase: "Running", Restarts: 3, Ended: end},
-		}})
-	})
-	expectOutput(t, "scheduler", snap.Healthy(3, killed, snap.AddLogGroups(2, "kube-scheduler")), "fail.*OOMKilled.*raise the limit", "do Wait")
+func TestFailedPodIsNotNormalStart(t *testing.T) {
+	oomKill := cluster.ContainerEnd{Reason: "OOMKilled", ExitCode: 137, At: snap.TestTime}
+	for want, status := range map[string]cluster.APIServerPod{
+		"fail.*raise the limit":                {Phase: "Running", Restarts: 1, Ended: oomKill},
+		"fail.*insufficient cpu.*logs kubelet": {Phase: "Failed", Message: "Pod was rejected: insufficient cpu"},
+	} {
+		failed := snap.EditNode(2, func(n *cluster.Node) {
+			n.Stage = cluster.Got(cluster.Stage{Stage: "running", Unmet: []string{"staticPods: kube-system/kube-scheduler-cp-2 not ready"}})
+			n.StaticPods = cluster.Got([]cluster.StaticPod{{Name: "kube-scheduler", ChangedAt: snap.TestTime.Add(-time.Minute), Status: status}})
+		})
+		expectOutput(t, status.Phase, snap.Healthy(3, failed, snap.AddLogGroups(2, "kube-scheduler")), want, "do Wait")
+	}
 }

@@ -140,6 +140,7 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 	const statusUnauthorized = 401
 	probe, pod := n.APIServer.Value, n.StaticPod.Value
 	s := found.Add(&serverFailed, n.Name).With("condition", "responding").With("probe", describeProbe(n)).With("pod", d.Nodes.DescribePod(n, pod))
+	s.Error = pod.Message
 	if d.Nodes.APIServers.State(n) == analysis.ServerNotReady {
 		s.With("condition", "ready")
 	}

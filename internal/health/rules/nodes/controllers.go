@@ -25,13 +25,22 @@ func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 				s.Impact = "Kubernetes cannot schedule or replace pods."
 			}
 			for _, pod := range n.StaticPods.Value {
-				if pod.Name == name && !pod.Status.Ready && (pod.Status.Phase == "Pending" || d.Nodes.HasPodCrashedRecently(n, pod.Status)) {
-					s.With("status", d.Nodes.DescribePod(n, pod.Status)).Evidence = "Status on {node}: {status}"
-				}
-				if pod.Name == name && pod.Status.Ended.Reason == "OOMKilled" {
-					s.AddFix("If the machine configuration limits the pod's memory, raise the limit. Otherwise, add memory to the node.")
+				if pod.Name == name && !pod.Status.Ready {
+					addPodStatus(d, s, pod.Status)
 				}
 			}
 		}
+	}
+}
+
+func addPodStatus(d *diagnosis.Diagnosis, s *diagnosis.Symptom, pod cluster.APIServerPod) {
+	if pod.Phase == "Pending" || d.Nodes.HasPodCrashedRecently(s.FirstNode(), pod) {
+		s.With("status", d.Nodes.DescribePod(s.FirstNode(), pod)).Evidence = "Status on {node}: {status}"
+	}
+	if pod.Message != "" { // the pod has no container
+		s.Error, s.Logs = pod.Message, evidence.Kubelet
+	}
+	if pod.Ended.Reason == "OOMKilled" {
+		s.AddFix("The container was OOM-killed. If the machine configuration limits its memory, raise the limit. Otherwise, add memory to the node.")
 	}
 }
