@@ -135,3 +135,44 @@ func TestFastMoveRequiresRefusalsOfThisOwner(t *testing.T) {
 		}
 	}
 }
+
+func TestSecondMoveRequiresAStableStandby(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(standby *Node)
+		want   bool
+	}{
+		"ready for the stable period": {change: func(n *Node) { n.Ready.LastFailure = now - stablePeriod }, want: true},
+		"failed more recently":        {change: func(n *Node) { n.Ready.LastFailure = now - stablePeriod + 1 }},
+		"never probed":                {change: func(n *Node) { n.Ready = ProbeHistory{} }},
+		"unreachable":                 {change: func(n *Node) { n.TCP = failing }},
+		"not a known node":            {change: func(n *Node) { n.Name = "other" }},
+	} {
+		s, moves := newHealthyObservation(), moveHistory{}
+		s.Queue = newQueue("cp-1/a1 cp-2/b1")
+		moves.record(now - time.Minute)
+		tt.change(&s.Nodes[1])
+		if got := moves.allowsMove(s, true); got != tt.want {
+			t.Errorf("%s: allowsMove = %t; want %t", name, got, tt.want)
+		}
+	}
+}
+
+func TestOnlyMovesFromAFailingOwnerCount(t *testing.T) {
+	for name, tt := range map[string]struct {
+		before, after, listening ProbeHistory
+		want                     int
+	}{
+		"unready until the move":   {before: failing, after: succeeding, want: 1},
+		"unready since the move":   {before: succeeding, after: failing, want: 1},
+		"refused a second earlier": {before: succeeding, after: succeeding, listening: ProbeHistory{LastFailure: now - time.Second}},
+	} {
+		s, ctl := newHealthyObservation(), Controller{}
+		s.Nodes[0].Ready = tt.before
+		ctl.Decide(s)
+		s.Nodes[0].Ready, s.Listening, s.Queue = tt.after, tt.listening, newQueue("cp-2/b1 cp-3/c1")
+		ctl.Decide(s)
+		if got := len(ctl.historyOf("cp-1").moves.times); got != tt.want {
+			t.Errorf("%s: %d moves count; want %d", name, got, tt.want)
+		}
+	}
+}
