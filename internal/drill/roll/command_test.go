@@ -22,6 +22,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -215,6 +216,35 @@ func await(t *testing.T, ok func() error) {
 		case <-ctx.Done():
 			t.Fatal(errors.Join(ctx.Err(), err))
 		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+func TestCommandThatCannotStartIsRejected(t *testing.T) {
+	cfg, err := talos.Load(talos.Options{Talosconfig: talostest.New(t).WriteTalosconfig(time.Hour, "192.0.2.1")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	lock, err := hostlock.Acquire("test", t.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Release()
+	for name, tt := range map[string]struct{ program, unwritable string }{
+		"program is missing":        {program: "./missing"},
+		"log is unwritable":         {program: "true", unwritable: runstate.CommandLogPath("", "cp-1")},
+		"talosconfig is unwritable": {program: "true", unwritable: runstate.CommandTalosconfigPath("")},
+	} {
+		dir := t.TempDir()
+		if err := os.MkdirAll(filepath.Join(dir, tt.unwritable, "obstacle"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		command := Command{Args: []string{tt.program}, RunDirectory: dir, Talosconfig: cfg, Lock: lock, Kubeconfig: "config"}
+		if _, err := command.Start(t.Context(), cluster.Node{Name: "cp-1"}); !errors.As(err, new(*chaos.RejectedError)) {
+			t.Errorf("%s: Start = %v; want a RejectedError", name, err)
+		}
+		if _, err := os.ReadFile(runstate.CommandTalosconfigPath(dir)); err == nil {
+			t.Errorf("%s: the talosconfig still exists", name)
 		}
 	}
 }

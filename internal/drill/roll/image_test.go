@@ -3,6 +3,10 @@ package roll
 import (
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/health/safety"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 func TestRequestedVersion(t *testing.T) {
@@ -28,6 +32,45 @@ func TestRequestedVersion(t *testing.T) {
 	} {
 		if got := requestedImage(tt.command).version; got != tt.want {
 			t.Errorf("%s: requestedVersion = %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestNoReinstallWarningWithoutAnInstalledImage(t *testing.T) {
+	simulate(t, "no attempt", func(t *testing.T, c *simulation) {
+		if c.newRoll(upgrade).MayReinstall() {
+			t.Error("MayReinstall = true")
+		}
+	})
+	simulate(t, "node was removed", func(t *testing.T, c *simulation) {
+		if c.stepAfter(upgrade, nil, unlisted(2)).MayReinstall() {
+			t.Error("MayReinstall = true")
+		}
+	})
+	simulate(t, "schematic has only become readable", func(t *testing.T, c *simulation) {
+		s := c.stepAfter(upgrade, nil, newBoot(2))
+		s.node.Schematic = snap.Missing[string](cluster.Silent)
+		if s.MayReinstall() {
+			t.Error("MayReinstall = true")
+		}
+	})
+}
+
+func TestUpgradeOfAnUnknownNodeIsBlocked(t *testing.T) {
+	simulate(t, "node has left since the plan", func(t *testing.T, c *simulation) {
+		got := c.stepAfter(upgrade+":v1.14.1", nil, nil).blockers("cp-9")
+		if len(got) != 1 || got[0].ID != safety.BlockerTarget {
+			t.Errorf("blockers = %+v; want %s", got, safety.BlockerTarget)
+		}
+	})
+}
+
+func TestRunsOnlyTalosctl(t *testing.T) {
+	for command, want := range map[string]bool{"": false, "/bin/talosctl upgrade": true, "sh -c talosctl": false} {
+		var r Roll
+		r.Command = strings.Fields(command)
+		if got := r.RunsOnlyTalosctl(); got != want {
+			t.Errorf("%q: RunsOnlyTalosctl = %t; want %t", command, got, want)
 		}
 	}
 }

@@ -1,0 +1,194 @@
+package roll
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// stateWith returns the current state of the cluster with the changes that are not nil.
+func (c *simulation) stateWith(changes ...snap.Change) *state {
+	s := c.snapshot()
+	together(changes...)(s)
+	return newState(chaos.State{Snapshot: s})
+}
+
+// stepAfter returns a step for cp-2 whose command has just exited. existing applies before and after the command, and
+// change only afterwards. Both may be nil.
+func (c *simulation) stepAfter(command string, existing, change snap.Change) *step {
+	s := c.newRoll(command).newStep("cp-2", 1)
+	s.latest = c.stateWith(existing)
+	s.before, s.node = s.latest, s.latest.Snapshot.Node("cp-2")
+	s.known = s.knownProblems(s.node)
+	s.Attempt = &runstate.Attempt{Node: s.node, Problems: s.known}
+	s.latest, s.exitedAt = c.stateWith(existing, change), time.Now()
+	return s
+}
+
+func together(changes ...snap.Change) snap.Change {
+	return func(s *cluster.Snapshot) {
+		for _, change := range changes {
+			if change != nil {
+				change(s)
+			}
+		}
+	}
+}
+
+func newBoot(i int) snap.Change {
+	return snap.EditNode(i, func(n *cluster.Node) { n.BootID = cluster.Got("second") })
+}
+
+func shuttingDown(i int) snap.Change { return snap.SetStage(i, cluster.Stage{Stage: "rebooting"}) }
+
+func unlisted(i int) snap.Change {
+	return func(s *cluster.Snapshot) { s.Nodes = slices.Delete(s.Nodes, i-1, i) }
+}
+
+func TestFirstUnmetCondition(t *testing.T) {
+	portFiltered := snap.SetNodeResponse(2, cluster.APIServer{Reason: cluster.NoConnection, Error: "timed out"})
+	podUnready := snap.SetAPIServerPodPhase(2, "Running")
+	versionUnknown := snap.EditNode(2, func(n *cluster.Node) { n.Version = snap.Missing[cluster.Version](cluster.Silent) })
+	podsUnknown := snap.EditNode(2, func(n *cluster.Node) { n.StaticPods = snap.Missing[[]cluster.StaticPod](cluster.Unauthorized) })
+	podsUnreported := snap.ForEachNode(func(i int) snap.Change { return snap.APIServerPodUnknown(i, cluster.Absent) })
+	podReplaced := editPod(2, apiServerPod, func(p *cluster.StaticPod) { p.ChangedAt, p.Status.StartedAt = snap.TestTime, snap.TestTime })
+	for name, tt := range map[string]struct {
+		command          string
+		existing, change snap.Change
+		isRunning        bool
+		wantStage        string // part of the stage, or "" if all conditions are met
+		wantLimit        time.Duration
+	}{
+		"node is not listed": {
+			command: reboot, change: unlisted(2),
+			wantStage: "rebooting",
+		},
+		"node is off after a patch": {
+			command: patch, change: snap.PoweredOff(2),
+			wantStage: "unreachable",
+		},
+		"etcd restarts after a patch": {
+			command: patch, change: snap.EtcdStopped(2),
+			wantStage: "etcd is starting",
+		},
+		"etcd stops before the reboot": {
+			command: reboot, change: snap.EtcdStopped(2),
+			wantStage: awaitingChecks,
+		},
+		"another node fails": {
+			command: patch, change: snap.EtcdStopped(3),
+			wantStage: awaitingChecks,
+		},
+		"crash loop after a patch": {
+			command: patch, change: kubeletCrashLooping(2),
+			wantStage: "crash-looping", wantLimit: restartLimit,
+		},
+		"crash loop after a reboot": {
+			command: reboot, change: together(newBoot(2), kubeletCrashLooping(2)),
+			wantStage: "crash-looping", wantLimit: chaos.RebootLimit,
+		},
+		"crash loop that the command may still repair": {
+			command: patch, change: kubeletCrashLooping(2), isRunning: true,
+			wantStage: "kubelet is starting",
+		},
+		"version is unknown": {
+			command: reboot, change: together(newBoot(2), versionUnknown),
+			wantStage: awaitingChecks,
+		},
+		"port is filtered": {
+			command: patch, existing: portFiltered,
+		},
+		"port is filtered, and the pod is unready": {
+			command: patch, existing: together(portFiltered, podUnready),
+			wantStage: "kube-apiserver", wantLimit: restartLimit,
+		},
+		"port is filtered, and etcd is still down": {
+			command: patch, existing: together(portFiltered, snap.EtcdStopped(2)),
+			wantStage: "etcd", wantLimit: restartLimit,
+		},
+		"port is still closed": {
+			command: patch, existing: portClosed(2),
+			wantStage: "kube-apiserver", wantLimit: restartLimit,
+		},
+		"pods are unknown after a reboot": {
+			command: reboot, existing: podsUnknown, change: newBoot(2),
+		},
+		"no node reports its pods": {
+			command: patch, existing: podsUnreported,
+			wantStage: "static pods",
+		},
+		"new pod may be from an earlier change": {
+			command: patch, change: podReplaced,
+			wantStage: "static pods",
+		},
+		"known problem of a renamed node": {
+			command: patch, existing: snap.SetCampaigningLinks(2), change: snap.EditNode(2, func(n *cluster.Node) { n.Name = "renamed" }),
+		},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			s := c.stepAfter(tt.command, tt.existing, tt.change)
+			if tt.isRunning {
+				s.exited = make(chan error)
+			}
+			got := s.evaluate()
+			if (got == nil) != (tt.wantStage == "") {
+				t.Fatalf("unmet condition = %+v; want the stage %q", got, tt.wantStage)
+			}
+			if got != nil && (!strings.Contains(got.stage, tt.wantStage) || got.limit != tt.wantLimit) {
+				t.Errorf("unmet condition = %+v; want the stage %q and the limit %s", got, tt.wantStage, tt.wantLimit)
+			}
+		})
+	}
+}
+
+func TestOnlyNewFailuresOfOtherNodesAreHazards(t *testing.T) {
+	for name, tt := range map[string]struct {
+		existing, change snap.Change
+		want             bool
+	}{
+		"kube-apiserver fails":            {change: portClosed(3), want: true},
+		"node shuts down":                 {change: shuttingDown(3), want: true},
+		"etcd is partitioned":             {change: snap.Partitioned(1, 3), want: true},
+		"target fails":                    {change: snap.EtcdStopped(2)},
+		"target is not listed":            {change: unlisted(2)},
+		"target is off":                   {change: together(snap.PoweredOff(2), portClosed(3))},
+		"target is shutting down":         {change: together(shuttingDown(2), portClosed(3))},
+		"target has rebooted":             {change: together(newBoot(2), portClosed(3))},
+		"target joins a known failure":    {existing: portClosed(3), change: portClosed(2)},
+		"failed node loses its scheduler": {existing: snap.EtcdStopped(3), change: podCrashLooping(3, schedulerPod)},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			if err := c.stepAfter(reboot, tt.existing, tt.change).findHazard(); (err != nil) != tt.want {
+				t.Errorf("hazard = %v; want one: %t", err, tt.want)
+			}
+		})
+	}
+	simulate(t, "a patch has hazards only while it runs", func(t *testing.T, c *simulation) {
+		s := c.stepAfter(patch, nil, portClosed(3))
+		if err := s.findHazard(); err != nil {
+			t.Errorf("hazard after the command = %v; want none", err)
+		}
+		s.exited = make(chan error)
+		if s.findHazard() == nil {
+			t.Error("no hazard while the command runs")
+		}
+	})
+}
+
+func TestCommandKeepsRunningOnceTheTargetIsGoingDown(t *testing.T) {
+	simulate(t, "another node reboots", func(t *testing.T, c *simulation) {
+		s := c.stepAfter(reboot, nil, together(shuttingDown(2), newBoot(3)))
+		s.exited, s.terminate = make(chan error), func() { t.Error("the command was terminated") }
+		s.watchOtherNodes()
+		s.watchOtherNodes()
+		if s.failure == nil {
+			t.Error("the step has not failed")
+		}
+	})
+}

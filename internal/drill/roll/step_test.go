@@ -1,0 +1,206 @@
+package roll
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/outage"
+)
+
+var errInjected = errors.New("injected failure")
+
+func TestRollStopsWhenItsEnvironmentFails(t *testing.T) {
+	failSave := func(nth int) func(*Env) {
+		return func(env *Env) {
+			env.Save = func(runstate.Progress) error {
+				if nth--; nth == 0 {
+					return errInjected
+				}
+				return nil
+			}
+		}
+	}
+	failJournal := func(kind chaos.Kind) func(*Env) {
+		return func(env *Env) {
+			env.Journal = func(e chaos.Event) error {
+				if e.Kind == kind {
+					return errInjected
+				}
+				return nil
+			}
+		}
+	}
+	failStart := func(err error) func(*Env) {
+		return func(env *Env) {
+			env.StartCommand = func(context.Context, cluster.Node) (<-chan error, error) { return nil, err }
+		}
+	}
+	failStandBy := func(env *Env) {
+		env.StandBy = func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) { return nil, errInjected }
+	}
+	failQuery := func(env *Env) {
+		env.Collect = func(context.Context) (chaos.State, error) { return chaos.State{}, errInjected }
+	}
+	for name, tt := range map[string]struct {
+		inject    func(*Env)
+		want      chaos.Result
+		wantActed string
+	}{
+		"query":                     {inject: failQuery, want: chaos.ResultRefused},
+		"save before the roll":      {inject: failSave(1), want: chaos.ResultInterrupted},
+		"save before the action":    {inject: failSave(2), want: chaos.ResultRefused},
+		"save after the node":       {inject: failSave(4), want: chaos.ResultInterrupted, wantActed: "cp-2"},
+		"journal before the check":  {inject: failJournal(chaos.KindPhase), want: chaos.ResultRefused},
+		"journal before the action": {inject: failJournal(chaos.KindInjecting), want: chaos.ResultRefused},
+		"stand-by":                  {inject: failStandBy, want: chaos.ResultRefused},
+		"action is rejected":        {inject: failStart(&chaos.RejectedError{Err: errInjected}), want: chaos.ResultRefused},
+		"action may have begun":     {inject: failStart(errInjected), want: chaos.ResultStopped},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.command = causes(noChange)
+			r := c.newRoll(patch)
+			tt.inject(&r.Env)
+			result, err := c.run(t.Context(), r)
+			if result != tt.want || !errors.Is(err, errInjected) || strings.Join(c.acted, " ") != tt.wantActed {
+				t.Errorf("result = %s, %v, acted on %q; want %s, the injected failure and %q", result, err, c.acted, tt.want, tt.wantActed)
+			}
+		})
+	}
+}
+
+func TestInterruptBeforeTheActionSparesTheNode(t *testing.T) {
+	simulate(t, "query succeeds despite the interrupt", func(t *testing.T, c *simulation) {
+		ctx, interrupt := context.WithCancel(t.Context())
+		time.AfterFunc(pollInterval/2, interrupt)
+		r := c.newRoll("")
+		r.Env.Collect = func(context.Context) (chaos.State, error) { return c.stateWith().State, nil }
+		r.Env.StandBy = func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
+			t.Error("the roll prepared the action")
+			return func() {}, nil
+		}
+		if _, err := c.run(ctx, r); !errors.Is(err, context.Canceled) || len(c.acted)+len(c.outcomes) > 0 {
+			t.Errorf("error = %v, acted on %q, %d outcomes; want only an interrupt", err, c.acted, len(c.outcomes))
+		}
+	})
+}
+
+func TestStandByIsReleasedOnlyAfterRecovery(t *testing.T) {
+	for name, tt := range map[string]struct {
+		effect func(int) snap.Change
+		want   bool
+	}{
+		"node recovers":      {effect: noChange, want: true},
+		"node stays off":     {effect: snap.PoweredOff},
+		"node is not listed": {effect: unlisted},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			r, isReleased := c.newRoll(patch), false
+			c.command, r.NodeTimeout = causes(tt.effect), 10*time.Second
+			r.Env.StandBy = func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
+				return func() { isReleased = true }, nil
+			}
+			c.run(t.Context(), r)
+			if isReleased != tt.want {
+				t.Errorf("released = %t; want %t", isReleased, tt.want)
+			}
+		})
+	}
+}
+
+func TestRollRecordsEachStep(t *testing.T) {
+	simulate(t, "upgrade of the owner", func(t *testing.T, c *simulation) {
+		c.command = causes(func(i int) snap.Change { return together(newBoot(i), release("v1.14.1")(i), snap.MoveVIP(2)) })
+		r := c.newRoll(upgrade + ":v1.14.1")
+		r.All, r.Left = false, []string{"cp-1"}
+		r.Versions = []runstate.NodeVersions{{Node: "cp-3"}, {Node: "cp-1"}}
+		const watchRefreshed chaos.Kind = "watch refreshed"
+		var events []chaos.Kind
+		r.Env.Journal = func(e chaos.Event) error {
+			events = append(events, e.Kind)
+			return nil
+		}
+		r.Env.Observe = func(context.Context, chaos.State, string) chaos.Observation {
+			return chaos.Observation{
+				Moments:      func() []chaos.Moment { return nil },
+				RefreshWatch: func(context.Context) { events = append(events, watchRefreshed) },
+			}
+		}
+		if result, err := c.run(t.Context(), r); result != chaos.ResultPass {
+			t.Fatalf("result = %s, %v; want a pass", result, err)
+		}
+
+		if want := []chaos.Kind{chaos.KindPhase, watchRefreshed, chaos.KindInjecting, chaos.KindAccepted, chaos.KindPhase}; !slices.Equal(events, want) {
+			t.Errorf("events = %q; want %q", events, want)
+		}
+		out := c.outcomes[0]
+		if out.Mode.Name != "command" || out.Owner != "cp-1" || out.NewOwner != "cp-2" {
+			t.Errorf("outcome = %+v; want a command that moved the VIP from cp-1 to cp-2", out)
+		}
+		if out.FaultAt != pollInterval || out.AckAt != out.FaultAt || out.EndAt != out.AckAt+c.commandTime+stablePeriod {
+			t.Errorf("fault at %s, acknowledged at %s, end at %s; want one poll, the command and the stable period", out.FaultAt, out.AckAt, out.EndAt)
+		}
+		saved := c.continuedRoll(t)
+		if want := []runstate.NodeVersions{{Node: "cp-3"}, {Node: "cp-1", Before: "v1.13.9", After: "v1.14.1"}}; !slices.Equal(saved.Versions, want) {
+			t.Errorf("versions = %+v; want %+v", saved.Versions, want)
+		}
+		if saved.Attempt != nil || saved.Current != nil || saved.LongestTurn != out.EndAt.Seconds() {
+			t.Errorf("progress = %+v; want no unfinished node, and the duration of the step", saved.Progress)
+		}
+	})
+}
+
+func TestDowntimeRequiresAResponseBeforeTheAction(t *testing.T) {
+	const faultAt = time.Second
+	for name, tt := range map[string]struct {
+		sample outage.Sample
+		want   bool
+	}{
+		"response before":     {sample: outage.Sample{Result: outage.OK}, want: true},
+		"timeout before":      {sample: outage.Sample{Result: outage.Timeout}},
+		"response afterwards": {sample: outage.Sample{Result: outage.OK, Sent: faultAt}},
+	} {
+		s := new(Roll).newStep("cp-1", 1)
+		s.out.FaultAt = faultAt
+		s.out.Probes = []chaos.Probe{{Samples: []outage.Sample{tt.sample}, Measurement: outage.Measurement{Samples: 1}}}
+		s.measure()
+		if got := s.out.Probes[0].Measurement.Samples > 0; got != tt.want {
+			t.Errorf("%s: measured = %t; want %t", name, got, tt.want)
+		}
+	}
+}
+
+func TestCaveatsOfAPatchedNode(t *testing.T) {
+	kubeletRestarted := snap.EditNode(2, func(n *cluster.Node) { n.Services.Value[1].Since = snap.TestTime })
+	for name, tt := range map[string]struct {
+		existing, change snap.Change
+		isLast           bool
+		want             []string // part of each caveat
+	}{
+		"none":                         {},
+		"new etcd argument":            {change: snap.SetEtcdArgument(2, "log-level"), want: []string{"after a reboot"}},
+		"problem of this node":         {existing: snap.EtcdStopped(2), want: []string{"etcd", "quorum"}},
+		"problem of a later node":      {existing: snap.EtcdStopped(3)},
+		"member ID has become unknown": {change: snap.EtcdStopped(2), want: []string{"etcd", "quorum"}},
+		"consequence is not listed":    {existing: podCrashLooping(3, apiServerPod), isLast: true, want: []string{"cp-3"}},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			s := c.stepAfter(patch, tt.existing, together(kubeletRestarted, tt.change))
+			s.Left, s.terminate = []string{"cp-2", "cp-3"}, func() {}
+			if tt.isLast {
+				s.Left = s.Left[:1]
+			}
+			s.finish(nil)
+			if !slices.EqualFunc(s.caveats, tt.want, strings.Contains) {
+				t.Errorf("caveats = %q; want %q", s.caveats, tt.want)
+			}
+		})
+	}
+}
