@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -371,6 +372,75 @@ func TestDuplicatesHaveTheSameIDReasonAndNodes(t *testing.T) {
 	for _, other := range []Blocker{certainBlocker(BlockerOwner, "reason"), certainBlocker(BlockerQuorum, "other"), b.causedBy("cp-1")} {
 		if b.isDuplicateOf(other) {
 			t.Errorf("%+v counts as a duplicate of %+v", b, other)
+		}
+	}
+}
+
+func TestLastAPIServerBlockerIsCertainOnlyWithCompleteFacts(t *testing.T) {
+	starting := func(i int) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) {
+			n.APIServer, n.StaticPod.Value.StartedAt = cluster.Got(snap.APIServerResponse(i, 401)), snap.TestTime
+		})
+	}
+	runCases(t, Request{Action: Reboot, Node: "cp-2"}, map[string]policyCase{
+		"another kube-apiserver is starting": {
+			policy: policyOf(3, serverStopped(1), starting(3)),
+			want:   "successor?(cp-1,cp-3)",
+		},
+		"target's kube-apiserver is starting": {
+			policy: policyOf(3, serverStopped(1), starting(2), serverStopped(3)),
+			want:   "successor?(cp-1,cp-3)",
+		},
+		"unreachable node is not needed for quorum": {
+			policy: policyOf(5, serverStopped(1), serverStopped(3), serverStopped(4), snap.Down(5, cluster.Silent)),
+			want:   "successor(cp-1,cp-3,cp-4,cp-5)",
+		},
+	})
+}
+
+func TestQuorumOfAPairDoesNotHideAMissingSuccessor(t *testing.T) {
+	p := policyOf(2, snap.SetCampaigningLinks(2))
+	expectBlockers(t, "no other candidate", p.Blockers(Request{Action: Reboot, Node: "cp-1"}), "quorum successor")
+}
+
+func TestQuorumWithOneKnownVoter(t *testing.T) {
+	joining := policyOf(2, snap.NonMember(2, "Preparing"))
+	expectBlockers(t, "second node is joining", joining.checkQuorum(Reboot, "cp-1"), "quorum")
+
+	unverified := policyOf(2, snap.EditAllMemberLists(snap.WithoutLast), snap.TalosAPIDown(2))
+	expectBlockers(t, "second node may be a member", unverified.checkQuorum(Reboot, "cp-1"), "quorum?")
+
+	withLearner := policyOf(2, snap.EditAllMemberLists(snap.LastIsLearner))
+	expectBlockers(t, "learner beside the only voter", withLearner.Blockers(Request{Action: Reboot, Node: "cp-2"}), "")
+}
+
+func TestRemovalRequiresQuorumBeforehand(t *testing.T) {
+	p := policyOf(2, snap.TalosAPIDown(2), snap.EtcdStatusForbidden(1))
+	expectBlockers(t, "one of two members is unverified", p.checkQuorum(Remove, "cp-2"), "quorum?")
+}
+
+func TestActionsOnAMemberWithoutANode(t *testing.T) {
+	p := policyOf(4, snap.PoweredOff(4), snap.OnlyNodes(1, 2, 3))
+	for _, action := range []Action{Remove, Upgrade} {
+		expectBlockers(t, action.Name, p.Blockers(Request{Action: action, Node: "cp-4"}), "")
+		if p.WhySafe(action, "cp-4") == "" {
+			t.Errorf("%s: no explanation", action.Name)
+		}
+	}
+}
+
+func TestConsequenceRequiresARelatedCauseOnAllOfItsNodes(t *testing.T) {
+	consequence := &diagnosis.Symptom{Type: diagnosis.Type{Check: "effect"}}
+	causes := diagnosis.Symptoms{{Type: diagnosis.Type{Check: "cause"}, Nodes: []string{"cp-2"}, Consequences: diagnosis.Symptoms{consequence}}}
+	effect := Blocker{ID: "effect"}
+	for b, want := range map[Blocker]string{
+		effect.causedBy("cp-2"):         "cause",
+		effect.causedBy("cp-2", "cp-3"): "",
+		effect:                          "",
+		Blocker{ID: "unrelated"}.causedBy("cp-2"): "",
+	} {
+		if got := causeOnSameNodes(b, causes); got != want {
+			t.Errorf("cause of %s on %q = %q; want %q", b.ID, b.Nodes(), got, want)
 		}
 	}
 }
