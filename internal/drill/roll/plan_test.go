@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 func TestPlanDiscountsOnlyBlockersThatARepairMayResolve(t *testing.T) {
@@ -55,6 +57,42 @@ func TestInterruptedNodeComesFirst(t *testing.T) {
 		r.All, r.Left = false, []string{"cp-3"}
 		if err := r.orderNodes([]string{"cp-3"}); err != nil || !slices.Equal(r.Left, []string{"cp-2", "cp-3"}) {
 			t.Errorf("order = %q, %v; want cp-2 and cp-3", r.Left, err)
+		}
+	})
+}
+
+func TestPlanRepairsOnlyNodesThatBlockOthersFirst(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change snap.Change
+		want   string
+	}{
+		"not ready":                 {change: snap.SetStage(3, cluster.Stage{Stage: "running", Unmet: []string{"services: ext-nut not running"}}), want: "cp-3"},
+		"blocks only itself":        {change: misspelledEtcdFlag(3)},
+		"may be unstable":           {change: snap.EtcdExits(3, 2*time.Minute, time.Minute)},
+		"unsuitable as a successor": {change: snap.InOtherSubnet(3)},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			broken := c.stepAfter("", tt.change, nil).brokenNodes()
+			if got := strings.Join(slices.Compact(broken), " "); got != tt.want {
+				t.Errorf("broken nodes = %q; want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestPlanOfAHealthyCluster(t *testing.T) {
+	simulate(t, "one query initializes the progress", func(t *testing.T, c *simulation) {
+		queries := 0
+		c.during(0, forever, snap.EditNode(1, func(n *cluster.Node) {
+			queries++
+			n.Cluster = cluster.Got("example")
+		}))
+		r := c.newRoll("")
+		if _, _, err := r.Plan(t.Context()); err != nil || queries != 1 {
+			t.Errorf("Plan = %v after %d queries; want success after one", err, queries)
+		}
+		if r.Cluster == "" || r.Done == nil {
+			t.Errorf("progress = %+v; want the cluster ID and an empty list of done nodes", r.Progress)
 		}
 	})
 }

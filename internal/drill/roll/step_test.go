@@ -3,6 +3,7 @@ package roll
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -200,6 +201,92 @@ func TestCaveatsOfAPatchedNode(t *testing.T) {
 			s.finish(nil)
 			if !slices.EqualFunc(s.caveats, tt.want, strings.Contains) {
 				t.Errorf("caveats = %q; want %q", s.caveats, tt.want)
+			}
+		})
+	}
+}
+
+func TestStablePeriodRestartsAfterAFailure(t *testing.T) {
+	simulate(t, "etcd restarts", func(t *testing.T, c *simulation) {
+		const recovered = 4 * time.Second
+		s := c.stepAfter(patch, nil, nil)
+		s.probes = s.Env.Observe(t.Context(), s.latest.State, "cp-2")
+		c.during(2*time.Second, recovered, snap.EtcdStopped(2))
+		unmet := s.await(t.Context(), nil)
+		if took := time.Since(snap.TestTime); unmet != nil || took != recovered+stablePeriod {
+			t.Errorf("await = %+v after %s; want success after %s", unmet, took, recovered+stablePeriod)
+		}
+	})
+}
+
+func TestFailedStepStillWaitsForAReboot(t *testing.T) {
+	simulate(t, "first failure is retained", func(t *testing.T, c *simulation) {
+		s := c.stepAfter(reboot, nil, nil)
+		s.probes, s.failure = s.Env.Observe(t.Context(), s.latest.State, "cp-2"), errInjected
+		c.during(0, forever, together(snap.PoweredOff(2), newBoot(3)))
+		s.poll(t.Context())
+		if unmet := s.poll(t.Context()); unmet == nil || unmet.limit != 0 || !errors.Is(s.failure, errInjected) {
+			t.Errorf("unmet condition = %+v, failure = %v; want no shorter limit, and the first failure", unmet, s.failure)
+		}
+	})
+}
+
+func TestCheckWaitsForATransientBlocker(t *testing.T) {
+	simulate(t, "etcd restarts on another node", func(t *testing.T, c *simulation) {
+		c.during(0, 3*time.Second, snap.EtcdStopped(3))
+		if err := c.newRoll("").newStep("cp-2", 1).check(t.Context()); err != nil || !slices.Equal(c.progress, []string{awaitingChecks}) {
+			t.Errorf("check = %v, progress = %q; want success after a wait", err, c.progress)
+		}
+	})
+}
+
+func TestStepEndsOnlyAfterItsCommandHasExited(t *testing.T) {
+	simulate(t, "command is slow to terminate", func(t *testing.T, c *simulation) {
+		s, exited := c.stepAfter(reboot, nil, nil), make(chan error)
+		s.exited, s.terminate = exited, func() { time.AfterFunc(time.Second, func() { close(exited) }) }
+		s.finish(s.requireExit())
+		if s.out.Result != chaos.ResultStopped || s.out.EndAt != time.Second {
+			t.Errorf("result = %s after %s; want a stop after 1s", s.out.Result, s.out.EndAt)
+		}
+	})
+}
+
+func TestLongOutageIsExplainedOnce(t *testing.T) {
+	for name, tt := range map[string]struct {
+		unmet        condition
+		wantMessages int
+	}{
+		"outage":                    {unmet: condition{stage: "stage", isOutage: true}, wantMessages: 2},
+		"outage with its own limit": {unmet: condition{stage: "stage", isOutage: true, limit: forever}, wantMessages: 1},
+		"no outage":                 {unmet: condition{stage: "stage"}, wantMessages: 1},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			s := c.newRoll("").newStep("cp-2", 1)
+			for s.elapsed() < 2*chaos.RebootLimit {
+				tt.unmet.err = errors.New("down for " + s.elapsed().String())
+				s.hasExpired(&tt.unmet)
+				time.Sleep(statusDelay)
+			}
+			if len(c.progress) != tt.wantMessages {
+				t.Errorf("progress = %q; want %d messages", c.progress, tt.wantMessages)
+			}
+		})
+	}
+}
+
+func TestDowntimeIsPredictedExceptForAPatchedOwner(t *testing.T) {
+	for command, wantMode := range map[string]string{"": "graceful", patch: "command"} {
+		simulate(t, wantMode, func(t *testing.T, c *simulation) {
+			r := c.newRoll(command)
+			r.DryRun = true
+			if _, err := c.run(t.Context(), r); err != nil {
+				t.Fatal(err)
+			}
+			for _, out := range c.outcomes {
+				want := command != patch || out.Target != "cp-1"
+				if isPredicted := !reflect.ValueOf(out.Predicted).IsZero(); isPredicted != want || out.Mode.Name != wantMode {
+					t.Errorf("%s: mode %s, prediction %+v; want a prediction: %t", out.Target, out.Mode.Name, out.Predicted, want)
+				}
 			}
 		})
 	}
