@@ -47,6 +47,18 @@ func TestEvidenceForUnreachableOwner(t *testing.T) {
 		"indirect probes at the threshold": {change: func(s *Observation) { s.Nodes[0].Indirect = failingFor(failureThreshold) }, want: move},
 		"standby was ready recently":       {change: func(s *Observation) { s.Nodes[1].Ready.LastSuccess = now - readyMaxAge }, want: move},
 		"standby is not a known node":      {change: func(s *Observation) { s.Nodes[1].Name = "other" }, want: wait},
+		"VIP still accepts connections": {
+			change: func(s *Observation) { s.TCP, s.Ready = succeeding, unready },
+			want:   wait,
+		},
+		"indirect probe succeeded as the failure began": {
+			change: func(s *Observation) { s.Nodes[0].Indirect.LastSuccess = failing.FailingSince },
+			want:   wait,
+		},
+		"indirect probe failed as the failure began": {
+			change: func(s *Observation) { s.Nodes[0].Indirect.LastFailure = failing.FailingSince },
+			want:   move,
+		},
 		"agent needs no confirmation": {
 			change: func(s *Observation) { s.Nodes[0].Indirect, s.Nodes[0].TrustLocalProbes = ProbeHistory{}, true },
 			want:   move,
@@ -92,6 +104,13 @@ func TestEvidenceForStoppedAPIServer(t *testing.T) {
 		"owner is ready again":                         {change: func(s *Observation) { s.Nodes[0].Ready = succeeding }, want: wait},
 		"standby was ready only earlier":               {change: func(s *Observation) { s.Nodes[1].Ready.LastSuccess-- }, want: wait},
 		"standby has failed since":                     {change: func(s *Observation) { s.Nodes[1].Ready.Add(now, false) }, want: wait},
+		"only an unreachable standby was ready since": {
+			change: func(s *Observation) {
+				s.Queue = newQueue("cp-1/a1 cp-2/b1 cp-3/c1")
+				s.Nodes[1].TCP, s.Nodes[2].Ready = failing, failing
+			},
+			want: wait,
+		},
 		"unknown candidate precedes the standby": {
 			change: func(s *Observation) { s.Queue = newQueue("cp-1/a1 old/d1 cp-2/b1") },
 			want:   move,
@@ -134,6 +153,14 @@ func TestLateSuccessDoesNotExtendAFailure(t *testing.T) {
 	p.Add(failing.LastSuccess+time.Millisecond, true)
 	if p.FailingFor() != failing.FailingFor() {
 		t.Errorf("FailingFor = %v; want %v", p.FailingFor(), failing.FailingFor())
+	}
+}
+
+func TestSuccessOutweighsASimultaneousFailure(t *testing.T) {
+	p := succeeding
+	p.Add(now, false)
+	if !p.IsUp() {
+		t.Errorf("%+v is not up", p)
 	}
 }
 

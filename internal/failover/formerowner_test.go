@@ -38,6 +38,10 @@ func TestFormerOwnerIsQueriedWhileItMayHaveTheVIP(t *testing.T) {
 		"has rebooted":                       {reconnectsAfter: early, then: func(s *Observation) { setStatus(s, 0, time.Second, false) }},
 		"only one probe had failed":          {reconnectsAfter: early, then: func(s *Observation) { s.Nodes[0].TCP.LastFailure = now }},
 		"owner's next interface announces":   {reconnectsAfter: early, then: func(s *Observation) { s.Queue = newQueue("cp-2/b2 cp-3/c1") }},
+		"is elected again": {
+			reconnectsAfter: early,
+			then:            func(s *Observation) { s.Nodes[1].Ready, s.Queue = unready, newQueue("cp-1/a2") },
+		},
 		"VIP leaves an unready owner": {
 			reconnectsAfter: early,
 			then: func(s *Observation) {

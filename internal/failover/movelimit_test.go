@@ -176,3 +176,22 @@ func TestOnlyMovesFromAFailingOwnerCount(t *testing.T) {
 		}
 	}
 }
+
+func TestMoveHistoryAges(t *testing.T) {
+	for _, tt := range []struct {
+		age           time.Duration
+		wantMoves     int
+		wantRecovered bool
+	}{
+		{age: stablePeriod - 1, wantMoves: 1},
+		{age: stablePeriod, wantMoves: 1, wantRecovered: true},
+		{age: moveWindow},
+	} {
+		s, moves := newHealthyObservation(), moveHistory{}
+		moves.record(now - tt.age)
+		moves.update(s, s.Queue[0])
+		if len(moves.times) != tt.wantMoves || moves.hasRecovered != tt.wantRecovered {
+			t.Errorf("after %v: %+v; want %d moves, recovered: %t", tt.age, moves, tt.wantMoves, tt.wantRecovered)
+		}
+	}
+}
