@@ -75,6 +75,10 @@ func TestFailoverRequiresQuorumAndServingSuccessors(t *testing.T) {
 		"healthy": {
 			policy: policyOf(3),
 		},
+		"etcd has lost quorum": {
+			policy: policyOf(3, snap.Leaderless(1), snap.EtcdStopped(2), snap.EtcdStopped(3)),
+			want:   "quorum",
+		},
 		"only the owner is unready": {
 			policy: policyOf(3, serverUnready(1)),
 		},
@@ -176,6 +180,10 @@ func TestRebootOfAStandbyNode(t *testing.T) {
 		"kubelet and kube-apiserver are already down": {
 			policy: policyOf(3, snap.SetKubeletState(2, "Failed"), serverStopped(2)),
 		},
+		"kubelet may have stopped for a reboot": {
+			policy: policyOf(3, snap.SetKubeletState(2, "Failed"), stageUnknown),
+			want:   "return?(cp-2)",
+		},
 		"every node has a bad etcd argument": {
 			policy: policyOf(3, snap.SetEtcdArgumentOnAll("enable-v2", "true")),
 			want:   "return(cp-2)",
@@ -244,6 +252,9 @@ func TestDrillWithoutATarget(t *testing.T) {
 		"two owners": {
 			policy: policyOf(3, secondOwner),
 			want:   "owner",
+		},
+		"nodes are behind a proxy": {
+			policy: policyOf(3, snap.QueriedThroughFirstNode(2), snap.AccessedThroughProxy),
 		},
 		"VIP was not probed": {
 			policy: policyOf(3, snap.EditVIP(func(v *cluster.VIP) { v.APIServer = cluster.Fact[cluster.APIServer]{} })),
@@ -441,6 +452,30 @@ func TestConsequenceRequiresARelatedCauseOnAllOfItsNodes(t *testing.T) {
 	} {
 		if got := causeOnSameNodes(b, causes); got != want {
 			t.Errorf("cause of %s on %q = %q; want %q", b.ID, b.Nodes(), got, want)
+		}
+	}
+}
+
+func TestUnverifiedNonMemberDoesNotAffectThreeVoters(t *testing.T) {
+	p := policyOf(4, snap.EditAllMemberLists(snap.WithoutLast), snap.TalosAPIDown(4))
+	expectBlockers(t, "fourth node has no Talos API", p.checkQuorum(Reboot, "cp-1"), "")
+}
+
+func TestUnverifiedPeersExcludeTheTarget(t *testing.T) {
+	p := policyOf(3, snap.ForEachNode(func(i int) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) { n.Peers = snap.Missing[[]cluster.Connection](cluster.Silent) })
+	}))
+	for _, target := range []string{"cp-1", "cp-2", "cp-3"} {
+		if got := unverifiedPeers(p.etcd, target); slices.Contains(got, target) || (target == "cp-1" && len(got) != 2) {
+			t.Errorf("unverified peers except %s = %q; want only other members", target, got)
+		}
+	}
+}
+
+func TestWhySafeNamesAnUnreachableNodeOnlyWithoutFaultTolerance(t *testing.T) {
+	for size, want := range map[int]bool{5: true, 7: false} {
+		if why := policyOf(size, snap.PoweredOff(3)).WhySafe(Reboot, "cp-2"); strings.Contains(why, "cp-3") != want {
+			t.Errorf("%d nodes: WhySafe = %q; want cp-3 named: %t", size, why, want)
 		}
 	}
 }
