@@ -192,3 +192,13 @@ func TestCommandKeepsRunningOnceTheTargetIsGoingDown(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedStepDoesNotRequireAReboot(t *testing.T) {
+	simulate(t, "node is undisrupted", func(t *testing.T, c *simulation) {
+		s := c.stepAfter(reboot, nil, nil)
+		s.failure = errInjected
+		if unmet := s.evaluate(); unmet != nil {
+			t.Errorf("unmet condition = %+v; want none", unmet)
+		}
+	})
+}

@@ -96,3 +96,14 @@ func TestPlanOfAHealthyCluster(t *testing.T) {
 		}
 	})
 }
+
+func TestPlanRefusesAnUnreachableFirstNode(t *testing.T) {
+	simulate(t, "only node is off", func(t *testing.T, c *simulation) {
+		c.during(0, forever, snap.PoweredOff(3))
+		r := c.newRoll("")
+		r.All, r.Left = false, []string{"cp-3"}
+		if _, _, err := r.Plan(t.Context()); err == nil {
+			t.Error("Plan succeeded; want a refusal")
+		}
+	})
+}

@@ -291,3 +291,15 @@ func TestDowntimeIsPredictedExceptForAPatchedOwner(t *testing.T) {
 		})
 	}
 }
+
+func TestPollCompactsTheSamples(t *testing.T) {
+	simulate(t, "one prober", func(t *testing.T, c *simulation) {
+		s, isCompacted := c.stepAfter(reboot, nil, nil), false
+		s.probes = s.Env.Observe(t.Context(), s.latest.State, "cp-2")
+		s.probes.Probers = []chaos.Prober{{Thin: func(time.Duration, outage.Config) { isCompacted = true }}}
+		s.poll(t.Context())
+		if !isCompacted {
+			t.Error("the samples were not compacted")
+		}
+	})
+}
