@@ -44,13 +44,13 @@ jobs:
         env:
           VIPCTL_LAB: required
         run: |
-          go test -tags integration -count=1 -v -parallel 2 -timeout 170m ./cmd/vipctl \
+          go test -tags integration -count=1 -v -parallel 2 -timeout 170m ./tests/invariants \
             -run '^TestSafetyInvariants$/^seed$' -first-seed "$((GITHUB_RUN_NUMBER * 1000))" -histories 400
       - name: Diagnose random faults
         if: ${{ !cancelled() }}
         env:
           VIPCTL_LAB: required
-        run: go test -tags slow -count=1 -v -timeout 20m ./cmd/vipctl -run '^TestRandomFaults$' -seed "$GITHUB_RUN_NUMBER"
+        run: go test -tags slow -count=1 -v -timeout 20m ./tests/doctor -run '^TestRandomFaults$' -seed "$GITHUB_RUN_NUMBER"
 
   fast-failover:
     runs-on: ubuntu-24.04
@@ -67,4 +67,4 @@ jobs:
       - name: Run every regression scenario and 20 random ones
         env:
           VIPCTL_LAB: required
-        run: go test -tags slow -count=1 -v -timeout 2h ./cmd/vipctl -run TestFastFailoverScenarios -failover-rounds 20
+        run: go test -tags slow -count=1 -v -timeout 2h ./tests/failover -run TestFastFailoverScenarios -failover-rounds 20

@@ -13,7 +13,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
-// loadResultReports returns a lab report for each possible drill result. TestEveryResult in cmd/vipctl
+// loadResultReports returns a lab report for each possible drill result. TestEveryResult in tests/drill
 // generates the reports.
 func loadResultReports(t *testing.T) map[string]*DrillReport {
 	t.Helper()

@@ -33,6 +33,7 @@ var allowedLayers = map[string][]string{
 	"main":      {"commands"},
 	"lab":       {"lab"},
 	"tool":      {"lab", "tool", "adapter", "domain", "commands", "leaf"},
+	"e2e":       {"domain", "engine", "output", "commands", "leaf", "lab"},
 	"leaf":      {"domain", "storage"},
 	"storage":   {"domain"},
 }
@@ -170,11 +171,12 @@ func findViolations(t *testing.T, rows map[string]row, name, source string) (com
 	if !ok {
 		return []string{"the package has no row in internal/testutil/archtest/testdata/imports.txt"}
 	}
+	isDevelopmentOnly := home.layer == "tool" || home.layer == "e2e"
 	for _, spec := range file.Imports {
 		imported, _ := strconv.Unquote(spec.Path.Value)
 		ours, isOurs := strings.CutPrefix(imported, module)
 		switch {
-		case isOurs && inLab(dir) != inLab(ours) && dir != "pkg/commands/labcmd" && home.layer != "tool" && (!test || home.layer != "main"):
+		case isOurs && inLab(dir) != inLab(ours) && dir != "pkg/commands/labcmd" && !isDevelopmentOnly:
 			complain("imports %s: only pkg/commands/labcmd knows both vipctl and the lab", ours)
 		case test: // tests may import any other package
 		case isOurs && !isImportAllowed(home.imports, ours):
@@ -183,7 +185,7 @@ func findViolations(t *testing.T, rows map[string]row, name, source string) (com
 			complain("imports %s: a package of the layer %s does no I/O", imported, home.layer)
 		}
 		for library, who := range clientLibraries {
-			if !test && strings.HasPrefix(imported, library) && home.layer != "tool" &&
+			if !test && strings.HasPrefix(imported, library) && !isDevelopmentOnly &&
 				!slices.ContainsFunc(strings.Fields(who), func(w string) bool { return dir == w || strings.HasPrefix(dir, w+"/") }) {
 				complain("imports %s, which is for %s", imported, who)
 			}
@@ -230,7 +232,7 @@ func TestFindViolations(t *testing.T) {
 }
 
 // repoPathPattern matches the repository paths that a document mentions.
-var repoPathPattern = regexp.MustCompile("(?:`|src: )((?:[.]ci|cmd|completions|docs|hack|internal|pkg|schemas)/[\\w./-]*)")
+var repoPathPattern = regexp.MustCompile("(?:`|src: )((?:[.]ci|cmd|completions|docs|hack|internal|pkg|schemas|tests)/[\\w./-]*)")
 
 // talosPaths lists the paths in the Talos repository that documents cite.
 var talosPaths = regexp.MustCompile("^(internal/app|pkg/machinery|cmd/talosctl)/")

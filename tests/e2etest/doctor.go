@@ -1,0 +1,42 @@
+//go:build linux
+
+package e2etest
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/report"
+)
+
+// RunDoctor runs doctor and returns its result and report.
+func (l *Lab) RunDoctor() (Result, report.DoctorReport) {
+	l.T.Helper()
+	r := l.RunVipctl("doctor", "-o", "json", "--timeout", "3s")
+	var doc report.DoctorReport
+	if err := json.Unmarshal([]byte(r.Stdout), &doc); err != nil {
+		l.T.Fatalf("%v\n%s", err, r)
+	}
+	return r, doc
+}
+
+// IsHealthy reports whether the report contains only notes.
+func IsHealthy(doc report.DoctorReport) bool {
+	return !slices.ContainsFunc(doc.Problems, func(p checks.Problem) bool { return p.Severity != string(checks.Note) })
+}
+
+// WaitForNoProblems waits until doctor finds no problems.
+func (l *Lab) WaitForNoProblems() {
+	l.T.Helper()
+	for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		r, doc := l.RunDoctor()
+		if IsHealthy(doc) {
+			return
+		}
+		if time.Now().After(end) {
+			l.T.Fatalf("the lab is not healthy after a minute\n%s", r)
+		}
+	}
+}

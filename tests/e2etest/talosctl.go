@@ -1,0 +1,157 @@
+//go:build linux
+
+package e2etest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cosi-project/runtime/pkg/safe"
+	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
+	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
+	configres "github.com/siderolabs/talos/pkg/machinery/resources/config"
+	"github.com/spf13/pflag"
+	"google.golang.org/grpc/codes"
+)
+
+// The test binary can also act as a minimal talosctl. It accepts the real flags and makes the API calls of
+// "upgrade", "patch", "shutdown" and the commands that doctor suggests. It does not wait for a node to reboot.
+func init() {
+	Programs["talosctl"] = func() int {
+		if err := talosctl(os.Args[1:]); err != nil {
+			fmt.Fprintln(os.Stderr, "error:", err)
+			return 1
+		}
+		return 0
+	}
+}
+
+func talosctl(args []string) error {
+	flags := pflag.NewFlagSet("talosctl", pflag.ContinueOnError)
+	node := flags.StringP("nodes", "n", "", "")
+	endpoints := flags.StringSliceP("endpoints", "e", nil, "")
+	wipe := flags.StringSlice("system-labels-to-wipe", nil, "")
+	reboot := flags.Bool("reboot", false, "")
+	graceful := flags.Bool("graceful", true, "")
+	image := flags.StringP("image", "i", "", "")
+	patches := flags.StringArrayP("patch", "p", nil, "")
+	mode := flags.StringP("mode", "m", "auto", "")
+	flags.Bool("drain", false, "") // lab nodes have no pods to evict
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c, err := talosclient.New(ctx, talosclient.WithConfigFromFile(os.Getenv("TALOSCONFIG")), talosclient.WithEndpoints(*endpoints...))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	ctx = talosclient.WithNode(ctx, *node)
+	switch words := flags.Args(); strings.Join(words[:min(2, len(words))], " ") {
+	case "bootstrap":
+		return c.Bootstrap(ctx, &machineapi.BootstrapRequest{})
+	case "reboot":
+		return c.Reboot(ctx)
+	case "shutdown":
+		return c.Shutdown(ctx)
+	case "upgrade":
+		return upgradeNode(context.WithoutCancel(ctx), c, *image) // the installation can take minutes
+	case "patch machineconfig", "patch mc":
+		return patchMachineConfig(ctx, c, *patches, *mode)
+	case "reset":
+		req := &machineapi.ResetRequest{Graceful: *graceful, Reboot: *reboot}
+		for _, label := range *wipe {
+			req.SystemPartitionsToWipe = append(req.SystemPartitionsToWipe, &machineapi.ResetPartitionSpec{Label: label, Wipe: true})
+		}
+		return c.ResetGeneric(ctx, req)
+	case "service kubelet":
+		_, err = c.ServiceRestart(ctx, "kubelet")
+	case "etcd alarm":
+		_, err = c.EtcdAlarmDisarm(ctx)
+	case "etcd defrag":
+		_, err = c.EtcdDefragment(ctx)
+	case "etcd forfeit-leadership":
+		_, err = c.EtcdForfeitLeadership(ctx, &machineapi.EtcdForfeitLeadershipRequest{})
+	case "etcd remove-member":
+		id, _ := strconv.ParseUint(words[2], 16, 64)
+		return c.EtcdRemoveMemberByID(ctx, &machineapi.EtcdRemoveMemberByIDRequest{MemberId: id})
+	default: // a read-only command
+		return nil
+	}
+	return err
+}
+
+// patchMachineConfig applies the patches, each either YAML or @file, to the node's active configuration.
+func patchMachineConfig(ctx context.Context, c *talosclient.Client, sources []string, modeName string) error {
+	mode, ok := machineapi.ApplyConfigurationRequest_Mode_value[strings.ToUpper(strings.ReplaceAll(modeName, "-", "_"))]
+	if !ok {
+		return fmt.Errorf("invalid mode %q", modeName)
+	}
+	patches, err := configpatcher.LoadPatches(sources)
+	if err != nil {
+		return err
+	}
+	active, err := safe.StateGetByID[*configres.MachineConfig](ctx, c.COSI, configres.ActiveID)
+	if err != nil {
+		return err
+	}
+	patched, err := configpatcher.Apply(configpatcher.WithConfig(active.Provider()), patches)
+	if err != nil {
+		return err
+	}
+	req := &machineapi.ApplyConfigurationRequest{Mode: machineapi.ApplyConfigurationRequest_Mode(mode)}
+	if req.Data, err = patched.Bytes(); err != nil {
+		return err
+	}
+	_, err = c.ApplyConfiguration(ctx, req)
+	return err
+}
+
+// upgradeNode installs the image and reboots the node. Like talosctl, it uses the legacy API on a node that has
+// no LifecycleService.
+func upgradeNode(ctx context.Context, c *talosclient.Client, image string) error {
+	req := &machineapi.LifecycleServiceUpgradeRequest{Source: &machineapi.InstallArtifactsSource{ImageName: image}}
+	stream, err := c.LifecycleClient.Upgrade(ctx, req)
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	switch {
+	case errors.Is(err, io.EOF):
+		return c.Reboot(ctx)
+	case talosclient.StatusCode(err) == codes.Unimplemented:
+		_, err = c.UpgradeWithOptions(ctx, talosclient.WithUpgradeImage(image)) //nolint:staticcheck // for Talos v1.12
+	}
+	return err
+}
+
+// TalosctlDir returns a directory that contains the fake talosctl.
+func TalosctlDir(t *testing.T) string {
+	t.Helper()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := os.Symlink(self, filepath.Join(dir, "talosctl")); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// Talosctl runs a talosctl command as a user would paste it.
+func (l *Lab) Talosctl(dir, args string) {
+	l.T.Helper()
+	if r := l.Shell(dir + "/talosctl " + args); r.Code != 0 {
+		l.T.Fatalf("talosctl %s\n%s", args, r)
+	}
+}

@@ -1,0 +1,15 @@
+//go:build linux && (integration || slow)
+
+// Package failover tests the failover command, and fast failover by monitors and agents.
+package failover
+
+import (
+	"os"
+	"testing"
+
+	"github.com/vipctl/vipctl/tests/e2etest"
+)
+
+func TestMain(m *testing.M) {
+	os.Exit(e2etest.Main(m))
+}

@@ -1,0 +1,101 @@
+//go:build linux && integration
+
+package invariants
+
+import (
+	"time"
+)
+
+// regression is a history that once violated an invariant.
+type regression struct {
+	name    string
+	history history
+	// mustAct is true if a refusal fails the test, because the defect appears only after an action.
+	mustAct bool
+}
+
+var regressions = []regression{
+	{
+		// The TLS handshake stalls for a quarter of the start time, which must exceed the timeout.
+		name: "starting kube-apiserver",
+		history: history{
+			command: commandDrill, variant: "graceful", targets: []role{roleOwner}, leader: roleLast,
+			apiServerStartTime: 12 * time.Second, flags: []string{"--timeout", "1s"},
+		},
+		mustAct: true,
+	},
+	{
+		name: "starting kube-apiserver without a kubeconfig",
+		history: history{
+			command: commandDrill, variant: "graceful", targets: []role{roleOwner}, leader: roleLast,
+			apiServerStartTime: 12 * time.Second, flags: []string{"--timeout", "1s"}, withoutKubeconfig: true,
+		},
+		mustAct: true,
+	},
+	{
+		name: "followers partitioned",
+		history: history{
+			command: commandCanI, variant: "reboot", targets: []role{roleOwner}, leader: roleOwner,
+			faults: []plannedFault{{kind: peerPartition, node: roleSuccessor, peer: roleLast, stage: beforeCommand}},
+		},
+	},
+	{
+		// Only some partitions leave a stale connection behind, so a second history improves the odds.
+		name: "followers partitioned and leader is not the owner",
+		history: history{
+			command: commandCanI, variant: "reboot", targets: []role{roleLast}, leader: roleLast,
+			faults: []plannedFault{{kind: peerPartition, node: roleOwner, peer: roleSuccessor, stage: beforeCommand}},
+		},
+	},
+	{
+		name: "override spreads during a roll",
+		history: history{
+			command: commandRoll, variant: rollPatch, targets: []role{roleLast, roleOwner}, leader: roleOwner,
+			faults: []plannedFault{
+				{kind: apiServerKill, node: roleSuccessor, stage: beforeCommand},
+				{kind: apiServerKill, node: roleCurrent, stage: byRollCommand},
+			},
+			// The failure of a kube-apiserver eventually makes its node unready, too.
+			flags: []string{"--accept", "apiserver-ready,nodes-ready,successor"},
+		},
+		mustAct: true,
+	},
+	{
+		name: "return blocker appears under accept successor",
+		history: history{
+			command: commandRoll, variant: rollReboot, targets: []role{roleLast}, leader: roleOwner,
+			faults: []plannedFault{{kind: kubeletStop, node: roleLast, stage: duringPrompt}},
+			flags:  []string{"--accept", "successor,nodes-ready"},
+		},
+	},
+	{
+		name: "successor fails during the failover prompt",
+		history: history{
+			command: commandFailover, targets: []role{roleOwner}, leader: roleOwner,
+			faults: []plannedFault{{kind: apiServerHang, node: roleSuccessor, stage: duringPrompt}},
+		},
+	},
+	{
+		name: "etcd member fails during the power off prompt",
+		history: history{
+			command: commandPower, variant: "off", targets: []role{roleSuccessor}, leader: roleOwner,
+			faults: []plannedFault{{kind: etcdKill, node: roleLast, stage: duringPrompt}},
+		},
+	},
+	{
+		name: "upgrade rolls back",
+		history: history{
+			command: commandRoll, variant: rollUpgrade, targets: []role{roleLast}, leader: roleOwner,
+			faults: []plannedFault{{kind: upgradeRollback, node: roleLast, stage: beforeCommand}},
+		},
+		mustAct: true,
+	},
+	{
+		name: "next etcd leader is not in the nodes flag",
+		history: history{
+			command: commandDrill, variant: "soft", targets: []role{roleOwner}, leader: roleOwner,
+			flags: []string{"--leader", "other", "--nodes", "OWNER"},
+		},
+		mustAct: true,
+	},
+}
