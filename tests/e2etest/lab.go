@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -31,18 +30,6 @@ type Lab struct {
 }
 
 var Labs atomic.Int32
-
-// drillSlots limits the number of tests that run drills at the same time. A lab with a drill takes
-// about half a CPU, and a drill only finishes once all its probes succeed for several seconds. On a
-// saturated machine that never happens, and the drills keep each other from finishing.
-var drillSlots = make(chan struct{}, runtime.GOMAXPROCS(0))
-
-// ReserveDrillSlot blocks until the test may run drills. The slot is released when the test ends.
-func ReserveDrillSlot(t *testing.T) {
-	t.Helper()
-	drillSlots <- struct{}{}
-	t.Cleanup(func() { <-drillSlots })
-}
 
 // NewLab starts a lab with the flags of "vipctl lab run". The lab's command reads a pipe from this process,
 // so the lab stops however this process exits.
