@@ -35,7 +35,7 @@ type demo struct {
 func newDemo(t *testing.T, flags ...string) *demo {
 	t.Helper()
 	labtest.RequireLab(t)
-	name := fmt.Sprintf("demo-%d-%d", os.Getpid(), e2etest.Labs.Add(1))
+	name := e2etest.UniqueLabName()
 	home := t.TempDir()
 	cmd := e2etest.Command(t, append([]string{"lab", "demo", "--name", name}, flags...)...)
 	cmd.Env = append(cmd.Env, "HOME="+home, "XDG_STATE_HOME="+home, "TMPDIR="+home)

@@ -40,7 +40,7 @@ func TestLabRunLeavesNothing(t *testing.T) {
 			t.Parallel()
 			labtest.RequireLab(t)
 			before := hostState(t)
-			name := fmt.Sprintf("leak-%d-%d", os.Getpid(), e2etest.Labs.Add(1))
+			name := e2etest.UniqueLabName()
 			drill := slices.Concat(e2etest.TolerantFlags, []string{"--mode", "graceful", "--baseline", "10m"})
 			client := e2etest.Start(t, "", slices.Concat([]string{"lab", "run", "--name", name, "--", "vipctl"}, drill)...)
 			client.WaitForStderr("Probing ")

@@ -10,6 +10,7 @@ import (
 // WithoutAnonymousAuth is a Talos release whose kube-apiserver returns 401 for anonymous requests.
 const WithoutAnonymousAuth = "v1.13.9"
 
+// ReadKubeconfig returns the workstation's kubeconfig.
 func (l *Lab) ReadKubeconfig() *clientcmdapi.Config {
 	l.T.Helper()
 	kubeconfig, err := clientcmd.Load([]byte(l.Shell(`cat "$KUBECONFIG"`).Stdout))

@@ -59,8 +59,10 @@ func (l *Lab) AssertAuthenticatedDrill(r Result) {
 	}
 }
 
+// ReadyzOutage returns the outage that the drill's /readyz probe measured.
 func ReadyzOutage(d report.Drill) *report.Outage {
 	return d.Probes[slices.IndexFunc(d.Probes, func(p report.Probe) bool { return p.Name == chaos.HTTPS })].Outage
 }
 
+// Seconds converts seconds from a report to a duration.
 func Seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }

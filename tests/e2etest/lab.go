@@ -29,14 +29,19 @@ type Lab struct {
 	T *testing.T
 }
 
-var Labs atomic.Int32
+var labCount atomic.Int32
+
+// UniqueLabName returns a lab name that no other running test uses.
+func UniqueLabName() string {
+	return fmt.Sprintf("test-%d-%d", os.Getpid(), labCount.Add(1))
+}
 
 // NewLab starts a lab with the flags of "vipctl lab run". The lab's command reads a pipe from this process,
 // so the lab stops however this process exits.
 func NewLab(t *testing.T, flags ...string) *Lab {
 	t.Helper()
 	labtest.RequireLab(t)
-	l := &Lab{T: t, Lab: &lab.Lab{Name: fmt.Sprintf("test-%d-%d", os.Getpid(), Labs.Add(1))}}
+	l := &Lab{T: t, Lab: &lab.Lab{Name: UniqueLabName()}}
 	// If a flag is given twice, the last one counts.
 	run := Command(t, slices.Concat([]string{"lab", "run", "--name", l.Name, "--boot-time", "500ms"}, flags, []string{"--", "sh", "-c", "echo up; cat"})...)
 	var stderr bytes.Buffer
@@ -135,6 +140,7 @@ type Ownership struct {
 	Nodes []struct{ Node, Address string }
 }
 
+// Witness is the observation of one source of VIP ownership.
 type Witness struct{ Witness, From, Owner, Error string }
 
 // Owner runs "vipctl owner -o json args...".
@@ -223,7 +229,7 @@ func (l *Lab) Address(node string) string {
 func NewLabFromSpec(t *testing.T, spec lab.Spec) *Lab {
 	t.Helper()
 	labtest.RequireLab(t)
-	spec.Name = fmt.Sprintf("test-%d-%d", os.Getpid(), Labs.Add(1))
+	spec.Name = UniqueLabName()
 	started, err := lab.Up(t.Context(), spec.Default(), lab.Options{Bound: true})
 	if err != nil {
 		t.Fatal(err)

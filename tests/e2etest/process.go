@@ -25,7 +25,7 @@ type Process struct {
 	StateDir      string // XDG_STATE_HOME
 	TempDir       string // TMPDIR
 	stdout        bytes.Buffer
-	mu            sync.Mutex // guards stderr and grown
+	mu            sync.Mutex // guards stderr and stderrChanged
 	stderr        bytes.Buffer
 	stderrChanged chan struct{} // closed and replaced when stderr grows
 	StderrClosed  chan struct{}
@@ -37,7 +37,7 @@ func Start(t *testing.T, state string, args ...string) *Process {
 	return StartWithStdin(t, state, nil, args...)
 }
 
-// StartWithStdin is start with a standard input.
+// StartWithStdin is Start with a standard input.
 func StartWithStdin(t *testing.T, state string, in *os.File, args ...string) *Process {
 	t.Helper()
 	if state == "" {
@@ -106,6 +106,7 @@ func (r *Process) WaitForStderr(text string) {
 	}
 }
 
+// Signal sends a signal to the process.
 func (r *Process) Signal(s os.Signal) {
 	r.T.Helper()
 	if err := r.Cmd.Process.Signal(s); err != nil {

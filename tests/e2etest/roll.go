@@ -9,6 +9,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab"
 )
 
+// Exit codes of a roll.
 const (
 	ExitStopped      = 3
 	ExitRefused      = 4
@@ -26,6 +27,7 @@ const (
 // OtherSchematicImage differs from the image of a new lab only in its schematic.
 var OtherSchematicImage = "factory.talos.dev/metal-installer/" + strings.Repeat("5c", 32) + ":" + lab.DefaultTalosVersion
 
+// SuggestionPattern captures the --accept value that a refusal suggests.
 var SuggestionPattern = regexp.MustCompile(`add --accept ([a-z,-]+)`)
 
 // PatchCommand returns a roll's shell command that applies a patch without a reboot.

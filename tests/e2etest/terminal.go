@@ -20,6 +20,7 @@ type Terminal struct {
 	output strings.Builder
 }
 
+// OpenTerminal opens a pseudoterminal, which the caller must close.
 func OpenTerminal() (*Terminal, error) {
 	user, program, err := pty.Open()
 	if err != nil {
@@ -41,6 +42,7 @@ func OpenTerminal() (*Terminal, error) {
 	return terminal, nil
 }
 
+// Text returns the output so far, without carriage returns.
 func (u *Terminal) Text() string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
