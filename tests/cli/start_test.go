@@ -12,6 +12,10 @@ import (
 // The packages that are initialized before internal/util/gc occasionally allocate enough to trigger a garbage
 // collection. Without that package, every start triggers one.
 func TestStartCollectsNoGarbage(t *testing.T) {
+	// The test binary imports the package through the harness, not through main.go.
+	if !strings.Contains(readRepoFile(t, "cmd/vipctl/main.go"), `/internal/util/gc"`) {
+		t.Error("cmd/vipctl does not import internal/util/gc")
+	}
 	var last e2etest.Result
 	for range 10 {
 		cmd := e2etest.Command(t, "version")
