@@ -2,47 +2,93 @@ package observer
 
 import (
 	"context"
+	"net/netip"
 	"slices"
+	"sync"
+	"time"
 
-	"github.com/vipctl/vipctl/internal/observer/followup"
-	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/runs"
+	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// collectProblemDetails fetches details about the problems in a full snapshot, and returns the updated assessment.
-func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks.Assessment) *checks.Assessment {
-	if o.Facts < talos.Everything || o.NodesOnly {
-		return assessment
-	}
-	if o.VIPHistory {
-		o.recordVIPHistory(ctx, assessment)
-	}
-	if !followup.Collect(ctx, assessment.Snapshot, o.Talos, o.Kube) {
-		return assessment
-	}
-	return checks.Assess(assessment.Snapshot)
-}
+// collectFollowUp reads the logs of failing nodes, repeats failed or slow connections, and reads the recent moves of a
+// VIP, which can take a few seconds. It reports whether it made any query. A healthy cluster needs no queries.
+func collectFollowUp(ctx context.Context, snap *cluster.Snapshot, nodes *talos.Client, servers *kube.Client) (queried bool) {
+	d := rules.Diagnose(snap)
+	retriesConnections, readsMoves := shouldRetryConnections(d), hasRecentMove(d)
+	readsLogs := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return shouldReadLogs(d, n) })
+	recordLostPeers(d)
 
-// findConflictingServices checks whether a VIP that a foreign host claims is the address of a Kubernetes Service, which a load
-// balancer in the cluster would announce. It reports whether it queried Kubernetes.
-func (o *Observer) findConflictingServices(ctx context.Context, assessment *checks.Assessment) (queried bool) {
-	for i, v := range assessment.VIPs {
-		if slices.ContainsFunc(v.Findings, func(f checks.VIPFinding) bool { return f.Kind == vip.ForeignHost }) {
-			assessment.Snapshot.VIPs[i].Service = o.Kube.ServiceAt(ctx, ReachableAPIServers(assessment.Snapshot), v.Addr)
-			queried = true
+	// Only TryAll writes to the snapshot until all queries have finished.
+	digests, vipLogs := make([][]cluster.LogDigest, len(snap.Nodes)), make([]vip.Log, len(snap.Nodes))
+	var wg sync.WaitGroup
+	for i, n := range slices.Clone(snap.Nodes) {
+		if slices.Contains(readsLogs, n.Name) {
+			wg.Go(func() { digests[i] = nodes.ReadLogs(ctx, n) })
+		}
+		if readsMoves {
+			wg.Go(func() { vipLogs[i] = nodes.VIPLog(ctx, n) })
 		}
 	}
-	return queried
+	if retriesConnections {
+		servers.TryAll(ctx, snap)
+	}
+	wg.Wait()
+
+	for i, read := range digests {
+		if read != nil {
+			snap.Nodes[i].Digests = read
+		}
+	}
+	logline.DropNoise(snap)
+	recordExplanatoryLines(snap)
+	if readsMoves {
+		for i, v := range snap.VIPs {
+			snap.VIPs[i].Moved = recentMoves(v.Addr, vipLogs, snap.TakenAt)
+		}
+	}
+	return retriesConnections || readsMoves || len(readsLogs) > 0
 }
 
-// markNodesRebootedByDrill marks the nodes whose last boot was caused by a drill.
-func markNodesRebootedByDrill(snap *cluster.Snapshot) {
+// recordLostPeers records since when the other etcd members have been unable to reach each unreachable node.
+func recordLostPeers(d *diagnosis.Diagnosis) {
+	for _, observer := range d.Nodes.Each() {
+		for _, e := range observer.Past.Value {
+			m := d.Etcd.Member(e.Of)
+			isOngoing := e.What == cluster.PeerLost && d.Nodes.Clocks.Since(observer, e.To) < time.Minute
+			if isOngoing && m != nil && m.Node != nil && analysis.IsUnreachable(m.Node) {
+				m.Node.SilentSince = e.From
+			}
+		}
+	}
+}
+
+// recordExplanatoryLines copies the first fatal error of each digest to Node.Logs, for the programs that read that field.
+func recordExplanatoryLines(snap *cluster.Snapshot) {
 	for _, n := range snap.Each() {
-		if n.StaticPod.Value.Ended.Reason != "" && n.BootTime.Known() {
-			n.Drilled = runs.Disturbed(n.Cluster.Value, n.Name, n.BootTime.Value)
+		for _, digest := range n.Digests {
+			i := slices.IndexFunc(digest.Groups, func(g cluster.LogGroup) bool { return g.Level == cluster.LogFatal || logline.IsDiskError(g.Line) })
+			if i >= 0 && digest.Log != "etcd" { // Node.EtcdError has the error of etcd
+				n.Logs = append(n.Logs, cluster.LogLine{Of: digest.Log, Line: digest.Groups[i].Line, Times: digest.Groups[i].Count})
+			}
 		}
 	}
+}
+
+// recentMoves returns when a node logged that it acquired the VIP in the hour before now. A change between two links of
+// the owner is not a move. The result is never nil, which would mean that the logs were not read.
+func recentMoves(addr netip.Addr, logs []vip.Log, now time.Time) []time.Time {
+	times := []time.Time{}
+	for _, m := range vip.Moves(addr, "", logs, 0, now) {
+		if m.To != "" && now.Sub(m.At) < time.Hour {
+			times = append(times, m.At)
+		}
+	}
+	return times
 }

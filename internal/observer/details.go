@@ -1,0 +1,47 @@
+package observer
+
+import (
+	"context"
+	"slices"
+
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/runs"
+	"github.com/vipctl/vipctl/pkg/talos"
+	"github.com/vipctl/vipctl/pkg/vip"
+)
+
+// collectProblemDetails fetches details about the problems in a full snapshot, and returns the updated assessment.
+func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks.Assessment) *checks.Assessment {
+	if o.Facts < talos.Everything || o.NodesOnly {
+		return assessment
+	}
+	if o.VIPHistory {
+		o.recordVIPHistory(ctx, assessment)
+	}
+	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) {
+		return assessment
+	}
+	return checks.Assess(assessment.Snapshot)
+}
+
+// findConflictingServices checks whether a VIP that a foreign host claims is the address of a Kubernetes Service, which a load
+// balancer in the cluster would announce. It reports whether it queried Kubernetes.
+func (o *Observer) findConflictingServices(ctx context.Context, assessment *checks.Assessment) (queried bool) {
+	for i, v := range assessment.VIPs {
+		if slices.ContainsFunc(v.Findings, func(f checks.VIPFinding) bool { return f.Kind == vip.ForeignHost }) {
+			assessment.Snapshot.VIPs[i].Service = o.Kube.ServiceAt(ctx, ReachableAPIServers(assessment.Snapshot), v.Addr)
+			queried = true
+		}
+	}
+	return queried
+}
+
+// markNodesRebootedByDrill marks the nodes whose last boot was caused by a drill.
+func markNodesRebootedByDrill(snap *cluster.Snapshot) {
+	for _, n := range snap.Each() {
+		if n.StaticPod.Value.Ended.Reason != "" && n.BootTime.Known() {
+			n.Drilled = runs.Disturbed(n.Cluster.Value, n.Name, n.BootTime.Value)
+		}
+	}
+}
