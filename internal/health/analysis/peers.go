@@ -180,24 +180,6 @@ func (pc *PeerConnections) isBlockedByFirewall(from, to *Member) bool {
 	return isTried(pair{pc.etcd.index, from, to}) && isTried(pair{pc.etcd.earlier, from, to})
 }
 
-// NodesDroppingConnections returns the nodes that respond to no new peer connection, although their established
-// connections work. A stateful firewall has that effect.
-func (pc *PeerConnections) NodesDroppingConnections() []string {
-	if pc.etcd.Earlier == nil || len(pc.Partitioned) > 0 {
-		return nil
-	}
-	isDialing := func(p pair) bool {
-		from, to := p.nodes()
-		return p.areBothReachable() && p.hasSharedConnection() && len(p.connectionsOf(from, to, isOpening)) > 0
-	}
-	return pc.etcd.NamesMatching(func(n *cluster.Node) bool {
-		return pc.etcd.HasHealthyMember(n) && slices.ContainsFunc(pc.etcd.index.nodesReportingConnectionTo(n), func(client *cluster.Node) bool {
-			from, to := pc.etcd.MemberOn(client), pc.etcd.MemberOn(n)
-			return from != nil && isDialing(pair{pc.etcd.index, from, to}) && isDialing(pair{pc.etcd.earlier, from, to})
-		})
-	})
-}
-
 // acknowledgesLeader reports whether the node acknowledges the heartbeats of the etcd leader.
 func (pc *PeerConnections) acknowledgesLeader(n *cluster.Node) bool {
 	isLate := func(c cluster.Connection) bool { return c.State != "ESTABLISHED" || c.Retransmits > 0 }

@@ -29,10 +29,6 @@ func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 		consider("the kube-apiserver started", n.StaticPod.Value.StartedAt)
 	}
 	for _, pod := range n.StaticPods.Value {
-		wasKilled := pod.Status.Ended.Reason == "OOMKilled" && pod.Status.Ended.At.After(pod.ChangedAt)
-		if !pod.Status.Ready && (wasKilled || pod.Status.Message != "") {
-			return ""
-		}
 		consider("the configuration of the "+pod.Name+" changed", pod.ChangedAt)
 	}
 	for _, digest := range n.Digests {
@@ -40,7 +36,7 @@ func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 			consider("the kube-apiserver pod is being replaced, and last logged", digest.To)
 		}
 	}
-	if last == "" || s.CrashLoopingComponent(n) != "" || s.HasPodCrashedRecently(n, n.StaticPod.Value) {
+	if last == "" || s.hasFailedComponent(n) {
 		return ""
 	}
 	return fmt.Sprintf("On %s, %s %s ago.", n.Name, last, text.ApproximateDuration(max(0, ago).Round(time.Second)))
@@ -55,4 +51,15 @@ func bootCompletedAt(n *cluster.Node) time.Time {
 		}
 	}
 	return time.Time{}
+}
+
+// hasFailedComponent reports whether a component is crash-looping, or a pod was OOM-killed or rejected.
+func (s *Nodes) hasFailedComponent(n *cluster.Node) bool {
+	for _, pod := range n.StaticPods.Value {
+		wasKilled := pod.Status.Ended.Reason == "OOMKilled" && pod.Status.Ended.At.After(pod.ChangedAt)
+		if !pod.Status.Ready && (wasKilled || pod.Status.Message != "") {
+			return true
+		}
+	}
+	return s.CrashLoopingComponent(n) != "" || s.HasPodCrashedRecently(n, n.StaticPod.Value)
 }

@@ -2,6 +2,7 @@ package rules_test
 
 import (
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
@@ -123,4 +124,14 @@ func TestFailedPodIsNotNormalStart(t *testing.T) {
 		})
 		expectOutput(t, status.Phase, snap.Healthy(3, failed, snap.AddLogGroups(2, "kube-scheduler")), want, "do Wait")
 	}
+}
+
+func TestSlowConnectionAttemptsAreNotFirewall(t *testing.T) {
+	s := snapshot(t, "kubelet-1.34-firewall-2380-all")
+	for _, n := range slices.Concat(s.Each(), s.Earlier.Each()) {
+		for i := range n.Peers.Value {
+			n.Peers.Value[i].Retransmits = 0
+		}
+	}
+	expectOutput(t, "no retransmissions", s, "etcd keeps 2 of 3", "port 2380")
 }

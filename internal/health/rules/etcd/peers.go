@@ -88,8 +88,6 @@ func checkPeerConnections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	if dropping := d.Etcd.Peers.NodesDroppingConnections(); len(dropping) > 1 {
 		found.Add(&newConnectionsDropped, dropping...)
-	} else if len(dropping) == 1 && len(d.Etcd.Peers.Filtered) == 0 {
-		found.Add(&inboundBlocked, dropping...).With("clients", "another node")
 	}
 	count := len(d.Snapshot.Nodes)
 	if pairs := count * (count - 1) / 2; count > 2 && len(d.Etcd.Peers.Partitioned) == pairs {
