@@ -132,8 +132,7 @@ func findContradictions(witnesses []Witness, owners, silent []string) []Finding 
 			note(ForeignHost, "", "foreign host: %s, but the VIP presents certificate %s, which %s", ownership, text.Truncate(w.Stranger, 16), describeForeignHost(w))
 		case w.Stranger != "" && w.Source == ARP:
 			note(ForeignHost, "", "foreign host: %s, but an ARP reply came from %s, which %s", ownership, w.Stranger, describeForeignHost(w))
-		case slices.Contains(owners, w.Owner): // the source agrees
-		case excused:
+		case slices.Contains(owners, w.Owner), excused: // no contradiction
 		case arpUnknownHosts[w.Stranger]: // the ARP finding covers this host
 		case w.Stranger != "": // a host in this machine's neighbor table that did not reply to ARP
 			note(StaleARP, "", "stale ARP: %s, but this host's ARP cache still points to %s, which %s", ownership, w.Stranger, describeForeignHost(w))
@@ -148,11 +147,11 @@ func findContradictions(witnesses []Witness, owners, silent []string) []Finding 
 			note(StaleARP, w.Owner, "stale ARP: %s, but this host's ARP cache still points to %s", ownership, w.Owner)
 		}
 	}
-	slices.SortFunc(found, func(a, b Finding) int { // most severe first
-		return cmp.Or(slices.Index(Troubles, a.Kind)-slices.Index(Troubles, b.Kind),
-			cmp.Compare(a.Node, b.Node), cmp.Compare(a.Text, b.Text))
-	})
-	return slices.Compact(found)
+	return slices.Compact(slices.SortedFunc(slices.Values(found), compareBySeverity))
+}
+
+func compareBySeverity(a, b Finding) int {
+	return cmp.Or(slices.Index(Troubles, a.Kind)-slices.Index(Troubles, b.Kind), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Text, b.Text))
 }
 
 // describeForeignHost returns a clause about an unrecognized identifier. The clause names the nodes that the

@@ -148,8 +148,8 @@ func TestReleasedRoll(t *testing.T) {
 		if !slices.Equal(o.Versions, tt.versions) {
 			t.Errorf("%s: Versions = %+v; want %+v", release, o.Versions, tt.versions)
 		}
-		if !reflect.DeepEqual(o.Progress.Overrides, tt.overrides) {
-			t.Errorf("%s: Overrides = %+v; want %+v", release, o.Progress.Overrides, tt.overrides)
+		if !reflect.DeepEqual(o.Overrides, tt.overrides) {
+			t.Errorf("%s: Overrides = %+v; want %+v", release, o.Overrides, tt.overrides)
 		}
 	}
 }

@@ -38,17 +38,21 @@ func combineNetworks(c *model.Cluster, machines ...*model.Machine) (n nodeNetwor
 		n.hasStaticUplink = n.hasStaticUplink || hasOnlyListedLinks || model.HaveCommonAddress(m.StaticAddresses(), m.PrimaryAddresses())
 		n.hasExternalAddress = n.hasExternalAddress || m.Cloud || m.HasExternalAddress
 		n.hasUnknownAddress = n.hasUnknownAddress || m.HasUnknownAddress() || m.HasOmittedBlocks
-		inOtherFiles := model.LimitCandidates(n.dhcpLinks)
-		for _, l := range m.Links {
-			if l.DHCP && (l.Addresses != nil || l.HasVIP) {
-				n.isDHCPLocated = true
-			}
-			if l.DHCP && !slices.ContainsFunc(inOtherFiles, l.MayBeSameInterface) {
-				n.dhcpLinks = append(n.dhcpLinks, l)
-			}
-		}
+		n.addDHCPLinks(m)
 	}
 	return n
+}
+
+func (n *nodeNetwork) addDHCPLinks(m *model.Machine) {
+	inOtherFiles := model.LimitCandidates(n.dhcpLinks)
+	for _, l := range m.Links {
+		if l.DHCP && (l.Addresses != nil || l.HasVIP) {
+			n.isDHCPLocated = true
+		}
+		if l.DHCP && !slices.ContainsFunc(inOtherFiles, l.MayBeSameInterface) {
+			n.dhcpLinks = append(n.dhcpLinks, l)
+		}
+	}
 }
 
 // checkAllowedSubnets reports subnet lists for etcd or the kubelet that match no node address or match only
@@ -71,7 +75,7 @@ func checkAllowedSubnets(c *model.Cluster, report reportFunc) {
 }
 
 // checkSubnetList checks the subnets of one component. A mismatch is an error only if all node addresses are known.
-func (n nodeNetwork) checkSubnetList(c *model.Cluster, m *model.Machine, component string, list *tree.Node, report reportFunc) {
+func (n *nodeNetwork) checkSubnetList(c *model.Cluster, m *model.Machine, component string, list *tree.Node, report reportFunc) {
 	const advice = "List the subnet of the nodes."
 	subnets := parseSubnets(list)
 	matchesOther := func(subnet netip.Prefix) bool { return !subnet.IsSingleIP() || !slices.Contains(c.VIPs, subnet.Addr()) }
@@ -98,16 +102,16 @@ func (n nodeNetwork) checkSubnetList(c *model.Cluster, m *model.Machine, compone
 }
 
 // isStatic reports whether the files list all IPv4 addresses of the node.
-func (n nodeNetwork) isStatic() bool {
+func (n *nodeNetwork) isStatic() bool {
 	return n.hasStaticUplink && n.dhcpLinks == nil && !n.hasExternalAddress
 }
 
-func (n nodeNetwork) hasAddressIn(subnet netip.Prefix) bool {
+func (n *nodeNetwork) hasAddressIn(subnet netip.Prefix) bool {
 	return slices.ContainsFunc(n.addresses, func(a model.Address) bool { return subnet.Contains(a.Addr()) })
 }
 
 // contradicts reports whether a VIP or a known address places a DHCP node in another network than the subnets.
-func (n nodeNetwork) contradicts(c *model.Cluster, subnets []netip.Prefix) bool {
+func (n *nodeNetwork) contradicts(c *model.Cluster, subnets []netip.Prefix) bool {
 	// DHCP on a second interface can assign an address in any subnet.
 	hasSecondNetwork := len(n.dhcpLinks) > 1 || (n.hasStaticUplink && len(n.dhcpLinks) == 1 && !n.isDHCPLocated)
 	if hasSecondNetwork || slices.ContainsFunc(subnets, isNotPrivateIPv4) {
@@ -125,7 +129,7 @@ func (n nodeNetwork) contradicts(c *model.Cluster, subnets []netip.Prefix) bool 
 func isPrivate(a model.Address) bool { return a.Addr().IsPrivate() }
 
 // checkSubnetsAgree reports etcd and kubelet subnets that exclude each other on a node with a single DHCP address.
-func (n nodeNetwork) checkSubnetsAgree(c *model.Cluster, m *model.Machine, report reportFunc) {
+func (n *nodeNetwork) checkSubnetsAgree(c *model.Cluster, m *model.Machine, report reportFunc) {
 	etcd, kubelet := parseSubnets(m.EtcdSubnets), parseSubnets(m.KubeletSubnets.Or(n.kubeletSubnets))
 	if kubelet == nil || len(n.dhcpLinks) > 1 || slices.ContainsFunc(etcd, isNotPrivateIPv4) {
 		return
