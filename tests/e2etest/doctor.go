@@ -5,13 +5,15 @@ package e2etest
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// RunDoctor runs doctor and returns its result and report.
+// RunDoctor runs doctor and returns its result and report. The report omits the warning about earlier exits of etcd,
+// which lasts for ten minutes after a test has reverted its fault.
 func (l *Lab) RunDoctor() (Result, report.DoctorReport) {
 	l.T.Helper()
 	r := l.RunVipctl("doctor", "-o", "json", "--timeout", "3s")
@@ -19,6 +21,9 @@ func (l *Lab) RunDoctor() (Result, report.DoctorReport) {
 	if err := json.Unmarshal([]byte(r.Stdout), &doc); err != nil {
 		l.T.Fatalf("%v\n%s", err, r)
 	}
+	doc.Problems = slices.DeleteFunc(doc.Problems, func(p checks.Problem) bool {
+		return p.ID == "etcd-voters-healthy" && strings.HasSuffix(p.What, "keeps exiting")
+	})
 	return r, doc
 }
 
