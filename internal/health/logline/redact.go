@@ -51,7 +51,13 @@ func redactLine(message string) string {
 	return start + " " + strings.ToValidUTF8(line[len(line)-(maxLineLength-len(start)-1):], "")
 }
 
+// missingKey matches the kubelet's error about a key that a Secret or ConfigMap lacks. The error has only names.
+var missingKey = text.LazyRegexp(`^(Error syncing pod, skipping: )?couldn't find key [\w.-]+ in (Secret|ConfigMap) [a-z\d./-]+$`)
+
 func redactMessage(message string) string {
+	if missingKey().MatchString(message) {
+		return message
+	}
 	line := dropStructures(dropContinuationLines(message))
 	line = text.Printable(text.Truncate(text.OneLine(line), 2*maxTextLength))
 	line = redactMatches(line, urlSecrets)

@@ -30,8 +30,8 @@ var (
 	// publicValue matches Booleans, quantities, times, addresses, short IDs, paths and URLs.
 	publicValue = text.LazyRegexp(`^(|true|false|on|off|none|(DID|DRIVER|GFP)_[A-Z_]+|<?nil>?|\(null|-?([\d.]+(ns|[µum]?s|[mh%]|[kKMGT]i?B?)?)+|0x[\dA-Fa-f]+(\(.*)?|` +
 		`[\da-f]{1,16}|[\d:.TZ+-]+|\[?[\da-f]*[:.][\da-f:.\]/]+|/[a-z][\w./-]*|[a-z]+://\S*)$`)
-	// publicStart matches a value that is empty, redacted, a controller's name, a key of etcd or of a Secret, or the result of a kubelet probe.
-	publicStart = text.LazyRegexp(`^(, |\[redacted\]|\(controller=|[a-z_.-]+ in (Secret|ConfigMap) |\\*"?((key:\\*")?/registry/|HTTP probe |Get \\*"http|dial tcp ))`)
+	// publicStart matches a value that is empty, redacted, a controller's name, an etcd key, or the result of a kubelet probe.
+	publicStart = text.LazyRegexp(`^(, |\[redacted\]|\(controller=|\\*"?((key:\\*")?/registry/|HTTP probe |Get \\*"http|dial tcp ))`)
 	// errorStart matches the start of a wrapped error, as in "failed to get token: connection refused".
 	errorStart = text.LazyRegexp(`^\[?((?i:[45]\d\d|\d+ error\S*|failed|error|unable|cannot|can't|could|no|not|is|must|invalid|illegal|unexpected|` +
 		`unknown|unsupported|missing|connection|context|dial|rpc|(open|stat|read|write) (/\S*|tcp|udp|unix)|timed|permission|` +
@@ -230,9 +230,6 @@ func redactUnlessName(before, value, after string) string {
 
 // redactPassword redacts the text between the word "password" and the next wrapped error, because a password can contain spaces.
 func redactPassword(before, rest, _ string) string {
-	if strings.HasPrefix(rest, " in Secret ") { // the word is the name of a key
-		return rest
-	}
 	end := lengthBeforeError(rest)
 	if words, cause, _ := strings.Cut(rest, ": "); isWrappedError(before+": ", cause) {
 		end = len(words)
