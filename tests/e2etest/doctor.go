@@ -12,8 +12,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// RunDoctor runs doctor and returns its result and report. The report omits the warning about earlier exits of etcd,
-// which lasts for ten minutes after a test has reverted its fault.
+// RunDoctor runs doctor and returns its result and report. The warning about earlier exits of etcd becomes a note,
+// because it lasts for ten minutes after a test has reverted its fault.
 func (l *Lab) RunDoctor() (Result, report.DoctorReport) {
 	l.T.Helper()
 	r := l.RunVipctl("doctor", "-o", "json", "--timeout", "3s")
@@ -21,9 +21,16 @@ func (l *Lab) RunDoctor() (Result, report.DoctorReport) {
 	if err := json.Unmarshal([]byte(r.Stdout), &doc); err != nil {
 		l.T.Fatalf("%v\n%s", err, r)
 	}
-	doc.Problems = slices.DeleteFunc(doc.Problems, func(p checks.Problem) bool {
-		return p.ID == "etcd-voters-healthy" && strings.HasSuffix(p.What, "keeps exiting")
-	})
+	var current, past []checks.Problem
+	for _, p := range doc.Problems {
+		if p.ID == "etcd-voters-healthy" && strings.HasSuffix(p.What, "keeps exiting") {
+			p.Severity = string(checks.Note)
+			past = append(past, p)
+		} else {
+			current = append(current, p)
+		}
+	}
+	doc.Problems = slices.Concat(current, past)
 	return r, doc
 }
 
