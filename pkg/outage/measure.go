@@ -17,6 +17,8 @@ type Config struct {
 	Moved time.Duration
 	// Interval and Timeout are the probe interval and the probe timeout.
 	Interval, Timeout time.Duration
+	// End is the end of the period of a Record. If it is 0, the period ends with the last sample.
+	End time.Duration
 }
 
 // State is the overall result of a measurement. Its values appear in text and JSON output.

@@ -4,12 +4,12 @@ import "time"
 
 // Thin compacts samples so that memory use does not grow with the length of a run. It drops most good samples
 // that were sent before until and are surrounded by other good samples. Sample.Skipped counts the dropped
-// samples. Given the same cfg, Measure returns the same result before and after compaction, even if later
+// samples. Given the same cfg, Measure and NewRecord return the same result before and after compaction, even if later
 // samples are appended. All probes sent before until must have completed.
 //
 // Thin retains:
 //   - the samples sent up to the fault, and those sent at or after until
-//   - the failed samples, the samples on both sides of the widest gap, and the last sample
+//   - the failed samples, the samples on both sides of the widest gap and of unobserved time, and the last sample
 //   - the good samples near any of the above
 //   - the suspect samples, and the samples that completed out of order
 func Thin(samples []Sample, until time.Duration, cfg Config) []Sample {
@@ -17,16 +17,17 @@ func Thin(samples []Sample, until time.Duration, cfg Config) []Sample {
 	radius := int(2 * (cfg.Timeout + cfg.Interval) / cfg.Interval) // the number of neighbors that can overlap a sample, with a margin
 	before, after := indexSamples(samples).widestGap(cfg.Fault, until)
 	var anchors []int // indexes of the samples to retain, not counting suspect samples
-	n := 0
+	n, previous := 0, cfg.Fault
 	for _, s := range samples {
 		if s.Suspect {
 			continue
 		}
-		isAtWidestGap := s.Sent == before || s.Sent == after
-		if s.Result != OK || isAtWidestGap || s.Sent <= cfg.Fault || s.Sent >= until {
+		endsUnobserved := s.Skipped == 0 && s.Sent-previous > cfg.maxGap()
+		isAtGap := endsUnobserved || s.Sent == before || s.Sent == after
+		if s.Result != OK || isAtGap || s.Sent <= cfg.Fault || s.Sent >= until {
 			anchors = append(anchors, n)
 		}
-		n++
+		n, previous = n+1, s.Sent
 	}
 	anchors = append(anchors, n)
 

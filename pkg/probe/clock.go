@@ -3,6 +3,8 @@ package probe
 import (
 	"math"
 	"time"
+
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // Clock measures time as an offset from the start of a run. Start relates offsets to the wall clock, and
@@ -13,6 +15,8 @@ type Clock struct {
 	Start time.Time
 	// Monotonic is the value of CLOCK_MONOTONIC at Start. It is 0 on systems other than Linux.
 	Monotonic time.Duration
+	// CountsSleep makes Now include the time in which this host was suspended. See outage.Elapsed.
+	CountsSleep bool
 }
 
 // NewClock returns a clock that starts now.
@@ -36,5 +40,10 @@ func calibrateClock(monotonic func() time.Duration) (best Clock) {
 	return best
 }
 
-// Now returns the time since Start. It is not affected by changes to the system clock.
-func (c Clock) Now() time.Duration { return time.Since(c.Start) }
+// Now returns the time since Start. Unless CountsSleep is set, it is not affected by changes to the system clock.
+func (c Clock) Now() time.Duration {
+	if c.CountsSleep {
+		return outage.Elapsed(c.Start, time.Now())
+	}
+	return time.Since(c.Start)
+}

@@ -48,6 +48,9 @@ func Run(ctx context.Context, clock Clock, pacer Pacer, prober Prober, sink func
 	run(ctx, clock, pacer, prober, sink, pause.For)
 }
 
+// maxBacklog limits the suspect samples that represent a stall, because a host can be suspended for days.
+const maxBacklog = time.Minute
+
 // run implements Run with a replaceable pause function.
 func run(ctx context.Context, clock Clock, pacer Pacer, prober Prober, sink func(outage.Sample), pause func(context.Context, time.Duration) error) {
 	var inFlight sync.WaitGroup
@@ -56,6 +59,7 @@ func run(ctx context.Context, clock Clock, pacer Pacer, prober Prober, sink func
 	for due := clock.Now(); pause(ctx, due-clock.Now()) == nil; due += pacer.Interval {
 		if now := clock.Now(); now-due > pacer.Interval { // too late to be sent
 			sink(outage.Sample{Sent: now, Done: now, Suspect: true})
+			due = max(due, now-maxBacklog)
 			continue
 		}
 		inFlight.Go(func() {
