@@ -3,6 +3,8 @@ package monitor
 import (
 	"slices"
 	"time"
+
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 const (
@@ -74,7 +76,7 @@ func (d *Digest) summarizeUntil(r Record, until time.Time) Summary {
 
 // addTotals adds the totals of an earlier period. The result shares no memory with the events of either record.
 func (r Record) addTotals(earlier Record) Record {
-	r.Watched, r.Gone, r.lossy, r.gaps = r.Watched+earlier.Watched, r.Gone+earlier.Gone, r.lossy+earlier.lossy, nil
+	r.Watched, r.Gone, r.lossy, r.timeline = r.Watched+earlier.Watched, r.Gone+earlier.Gone, r.lossy+earlier.lossy, outage.Record{}
 	r.Outages, r.Losses = slices.Concat(earlier.Outages, r.Outages), slices.Concat(earlier.Losses, r.Losses)
 	if longest, ok := r.Longest(); ok {
 		r.Outages = slices.Clone(slices.Compact(filterEvents(r.Outages, func(o Event) bool { return o.Seconds == nil || o == longest })))

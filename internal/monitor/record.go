@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // Record summarizes the history of one VIP over a period.
@@ -20,7 +22,7 @@ type Record struct {
 	Watched, Gone time.Duration
 
 	lossy    time.Duration // the downtime equivalent of the failed connections
-	gaps     *gapIndex
+	timeline outage.Record // relative to the Unix epoch
 	unprobed bool
 }
 
@@ -41,20 +43,21 @@ func BuildRecords(events []Event, from, to time.Time) []Record {
 		}
 		histories[key].add(e, e.ID == "" || last[e.ID] == i)
 	}
-	globalGaps := histories[scope{}].indexGaps(nil, to)
-	contextGaps := map[string]*gapIndex{"": globalGaps}
+	globalGaps := histories[scope{}].addGaps(nil, to)
+	contextGaps := map[string]outage.Spans{"": globalGaps}
 	var records []Record
 	for key, h := range histories {
 		if key.vip == "" {
 			continue
 		}
-		if _, isIndexed := contextGaps[key.context]; !isIndexed {
-			contextGaps[key.context] = histories[scope{context: key.context}].indexGaps(globalGaps, to)
+		if _, isKnown := contextGaps[key.context]; !isKnown {
+			contextGaps[key.context] = histories[scope{context: key.context}].addGaps(globalGaps, to)
 		}
 		slices.SortFunc(h.outages, func(a, b *Event) int { return a.StartedAt.Compare(*b.StartedAt) })
+		gaps := h.addGaps(contextGaps[key.context], to)
 		r := Record{
 			Context: key.context, VIP: key.vip, From: h.from, To: to, Outages: copyEvents(h.outages), Losses: copyEvents(h.losses),
-			gaps: h.indexGaps(contextGaps[key.context], to), unprobed: h.unprobed,
+			timeline: outage.Record{Down: spansOf(h.outages, to).Without(gaps), Unobserved: gaps}, unprobed: h.unprobed,
 		}
 		if part := r.Between(from, to); part.To.After(part.From) {
 			records = append(records, part)
@@ -93,12 +96,24 @@ func (h *history) add(e *Event, isLatest bool) {
 	}
 }
 
-// indexGaps extends the index of the enclosing scope with the gaps of the history, which may be nil.
-func (h *history) indexGaps(enclosing *gapIndex, now time.Time) *gapIndex {
-	if h == nil {
+// addGaps returns the gaps of the enclosing scope together with those of the history, which may be nil.
+func (h *history) addGaps(enclosing outage.Spans, now time.Time) outage.Spans {
+	if h == nil || len(h.gaps) == 0 {
 		return enclosing
 	}
-	return enclosing.withGaps(h.gaps, now)
+	return outage.Union(enclosing, spansOf(h.gaps, now))
+}
+
+// spansOf returns the time that the events cover. An open event lasts until now.
+func spansOf(events []*Event, now time.Time) (spans outage.Spans) {
+	for _, e := range events {
+		spans = append(spans, spanOf(*e.StartedAt, e.endTimeOrNow(now)))
+	}
+	return outage.Union(spans)
+}
+
+func spanOf(from, to time.Time) outage.Span {
+	return outage.Span{From: from.Sub(time.Unix(0, 0)), To: to.Sub(time.Unix(0, 0))}
 }
 
 func copyEvents(events []*Event) []Event {
@@ -117,13 +132,11 @@ func (r Record) Between(from, to time.Time) Record {
 	if !part.To.After(part.From) {
 		return part
 	}
-	part.Watched = r.gaps.monitoredDuration(part.From, part.To)
+	up, down := r.timeline.Totals(spanOf(part.From, part.To))
+	part.Watched, part.Gone = up+down, down
 	part.Outages = filterEvents(r.Outages, func(o Event) bool {
 		return !o.StartedAt.After(part.To) && !o.endTimeOrNow(r.To).Before(part.From)
 	})
-	for _, o := range part.Outages {
-		part.Gone += r.gaps.monitoredDuration(latest(*o.StartedAt, part.From), earliest(o.endTimeOrNow(r.To), part.To))
-	}
 	for _, l := range r.Losses {
 		if !l.StartedAt.After(part.To) && !l.EndedAt().Before(part.From) {
 			part.Losses = append(part.Losses, l)

@@ -53,6 +53,8 @@ type WatchedVIP struct {
 	// WatchedSeconds is the monitored time. GoneSeconds is the downtime within that time.
 	WatchedSeconds float64 `json:"watchedSeconds"`
 	GoneSeconds    float64 `json:"goneSeconds"`
+	// UnobservedSeconds is the time for which there are no records, from the start of monitoring until now.
+	UnobservedSeconds float64 `json:"unobservedSeconds,omitempty"`
 	// Outages lists the outages, oldest first.
 	Outages []monitor.Event `json:"outages"`
 	// Losses lists the periods in which only some connections failed.
@@ -66,13 +68,14 @@ func NewMonitorReport(records []monitor.Record, from, to time.Time) *MonitorRepo
 	doc := &MonitorReport{Meta: newMeta(KindMonitorReport), From: from, To: to, VIPs: []WatchedVIP{}}
 	for _, r := range records {
 		v := WatchedVIP{
-			VIP:            r.VIP,
-			Context:        r.Context,
-			WatchedSeconds: r.Watched.Seconds(),
-			GoneSeconds:    r.Gone.Seconds(),
-			Outages:        slices.Clip(r.Outages),
-			Losses:         r.Losses,
-			record:         r,
+			VIP:               r.VIP,
+			Context:           r.Context,
+			WatchedSeconds:    r.Watched.Seconds(),
+			GoneSeconds:       r.Gone.Seconds(),
+			UnobservedSeconds: (r.To.Sub(r.From) - r.Watched).Seconds(),
+			Outages:           slices.Clip(r.Outages),
+			Losses:            r.Losses,
+			record:            r,
 		}
 		if v.Outages == nil {
 			v.Outages = []monitor.Event{} // JSON requires a list
@@ -96,6 +99,9 @@ func (m *MonitorReport) Grids(wide bool) []Grid {
 		summary.Rows = append(summary.Rows, m.summaryRow(v))
 		for _, e := range v.Losses {
 			summary.addFooter(e.StartedAt.Local().Format(time.DateTime) + "  " + e.Sentence())
+		}
+		if unobserved := toDuration(v.UnobservedSeconds); unobserved >= time.Second {
+			summary.addFooter(fmt.Sprintf("%s was not observed for %s.", v.VIP, text.ApproximateDuration(unobserved)))
 		}
 		if wide {
 			summary.addFooter(fmt.Sprintf("%s was monitored for %s.", v.VIP, text.ApproximateDuration(v.record.Watched)))

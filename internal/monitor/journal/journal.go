@@ -24,7 +24,7 @@ import (
 // The files in a journal directory.
 const (
 	entriesFile = "events.jsonl"
-	markFile    = "alive" // the last time at which the writer was running
+	markFile    = "alive" // the time until which the journal is complete
 	lockFile    = "lock"
 	prunedFile  = "events.jsonl.tmp" // replaces entriesFile once Prune has written it
 )
@@ -179,7 +179,7 @@ func (j *Journal[E]) closeAndUnlock() error {
 }
 
 // Add appends an entry and returns once the entry is on disk. If the write fails, the entry stays queued and
-// the next call to Add or RecordAliveAt retries it.
+// the next call to Add or Flush retries it.
 func (j *Journal[E]) Add(entry E) error {
 	line, err := json.Marshal(entry)
 	if err != nil {
@@ -190,14 +190,13 @@ func (j *Journal[E]) Add(entry E) error {
 		return err
 	}
 	j.pending = append(j.pending, line)
-	return j.flush()
+	return j.Flush()
 }
 
-// RecordAliveAt records that the writer is running at the given time.
-func (j *Journal[E]) RecordAliveAt(now time.Time) error {
-	flushErr := j.flush()
-	_, err := j.mark.WriteAt([]byte(now.UTC().Format(markLayout)), 0)
-	return errors.Join(err, flushErr)
+// Mark records that the journal is complete until the given time. It succeeds even on a full disk.
+func (j *Journal[E]) Mark(complete time.Time) error {
+	_, err := j.mark.WriteAt([]byte(complete.UTC().Format(markLayout)), 0)
+	return err
 }
 
 // Queued returns the entries that could not be written yet.
@@ -210,7 +209,8 @@ func (j *Journal[E]) Queued() (entries []E) {
 	return entries
 }
 
-func (j *Journal[E]) flush() error {
+// Flush writes the queued entries.
+func (j *Journal[E]) Flush() error {
 	if !j.areFilesIntact() {
 		if err := j.reopen(); err != nil {
 			return err
@@ -329,14 +329,14 @@ func (j *Journal[E]) writePruned(out *bufio.Writer, count int, keep func(E) bool
 
 // Close writes any queued entries and releases the lock.
 func (j *Journal[E]) Close() error {
-	return errors.Join(j.flush(), j.closeAndUnlock())
+	return errors.Join(j.Flush(), j.closeAndUnlock())
 }
 
 // Status describes a journal that has been read.
 type Status struct {
 	// Broken counts the lines that cannot be parsed or whose entry has a Valid method that returns false.
 	Broken int
-	// Mark is the last time at which the writer was running, or zero if unknown.
+	// Mark is the time until which the journal is complete, or zero if unknown.
 	Mark time.Time
 	// MarkErr is the reason why an existing mark file could not be read.
 	MarkErr error

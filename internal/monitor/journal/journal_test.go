@@ -67,7 +67,7 @@ func TestJournalContinuesAfterReopening(t *testing.T) {
 	j := open(t, dir)
 	add(t, j, 1, 2)
 	marked := time.Date(2026, 3, 3, 12, 0, 0, int(5*time.Millisecond), time.UTC)
-	if err := j.RecordAliveAt(marked); err != nil {
+	if err := j.Mark(marked); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open[entry](dir, header); !errors.Is(err, ErrInUse) {
@@ -167,7 +167,7 @@ func TestJournalRetriesFailedWrites(t *testing.T) {
 	}
 	_ = j.file.Close()
 	j.file = file
-	if err := j.RecordAliveAt(time.Now()); err != nil {
+	if err := j.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	if got := fmt.Sprint(readNumbers(t, dir)); got != "[1 2 3]" {
@@ -209,7 +209,7 @@ func TestJournalRestoresDeletedFiles(t *testing.T) {
 			}
 			add(t, j, 2, 3)
 			marked := time.Date(2026, 3, 3, 12, 0, 0, 0, time.UTC)
-			if err := j.RecordAliveAt(marked); err != nil {
+			if err := j.Mark(marked); err != nil {
 				t.Fatal(err)
 			}
 			if got := readNumbers(t, dir); !slices.Equal(got, tt.want) {

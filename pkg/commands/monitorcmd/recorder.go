@@ -1,6 +1,7 @@
 package monitorcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -171,7 +172,11 @@ func (r *recorder) store(e monitor.Event) {
 // storeLocked appends an event to the journal. The caller must hold mu.
 func (r *recorder) storeLocked(e monitor.Event) {
 	r.digest.Add(e, time.Now())
-	r.reportWriteResult(r.journal.Add(e))
+	err := r.journal.Add(e)
+	if err != nil {
+		_ = r.writeMark() // err is reported
+	}
+	r.reportWriteResult(err)
 }
 
 // recentRevocations returns the outages of the last 10 minutes that fast failover ended because the owner was
@@ -224,7 +229,19 @@ func (r *recorder) recordLiveness() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.recordGapIfSuspended()
-	r.reportWriteResult(r.journal.RecordAliveAt(time.Now()))
+	r.reportWriteResult(cmp.Or(r.journal.Flush(), r.writeMark()))
+}
+
+// writeMark records until when the journal is complete: now, or else the start of the first event that could not be
+// written. Later time must not count as up. The caller must hold mu.
+func (r *recorder) writeMark() error {
+	complete := time.Now()
+	for _, e := range r.journal.Queued() {
+		if start := *cmp.Or(e.StartedAt, &e.At); start.Before(complete) {
+			complete = start
+		}
+	}
+	return r.journal.Mark(complete)
 }
 
 // prune deletes the events that are older than the retention period. Only monitored time counts, so a clock

@@ -146,7 +146,7 @@ func TestMonitorStartsWithUnsetClock(t *testing.T) {
 			for _, e := range last {
 				rec.store(e)
 			}
-			_ = rec.journal.RecordAliveAt(began.Add(2 * time.Minute))
+			_ = rec.journal.Mark(began.Add(2 * time.Minute))
 			_ = rec.close()
 			synctest.Test(t, func(t *testing.T) {
 				rec := open()

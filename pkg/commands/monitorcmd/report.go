@@ -3,6 +3,7 @@ package monitorcmd
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,6 +43,9 @@ Gaps in monitoring are excluded.`,
 	return cmd
 }
 
+// maxMarkLag is the age of the mark above which the records count as incomplete.
+const maxMarkLag = markInterval + 2*time.Second
+
 // writeMonitorReport reports on the last age of the records in a directory.
 func writeMonitorReport(f *factory.Factory, dir string, age time.Duration) error {
 	contents, err := readJournal(f, dir, time.Now().Add(-age))
@@ -56,11 +60,18 @@ func writeMonitorReport(f *factory.Factory, dir string, age time.Duration) error
 		f.Streams.WriteLines([]string{"$ vipctl monitor report --state " + text.ShellQuote(archive)})
 	}
 	events, mark, now := contents.Events, contents.Mark, monitor.NowOrLatestEventTime(contents.Events, time.Now())
-	to := now
-	if !mark.IsZero() && to.Sub(mark) > 2*markInterval {
-		f.Streams.Errorf("warning: no monitor has been running since %s", mark.Local().Format(time.DateTime))
-		to = mark
+	from, to, missing := now.Add(-age), now, time.Duration(0)
+	switch lag := now.Sub(mark); {
+	case mark.IsZero() || lag < 0:
+	case lag > maxMarkLag:
+		f.Streams.Errorf("warning: there are no records since %s. The monitor is not running, or cannot write to %s", mark.Local().Format(time.DateTime), dir)
+		to, missing = mark, min(lag, age)
+	case len(events) > 0: // the monitor is running, and may be evaluating an outage that it has not recorded yet
+		to = slices.MaxFunc([]time.Time{mark, events[len(events)-1].At.Add(time.Millisecond)}, time.Time.Compare)
 	}
-	from := now.Add(-age)
-	return f.WriteDocument(report.NewMonitorReport(monitor.BuildRecords(events, from, to), from, to))
+	doc := report.NewMonitorReport(monitor.BuildRecords(events, from, to), from, to)
+	for i := range doc.VIPs {
+		doc.VIPs[i].UnobservedSeconds += missing.Seconds()
+	}
+	return f.WriteDocument(doc)
 }

@@ -88,7 +88,7 @@ func storeOutagesUntilStopped(t *testing.T, dir string, first time.Time) {
 	}
 	last := first.Add(19 * time.Hour)
 	rec.store(monitor.Event{ID: "19", Type: monitor.Down, At: last.Add(5 * time.Second), VIP: factorytest.TheVIP, StartedAt: &last})
-	if err := errors.Join(rec.journal.RecordAliveAt(last.Add(70*time.Second)), rec.close()); err != nil {
+	if err := errors.Join(rec.journal.Mark(last.Add(70*time.Second)), rec.close()); err != nil {
 		t.Fatal(err)
 	}
 }
