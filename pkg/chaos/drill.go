@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // Drill describes one fault on one node, together with the limits and dependencies needed to inject the fault
@@ -109,7 +110,7 @@ type run struct {
 // the cluster has recovered. Only Abandon cuts that wait short.
 func (d Drill) Run(ctx context.Context) Outcome {
 	r := &run{Drill: d, stop: ctx.Done(), out: Outcome{
-		Mode: d.Mode, Round: d.Round, Objective: d.Objective, Resolution: d.Interval + d.Timeout,
+		Mode: d.Mode, Round: d.Round, Objective: d.Objective, Timeout: d.Outage, Resolution: d.Interval + d.Timeout,
 	}}
 	observing, stopObserving := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopObserving()
@@ -158,7 +159,7 @@ func (r *run) contextUntilAbandoned(ctx context.Context) (context.Context, conte
 	return undoCtx, leave
 }
 
-func (r *run) elapsed() time.Duration { return time.Since(r.World.Start) }
+func (r *run) elapsed() time.Duration { return outage.Elapsed(r.World.Start, time.Now()) }
 
 // enterPhase sets the current phase and records the transition in the journal.
 func (r *run) enterPhase(phase Phase, detail string) error {

@@ -372,8 +372,8 @@ func TestDrillWaitsForTheAPI(t *testing.T) {
 		w := &fakeEnv{takeover: time.Second, unreadyFor: 15 * time.Second}
 		out := runWithInterrupts(w.drill(), 0, 0)
 		journal := w.transcript(t)
-		if out.Phase != Recovered || w.now() < w.injectedAt+w.unreadyFor || !strings.Contains(journal, "kube-apiserver") {
-			t.Errorf("phase %v after %s; want the drill to wait until the API is ready\n%s", out.Phase, w.now()-w.injectedAt, journal)
+		if out.Phase != Recovered || w.recoveredAt < w.injectedAt+w.unreadyFor {
+			t.Errorf("phase %v after %s; want the fault to last until the API is ready\n%s", out.Phase, w.recoveredAt-w.injectedAt, journal)
 		}
 	})
 }
@@ -425,7 +425,7 @@ func TestDrillMeasuresFailover(t *testing.T) {
 // failover.
 func TestDrillIgnoresFailuresDuringHostPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &fakeEnv{takeover: time.Second}
+		w := &fakeEnv{takeover: 5 * time.Second}
 		d := w.drill()
 		d.World.Observe = func(ctx context.Context, before State, target string) Observation {
 			observation := w.observe(ctx, before, target)
@@ -433,21 +433,21 @@ func TestDrillIgnoresFailuresDuringHostPause(t *testing.T) {
 			return observation
 		}
 		out := runWithInterrupts(d, 0, 0)
-		if m := out.Probes[0]; out.Result != ResultInconclusive || m.Outage.Lost != 0 || m.Suspect != 10 {
-			t.Errorf("%s, %d lost, %d suspect; want an inconclusive result with 0 lost and 10 suspect samples", out.Result, m.Outage.Lost, m.Suspect)
+		if m := out.Probes[0]; out.Result != ResultInconclusive || m.Outage.Lost != 0 || m.Suspect != 50 {
+			t.Errorf("%s, %d lost, %d suspect; want an inconclusive result with 0 lost and 50 suspect samples", out.Result, m.Outage.Lost, m.Suspect)
 		}
 	})
 }
 
-// A probe that failed while another node also responded late does not prove that the VIP is unreliable.
+// A probe that failed while the probe of another node timed out does not prove that the VIP is unreliable.
 func TestOverloadedHostDoesNotFailBaseline(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		lag  time.Duration // extra latency of cp-3 when the VIP probe fails
-		want Result
+		name  string
+		other outage.Result // of cp-3 when the VIP probe fails
+		want  Result
 	}{
-		{name: "cp-3 responds late at the same time", lag: 150 * time.Millisecond, want: ResultPass},
-		{name: "cp-3 responds on time", lag: 10 * time.Millisecond, want: ResultRefused},
+		{name: "cp-3 times out at the same time", other: outage.Timeout, want: ResultPass},
+		{name: "cp-3 responds on time", other: outage.OK, want: ResultRefused},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -456,7 +456,7 @@ func TestOverloadedHostDoesNotFailBaseline(t *testing.T) {
 					for at := since.Truncate(testInterval); at < w.now()-testTimeout; at += testInterval {
 						s := outage.Sample{Sent: at, Done: at + 20*time.Millisecond, Result: outage.OK}
 						if at == w.failedSampleAt {
-							s.Done += tt.lag
+							s.Result = tt.other
 						}
 						samples = append(samples, s)
 					}

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -24,33 +25,49 @@ type WatchStall struct {
 // those before the fault. The probes and the timeline in o must be complete.
 func measureWatchStall(o Outcome, observed []Moment) WatchStall {
 	if !wasWatchOpenAt(o.FaultAt, observed) {
-		if reason, isKnown := o.Unwatched[WatchOpen]; isKnown {
-			return WatchStall{State: outage.Inconclusive, Reason: reason}
-		}
-		return WatchStall{State: outage.Inconclusive, Reason: "no watch was open at the time of the fault"}
+		reason := cmp.Or(o.Unwatched[WatchOpen], "no watch was open at the time of the fault")
+		return WatchStall{State: outage.Inconclusive, Reason: reason}
+	}
+	downtime := o.Record().Downtime()
+	if o.describeUnobserved() != "" {
+		return WatchStall{State: outage.Inconclusive, Reason: "the VIP was not observed throughout"}
 	}
 
-	ended := firstEventTime(o.Moments, WatchEnded, "")
-	disrupted := o.vipDisruptionTime()
-	start := earliest(ended, disrupted)
-	if start == 0 {
-		if _, isConclusive := o.vipMeasurement(); !isConclusive {
-			return WatchStall{State: outage.Inconclusive, Reason: "the downtime of the VIP is unknown"}
-		}
-		return WatchStall{State: outage.None}
-	}
-
-	// A watch that was reopened before the VIP left a node is connected to that node, and stalls again.
-	notBefore := max(start, disrupted, repeatedMoveTime(o.Moments))
+	var stalls outage.Spans
 	for _, m := range o.Moments {
-		if m.What == WatchOpen && m.At >= notBefore {
-			return WatchStall{State: outage.Closed, Start: start, End: m.At}
+		if m.What == WatchEnded {
+			stalls = append(stalls, outage.Span{From: m.At, To: o.watchReopenTime(m.At)})
 		}
 	}
-	if wasWatchOpenAt(o.EndAt, observed) && !o.brokeConnections() {
-		return WatchStall{State: outage.Inconclusive, Reason: "the VIP was disrupted, but the connection may have survived"}
+	if disrupted := o.vipDisruptionTime(); disrupted > 0 {
+		// A watch that was reopened before the VIP left a node is connected to that node, and stalls again.
+		reopened := o.watchReopenTime(max(disrupted, repeatedMoveTime(o.Moments)))
+		mayHaveSurvived := reopened == o.EndAt && wasWatchOpenAt(o.EndAt, observed) && !o.brokeConnections()
+		if !mayHaveSurvived {
+			stalls = append(stalls, outage.Span{From: disrupted, To: reopened})
+		}
 	}
-	return WatchStall{State: outage.Open, Start: start, End: max(start, o.EndAt)}
+	longest := outage.Union(stalls).Longest()
+	switch {
+	case len(stalls) == 0 && (downtime.Value > 0 || downtime.Open || Moved(o.Moments) > 0):
+		return WatchStall{State: outage.Inconclusive, Reason: "the VIP was disrupted, but the connection may have survived"}
+	case len(stalls) == 0:
+		return WatchStall{State: outage.None}
+	case longest.To == o.EndAt:
+		return WatchStall{State: outage.Open, Start: longest.From, End: longest.To}
+	default:
+		return WatchStall{State: outage.Closed, Start: longest.From, End: longest.To}
+	}
+}
+
+// watchReopenTime returns when the watch was first opened at or after the given time, or else the end of the drill.
+func (o Outcome) watchReopenTime(after time.Duration) time.Duration {
+	for _, m := range o.Moments {
+		if m.What == WatchOpen && m.At >= after {
+			return m.At
+		}
+	}
+	return o.EndAt
 }
 
 // wasWatchOpenAt reports whether the client considered the watch open at the given time.
@@ -63,11 +80,17 @@ func wasWatchOpenAt(at time.Duration, observed []Moment) bool {
 	return false
 }
 
-// vipDisruptionTime returns the time of the first sign that the VIP left its owner, or 0 if there is no such sign.
+// vipDisruptionTime returns the time of the first sign that the VIP left its owner, or 0 if there is no such sign. A refused
+// connection is no such sign, because a kube-apiserver serves its watches for 30s after it has closed its port.
 func (o Outcome) vipDisruptionTime() time.Duration {
 	disrupted := earliest(firstEventTime(o.Moments, AddressGone, o.Owner), Moved(o.Moments))
-	if tcp, _ := vipProbes(o.Probes); tcp.Outage.Lost > 0 {
-		disrupted = earliest(disrupted, max(tcp.Outage.Start, o.FaultAt))
+	tcp, _ := vipProbes(o.Probes)
+	samples, _ := excludePacketLoss(countRefusalsAsResponses(tcp.Samples), 0)
+	for _, s := range samples {
+		isDuringOutage := len(tcp.Record.Down.Within(outage.Span{From: s.Sent, To: s.Done})) > 0
+		if isDuringOutage && !s.Suspect && s.Result != outage.OK {
+			return earliest(disrupted, max(s.Sent, o.FaultAt))
+		}
 	}
 	return disrupted
 }

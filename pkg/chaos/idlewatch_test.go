@@ -16,16 +16,24 @@ func TestMeasureWatchStall(t *testing.T) {
 	ended := func(at time.Duration) Moment { return Moment{What: WatchEnded, At: at} }
 	acquired := func(node string, at time.Duration) Moment { return Moment{What: AddressAdded, Node: node, At: at} }
 	released := Moment{What: AddressGone, Node: "cp-1", At: 11 * s}
-	noLoss := outage.Measurement{State: outage.None}
-	down := outage.Measurement{State: outage.Closed, Outage: outage.Window{Start: 11 * s, End: 15 * s, Lost: 200}}
-	stillDown := outage.Measurement{State: outage.Open, Outage: outage.Window{Start: 11 * s, Lost: 200, Open: true}}
+	failingUntil := func(end time.Duration, result outage.Result) (samples []outage.Sample) {
+		for at := time.Duration(0); at <= 60*s; at += testInterval {
+			sample := outage.Sample{Sent: at, Done: at + time.Millisecond, Result: outage.OK}
+			if at >= 11*s && at < end {
+				sample.Result = result
+			}
+			samples = append(samples, sample)
+		}
+		return samples
+	}
+	noLoss, down, stillDown := failingUntil(0, ""), failingUntil(15*s, outage.Timeout), failingUntil(99*s, outage.Timeout)
 	recovered := func(end time.Duration) WatchStall { return WatchStall{State: outage.Closed, Start: 11 * s, End: end} }
 	stillStalled, unknown := WatchStall{State: outage.Open, Start: 11 * s, End: 60 * s}, WatchStall{State: outage.Inconclusive}
 
 	// The fault is at 10s, and the drill ends at 60s.
 	for _, tt := range []struct {
 		name     string
-		tcp      outage.Measurement
+		tcp      []outage.Sample
 		newOwner string
 		reboots  bool
 		events   []Moment
@@ -75,7 +83,14 @@ func TestMeasureWatchStall(t *testing.T) {
 			tcp:      noLoss,
 			newOwner: "cp-2",
 			events:   []Moment{opened(s), ended(11 * s), opened(12 * s), acquired("cp-2", 13*s)},
-			want:     stillStalled,
+			want:     WatchStall{State: outage.Open, Start: 13 * s, End: 60 * s},
+		},
+		{
+			name:     "the kube-apiserver closes its port, and serves its watches for another 30s",
+			tcp:      failingUntil(55*s, outage.Refused),
+			newOwner: "cp-1",
+			events:   []Moment{opened(s), ended(41 * s), opened(55 * s)},
+			want:     WatchStall{State: outage.Closed, Start: 41 * s, End: 55 * s},
 		},
 		{
 			name:     "VIP moves again",
@@ -122,7 +137,7 @@ func TestMeasureWatchStall(t *testing.T) {
 		},
 		{
 			name:     "inconclusive probes",
-			tcp:      outage.Measurement{State: outage.Inconclusive},
+			tcp:      noLoss[:200],
 			newOwner: "cp-1",
 			events:   []Moment{opened(s)},
 			want:     unknown,
@@ -139,9 +154,10 @@ func TestMeasureWatchStall(t *testing.T) {
 	} {
 		o := Outcome{
 			Mode: Mode{Reboots: tt.reboots}, Target: "cp-1", Owner: "cp-1", NewOwner: tt.newOwner,
-			FaultAt: 10 * s, AckAt: 10 * s, EndAt: 60 * s, Probes: []Probe{{Measurement: tt.tcp}},
+			FaultAt: 10 * s, AckAt: 10 * s, EndAt: 60 * s, Probes: []Probe{{Samples: tt.tcp}},
 			Moments: slices.DeleteFunc(slices.Clone(tt.events), func(m Moment) bool { return m.At < 10*s }),
 		}
+		Measure(o.Probes, o.Target, outage.Config{Fault: o.FaultAt, End: o.EndAt, Settle: s, Interval: testInterval, Timeout: testTimeout})
 		got := measureWatchStall(o, tt.events)
 		if hasReason := got.Reason != ""; hasReason != (got.State == outage.Inconclusive) {
 			t.Errorf("%s: state %s has the reason %q", tt.name, got.State, got.Reason)

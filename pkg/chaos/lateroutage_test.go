@@ -54,7 +54,7 @@ func TestLaterOutageDoesNotChangeResult(t *testing.T) {
 		{
 			name:         "this host loses its network",
 			vip:          []period{gap, later},
-			result:       outage.Refused,
+			result:       outage.Unreachable,
 			cp2:          []period{later},
 			cp3:          []period{later},
 			wantState:    outage.Closed,
@@ -63,7 +63,7 @@ func TestLaterOutageDoesNotChangeResult(t *testing.T) {
 		{
 			name:         "this host loses its network after a lossless failover",
 			vip:          []period{later},
-			result:       outage.Refused,
+			result:       outage.Unreachable,
 			cp2:          []period{later},
 			cp3:          []period{later},
 			wantState:    outage.None,
@@ -80,8 +80,8 @@ func TestLaterOutageDoesNotChangeResult(t *testing.T) {
 		probes := []Probe{
 			{Name: "tcp", Samples: simulateProbes(0, tt.result, tt.vip...)},
 			{Name: "tcp cp-1", Node: "cp-1", Samples: simulateProbes(7*time.Millisecond, outage.Refused, period{moved, 30 * time.Second})},
-			{Name: "tcp cp-2", Node: "cp-2", Samples: simulateProbes(9*time.Millisecond, outage.Refused, tt.cp2...)},
-			{Name: "tcp cp-3", Node: "cp-3", Samples: simulateProbes(11*time.Millisecond, outage.Refused, tt.cp3...)},
+			{Name: "tcp cp-2", Node: "cp-2", Samples: simulateProbes(9*time.Millisecond, tt.result, tt.cp2...)},
+			{Name: "tcp cp-3", Node: "cp-3", Samples: simulateProbes(11*time.Millisecond, tt.result, tt.cp3...)},
 		}
 		Measure(probes, "cp-1", outage.Config{Fault: fault, Settle: 5 * time.Second, Interval: interval, Timeout: timeout, Moved: moved + 50*time.Millisecond})
 		m := probes[0].Measurement

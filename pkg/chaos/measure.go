@@ -17,13 +17,15 @@ const (
 
 // Pace returns the probe interval of the named prober. node is the node whose address is probed, or "" for
 // the VIP. The Reused prober runs once per second, because a connection with too many pending requests is
-// abandoned.
+// abandoned. The HTTPS prober is not slowed down below one request per second, which could hide an outage.
 func Pace(name, node, target string, interval time.Duration) time.Duration {
 	probesTarget := node != "" && node == target
 	switch {
 	case name == Reused:
 		return time.Second
-	case name == HTTPS || probesTarget:
+	case name == HTTPS:
+		return max(interval, min(5*interval, time.Second))
+	case probesTarget:
 		return 5 * interval
 	default:
 		return interval
@@ -67,45 +69,63 @@ var Changes = []string{
 	"a failed VIP probe is ignored only if all other nodes were also unreachable, and outages after the VIP is up on its new owner are reported separately",
 	"a request to the kube-apiserver fails only after 3s",
 	"a few probes that time out count as packet loss, and a failed request counts even if the other nodes refuse connections",
+	"a failed VIP probe is ignored only if no other node responded or refused a connection when the probe was sent",
+	"with an --interval above 200ms, requests are sent more often",
 }
 
 // Measure evaluates the samples of each probe for a fault on target, and stores the results in probes.
 func Measure(probes []Probe, target string, cfg outage.Config) {
-	var nodeFailures [][]outage.Sample // the failed and suspect samples of each undisrupted node
-	for _, p := range probes {
-		if p.Node != "" && p.Node != target {
-			nodeFailures = append(nodeFailures, slices.DeleteFunc(slices.Clone(p.Samples), func(s outage.Sample) bool {
-				succeeded := !s.Suspect && s.Result == outage.OK
-				return succeeded || s.Done < cfg.Fault
-			}))
-		}
-	}
-	pace, timeout := cfg.Interval, cfg.Timeout
+	disconnected := findDisconnections(probes, target, cfg)
 	for i := range probes {
 		p := &probes[i]
 		cfg := proberConfig(p.Name, p.Node, target, cfg)
 		if p.Node != "" {
-			samples, lost := excludePacketLoss(p.Samples, 0)
-			p.Measurement = outage.Measure(samples, cfg)
-			p.Suspect -= lost
+			p.measureNode(cfg)
 			continue
 		}
-		shared := nodeFailures
-		if p.Name == HTTPS {
-			shared = withoutRefusals(nodeFailures)
-		}
-		samples, excused := excludeSharedFailures(p.Samples, shared, pace, timeout)
-		lost := 0
-		if p.Name != Reused { // TCP retransmits the lost packets of an open connection
-			samples, lost = excludePacketLoss(samples, cfg.Moved)
-		}
-		p.Measurement, p.Excused = measureFailover(samples, cfg), excused
-		p.Suspect -= lost
-		if p.isTooImprecise(cfg) {
-			p.State = outage.Inconclusive
-		}
+		p.measureVIP(disconnected, cfg)
 		if tcp, _ := vipProbes(probes); p.Name == Reused && len(tcp.Windows) > 0 {
 			p.alignOutageStartWithVIP(tcp.Windows[0])
+		}
+	}
+}
+
+func (p *Probe) measureNode(cfg outage.Config) {
+	samples, lost := excludePacketLoss(p.Samples, 0)
+	p.Measurement = outage.Measure(samples, cfg)
+	p.Suspect -= lost
+	samples, _ = excludePacketLoss(countRefusalsAsResponses(p.Samples), 0)
+	p.Record = outage.NewRecord(samples, cfg)
+}
+
+func (p *Probe) measureVIP(disconnected outage.Spans, cfg outage.Config) {
+	samples, excused := excludeDisconnections(p.Samples, disconnected)
+	lost := 0
+	if p.Name != Reused { // TCP retransmits the lost packets of an open connection
+		samples, lost = excludePacketLoss(samples, cfg.Moved)
+	}
+	p.Measurement, p.Excused = measureFailover(samples, cfg), excused
+	p.Suspect -= lost
+	if p.isTooImprecise(cfg) {
+		p.State = outage.Inconclusive
+	}
+	if p.Name == HTTPS {
+		samples, _ = excludePacketLoss(samples, 0)
+		excludeRequestsInFlight(samples, append([]outage.Window{p.Outage}, p.Later...))
+	}
+	if !wasUpBefore(samples, cfg.Fault) { // the failures may not be an effect of the fault
+		samples = nil
+	}
+	p.Record = outage.NewRecord(samples, cfg)
+}
+
+// excludeRequestsInFlight marks the failures of the shortest outages as suspect, because every move of the VIP breaks the
+// one or two requests in flight.
+func excludeRequestsInFlight(samples []outage.Sample, outages []outage.Window) {
+	for i, s := range samples {
+		isShortOutage := func(w outage.Window) bool { return w.Lost < minOutageProbes && w.Start <= s.Sent && s.Sent <= w.End }
+		if s.Result != outage.OK && slices.ContainsFunc(outages, isShortOutage) {
+			samples[i].Suspect = true
 		}
 	}
 }
@@ -156,41 +176,63 @@ func (p *Probe) isTooImprecise(cfg outage.Config) bool {
 	return measured && p.Outage.Upper-p.Outage.Lower > max(exact, outage.Apart) && p.Outage.Lower < p.Outage.Upper/2
 }
 
-// excludeSharedFailures returns a copy of samples in which a failed sample is marked as suspect if all
-// undisrupted nodes were unreachable at the same time. The cause may then be Kubernetes, the network or this
-// host rather than the VIP. It also returns the number of samples marked.
-//
-// nodeFailures holds one list per undisrupted node, with the node's failed samples and its suspect samples,
-// which prove neither success nor failure. Each of these samples is widened by pace on both sides. Otherwise
-// two probes that are refused immediately would never overlap. A request that waits longer than the timeout of a
-// node's probe counts only for that timeout, so that an unrelated lost probe does not excuse it.
-func excludeSharedFailures(samples []outage.Sample, nodeFailures [][]outage.Sample, pace, timeout time.Duration) (marked []outage.Sample, excused int) {
-	marked = slices.Clone(samples)
-	for i, s := range marked {
-		if s.Result == outage.OK || s.Suspect {
+// findDisconnections returns the time in which no undisrupted node is known to have been reachable. A failed probe of the
+// VIP may then be the fault of this host or its network.
+func findDisconnections(probes []Probe, target string, cfg outage.Config) (disconnected outage.Spans) {
+	isFirst := true
+	for _, p := range probes {
+		if !p.isOfOtherNode(target, cfg.Fault) {
 			continue
 		}
-		if s.Done-s.Sent >= RequestTimeout {
-			s.Done = s.Sent + timeout
+		record := outage.NewRecord(countRefusalsAsResponses(p.Samples), cfg)
+		unreachable := outage.Union(record.Down, record.Unobserved)
+		for i := range unreachable { // the probers are not synchronized
+			unreachable[i].From -= cfg.Interval
+			unreachable[i].To += cfg.Interval
 		}
-		overlaps := func(o outage.Sample) bool { return o.Sent-pace <= s.Done && s.Sent <= o.Done+pace }
-		failed := func(o outage.Sample) bool { return !o.Suspect && overlaps(o) }
-		wasReachable := func(node []outage.Sample) bool { return !slices.ContainsFunc(node, overlaps) }
-		hasFailed := func(node []outage.Sample) bool { return slices.ContainsFunc(node, failed) }
-		if slices.ContainsFunc(nodeFailures, hasFailed) && !slices.ContainsFunc(nodeFailures, wasReachable) {
+		unreachable = outage.Union(unreachable)
+		if isFirst {
+			disconnected, isFirst = unreachable, false
+		}
+		disconnected = disconnected.Without(disconnected.Without(unreachable))
+	}
+	return disconnected
+}
+
+// isOfOtherNode reports whether the probe is of a node other than the target. A node that this host could not reach even
+// before the fault does not count.
+func (p Probe) isOfOtherNode(target string, fault time.Duration) bool {
+	if p.Node == "" || p.Node == target {
+		return false
+	}
+	samples, _ := excludePacketLoss(countRefusalsAsResponses(p.Samples), 0)
+	failedBefore := slices.ContainsFunc(samples, func(s outage.Sample) bool { return !s.Suspect && s.Done < fault })
+	return wasUpBefore(samples, fault) || !failedBefore
+}
+
+// countRefusalsAsResponses returns a copy of samples in which a refused connection is a success, because it proves that
+// the host is reachable.
+func countRefusalsAsResponses(samples []outage.Sample) []outage.Sample {
+	samples = slices.Clone(samples)
+	for i, s := range samples {
+		if s.Result == outage.Refused {
+			samples[i].Result = outage.OK
+		}
+	}
+	return samples
+}
+
+// excludeDisconnections returns a copy of samples in which the failed probes that were sent during a disconnection are
+// marked as suspect, and the number of those probes.
+func excludeDisconnections(samples []outage.Sample, disconnected outage.Spans) (marked []outage.Sample, excused int) {
+	marked = slices.Clone(samples)
+	for i, s := range marked {
+		if s.Result != outage.OK && !s.Suspect && len(disconnected.Within(outage.Span{From: s.Sent, To: s.Sent})) > 0 {
 			marked[i].Suspect = true
 			excused++
 		}
 	}
 	return marked, excused
-}
-
-// withoutRefusals removes the refused connections, which prove that this host can reach the node.
-func withoutRefusals(nodeFailures [][]outage.Sample) (rest [][]outage.Sample) {
-	for _, samples := range nodeFailures {
-		rest = append(rest, slices.DeleteFunc(slices.Clone(samples), func(s outage.Sample) bool { return s.Result == outage.Refused }))
-	}
-	return rest
 }
 
 // Probes that time out are an outage only if this many fail in a row, over this period. At the default interval, that

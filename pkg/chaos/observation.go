@@ -47,17 +47,23 @@ func (o Observation) Measure(out *Outcome, limits Limits) {
 		return
 	}
 	o.Wait()
-	for _, p := range o.Probers {
-		out.Probes = append(out.Probes, Probe{Name: p.Name, Target: p.Target, Node: p.Node, Samples: p.Samples(0)})
-	}
+	out.Probes = o.probesSince(0)
 	if out.FaultAt == 0 {
 		return
 	}
 	cfg := o.outageConfig(out.FaultAt, limits)
+	cfg.End = out.EndAt
 	Measure(out.Probes, out.Target, cfg)
 	out.NewOwner = cmp.Or(out.NewOwner, o.latestOwner())
 	out.Moments, out.Unwatched = out.buildTimeline(o.eventsSince(out.FaultAt), cfg), o.Unwatched()
 	out.IdleWatch = measureWatchStall(*out, o.Moments())
+}
+
+func (o Observation) probesSince(since time.Duration) (probes []Probe) {
+	for _, p := range o.Probers {
+		probes = append(probes, Probe{Name: p.Name, Target: p.Target, Node: p.Node, Samples: p.Samples(since)})
+	}
+	return probes
 }
 
 // Compact drops the samples that Measure does not need, to limit memory use while a slow node boots. All samples of the

@@ -41,13 +41,14 @@ func (r *run) inject(ctx, undoCtx context.Context) (accepted bool) {
 	return true
 }
 
-// awaitFailover waits for the VIP to become reachable again and journals each change of its state. It returns
+// awaitFailover waits for the VIP to serve the Kubernetes API again and journals each change of its state. It returns
 // early if the drill times out, is abandoned or is interrupted.
 func (r *run) awaitFailover(undoCtx context.Context) {
 	_ = r.enterPhase(Observing, "")
 	for noted := ""; ; {
 		r.probeFailed = r.probeFailed || r.hasRecentFailure()
-		if r.isVIPRestored() {
+		isServing := r.isAPIServerReady()
+		if isServing && r.isVIPRestored() {
 			break
 		}
 		if owner := r.observation.latestOwner(); owner != noted {
@@ -56,11 +57,11 @@ func (r *run) awaitFailover(undoCtx context.Context) {
 		}
 		r.recordReachability()
 		if r.elapsed()-r.out.FaultAt >= r.Outage {
-			if !r.probeFailed { // the VIP was never down; the settle time is merely longer than Limits.Outage
+			if isServing && !r.probeFailed { // the VIP was never down; the settle time is merely longer than Limits.Outage
 				break
 			}
 			r.out.TimedOut = true
-			_ = r.record(KindTimedOut, fmt.Sprintf("%s is still down after %s", r.World.VIP, text.ExactDuration(r.Outage)))
+			_ = r.record(KindTimedOut, fmt.Sprintf("Timed out waiting for the Kubernetes API at %s after %s", r.World.VIP, text.ExactDuration(r.Outage)))
 			return
 		}
 		r.pause(undoCtx, samplePollInterval)
@@ -130,7 +131,7 @@ func (r *run) isAPIServerReady() bool {
 }
 
 func wasUpBefore(samples []outage.Sample, fault time.Duration) bool {
-	return slices.ContainsFunc(samples, func(s outage.Sample) bool { return s.Result == outage.OK && s.Done < fault })
+	return slices.ContainsFunc(samples, func(s outage.Sample) bool { return s.Result == outage.OK && !s.Suspect && s.Done < fault })
 }
 
 // recentSamples returns the VIP samples that are recent enough to determine whether the VIP is stable.
@@ -139,7 +140,8 @@ func (r *run) recentSamples() []outage.Sample { return r.vipSamples(r.elapsed() 
 // vipSamples returns the samples of the VIP since the given time. As in Measure, the failures that are not an outage of the
 // VIP are marked as suspect.
 func (r *run) vipSamples(since time.Duration) []outage.Sample {
-	samples, _ := excludeSharedFailures(r.vipProber.Samples(since), r.abnormalSamplesOfOtherNodes(since), r.Interval, r.Timeout)
+	disconnected := findDisconnections(r.observation.probesSince(since), r.target.Name, outage.Config{Fault: since, Interval: r.Interval})
+	samples, _ := excludeDisconnections(r.vipProber.Samples(since), disconnected)
 	samples, _ = excludePacketLoss(samples, Moved(r.observation.Moments()))
 	return samples
 }

@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -25,6 +24,7 @@ type Outcome struct {
 	Agent      *AgentMove // nil unless an agent is known to have moved the VIP
 	Predicted  vip.Prediction
 	Objective  time.Duration // 0 means no limit
+	Timeout    time.Duration // Limits.Outage, which the downtime must not exceed either; 0 means no limit
 	// Resolution is the shortest outage that is certain to be detected. It is one probe interval, because an
 	// outage can fall between two probes, plus one timeout, because a response within the timeout counts as a
 	// success. Except during the failover, a few timeouts count as packet loss.
@@ -41,10 +41,12 @@ type Outcome struct {
 	Interrupted bool // the user interrupted the drill, before or after the fault
 	TimedOut    bool // the VIP did not fail over in time, so undoing the fault may be what restored it
 	SplitBrain  bool // two owners were observed, even if only temporarily
+	// Rebooted lists the nodes other than Target that rebooted during the drill.
+	Rebooted []string
 	// Err joins all errors; nil if there were none.
 	Err error
 
-	// Probes holds the result of each prober. The first entry measures the downtime of the VIP.
+	// Probes holds the result of each prober. The first two entries measure the downtime.
 	Probes []Probe
 	// IdleWatch is the stall of an idle Kubernetes watch. It is zero if no fault was injected.
 	IdleWatch WatchStall
@@ -97,6 +99,9 @@ type Probe struct {
 	Node         string // the node whose address is probed, or "" for the VIP
 	Samples      []outage.Sample
 	outage.Measurement
+	// Record is the time in which the probed service was up, down or not observed. A node is up if it is reachable, even
+	// if its port is closed.
+	Record outage.Record
 	// Excused is the number of suspect samples that were excluded because all undisrupted nodes were
 	// unreachable at the same time.
 	Excused int
@@ -124,46 +129,6 @@ const (
 	Longer     Length = "longer"
 )
 
-// vipMeasurement returns the measurement of the TCP probes of the VIP, and reports whether the measurement is
-// conclusive.
-func (o Outcome) vipMeasurement() (m outage.Measurement, ok bool) {
-	tcp, _ := vipProbes(o.Probes)
-	return tcp.Measurement, tcp.State == outage.Closed || tcp.State == outage.None
-}
-
-// Length compares the bounds of the measured downtime with the predicted bounds.
-func (o Outcome) Length() Length {
-	m, measured := o.vipMeasurement()
-	switch {
-	case !measured || o.AckAt == 0 || o.Predicted == (vip.Prediction{}):
-		return ""
-	case m.Outage.Upper < o.Predicted.Lower:
-		return Shorter
-	case m.Outage.Lower > o.Predicted.Upper:
-		return Longer
-	default:
-		return AsExpected
-	}
-}
-
-// Doubt explains why the measurement of an inconclusive drill is unusable. It returns "" if the measurement
-// is conclusive or if Err already gives the reason.
-func (o Outcome) Doubt() string {
-	p, _ := vipProbes(o.Probes)
-	if o.Result != ResultInconclusive || o.Err != nil || p.State != outage.Inconclusive {
-		return ""
-	}
-	late := p.Suspect - p.Excused
-	switch {
-	case p.Excused > late:
-		return fmt.Sprintf("%d of %d probes failed while the other nodes were also unreachable. This host may have lost its network connection", p.Excused, p.Measurement.Samples)
-	case late > 0:
-		return fmt.Sprintf("this host was overloaded and sent %d of %d probes late", late, p.Measurement.Samples)
-	default:
-		return "probing ended before the VIP was stable"
-	}
-}
-
 // Hint returns the suggested next step after an unsuccessful drill, or "" if there is none.
 func (o Outcome) Hint() string {
 	var hinted interface{ Hint() string }
@@ -177,7 +142,7 @@ func (o Outcome) Hint() string {
 	case errors.As(o.Err, &hinted):
 		return hinted.Hint()
 	case o.Doubt() != "":
-		return "reduce the CPU load on this host and retry. To check whether this host can measure a failover, run: vipctl selftest"
+		return o.findDoubt().hint
 	default:
 		return ""
 	}
@@ -209,61 +174,4 @@ const ResultNotWhole = ResultNotRecovered
 // or the user stopped the series.
 func (r Result) Stops() bool {
 	return slices.Contains([]Result{ResultNotRecovered, ResultSplitBrain, ResultInterrupted, ResultRefused, ResultStopped}, r)
-}
-
-// overallResult returns the most severe result that applies to a drill.
-func overallResult(o Outcome) Result {
-	switch {
-	case o.Phase == NotRecovered:
-		return ResultNotRecovered
-	case o.SplitBrain:
-		return ResultSplitBrain
-	case o.Interrupted:
-		return ResultInterrupted
-	case o.Phase == Refused:
-		return ResultRefused
-	case o.Phase == Aborted: // a dry run that passed the preflight checks
-		return ResultPass
-	case o.Phase != Recovered || o.Err != nil:
-		return ResultInconclusive
-	}
-	return o.Judged()
-}
-
-// longestAPIOutage returns the longest period in which requests through the VIP failed. Every move breaks the one or two
-// requests in flight, which does not count.
-func (o Outcome) longestAPIOutage() (longest outage.Window) {
-	_, readyz := vipProbes(o.Probes)
-	if !wasUpBefore(readyz.Samples, o.FaultAt) {
-		return longest
-	}
-	for _, w := range append([]outage.Window{readyz.Outage}, readyz.Later...) {
-		if w.Lost >= minOutageProbes && w.Value > longest.Value {
-			longest = w
-		}
-	}
-	return longest
-}
-
-// Judged evaluates only the measured downtime of the VIP and the Kubernetes API. It returns ResultPass,
-// ResultObjectiveMissed or ResultInconclusive. Unlike Result, it reveals a missed objective even if the drill was interrupted.
-func (o Outcome) Judged() Result {
-	m, measured := o.vipMeasurement()
-	least, most := m.Longest()
-	moved := o.NewOwner != "" && o.NewOwner != o.Owner
-	movedAgainstPrediction := moved && o.Predicted.Upper == 0
-	api := o.longestAPIOutage()
-	tooLong := o.Objective > 0 && max(least, api.Value) > o.Objective
-	switch {
-	case o.Objective > 0 && api.Lower > o.Objective:
-		return ResultObjectiveMissed
-	case !measured:
-		return ResultInconclusive
-	case o.TimedOut || movedAgainstPrediction || tooLong:
-		return ResultObjectiveMissed
-	case o.Objective > 0 && most > o.Objective:
-		return ResultInconclusive
-	default:
-		return ResultPass
-	}
 }

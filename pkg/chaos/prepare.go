@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -240,30 +239,6 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// abnormalSamplesOfOtherNodes returns the abnormal probe samples taken since the given time, in one list per
-// prober of a node other than the drill's target. A sample is abnormal if the probe failed, is marked Suspect,
-// or exceeded the prober's median latency by more than half the timeout.
-//
-// If the probes of all these nodes fail at once, the cause may be this host or its network rather than the VIP.
-func (r *run) abnormalSamplesOfOtherNodes(since time.Duration) (nodeFailures [][]outage.Sample) {
-	latency := func(s outage.Sample) time.Duration { return s.Done - s.Sent }
-	for _, p := range r.observation.Probers {
-		if p.Node == "" || p.Node == r.target.Name {
-			continue
-		}
-		samples := p.Samples(since)
-		slices.SortFunc(samples, func(a, b outage.Sample) int { return cmp.Compare(latency(a), latency(b)) })
-		median := time.Duration(0)
-		if len(samples) > 0 {
-			median = latency(samples[len(samples)/2])
-		}
-		nodeFailures = append(nodeFailures, slices.DeleteFunc(samples, func(s outage.Sample) bool {
-			return !s.Suspect && s.Result == outage.OK && latency(s) <= median+r.Timeout/2
-		}))
-	}
-	return nodeFailures
 }
 
 // endBeforeFault ends a drill that failed with err or was interrupted before the fault was injected.

@@ -57,7 +57,7 @@ func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 			err = errors.New("kube-apiserver on the VIP is not ready")
 		}
 		if err == nil {
-			r.out.NewOwner = now.Owner
+			r.out.NewOwner, r.out.Rebooted = now.Owner, r.otherRebootedNodes(now)
 			r.stopRestorer()
 			_ = r.enterPhase(Recovered, "Cluster recovered"+r.pendingCutWarning())
 			return
@@ -82,6 +82,15 @@ func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 	}
 	r.recordFailure(why)
 	_ = r.enterPhase(NotRecovered, "")
+}
+
+func (r *run) otherRebootedNodes(now State) (names []string) {
+	for _, n := range r.before.Snapshot.Nodes {
+		if n.Name != r.target.Name && HasBooted(r.before.Snapshot, now.Snapshot, n.Name) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }
 
 // RebootLimit is how long a planned reboot may take before its symptoms are diagnosed: 5 minutes.

@@ -61,6 +61,10 @@ func NewAnalysis(r *DrillReport, samples func(drill int, probe string) []outage.
 				a.Differences = append(a.Differences, Difference{Drill: i + 1, Probe: p.Name, Was: reported, Is: recalculated})
 			}
 		}
+		recalculated := newDowntime(chaos.Outcome{Probes: probes, Resolution: cfg.Interval + cfg.Timeout}).outage()
+		if reported := d.Downtime.outage(); reported != nil && reported.String() != recalculated.String() {
+			a.Differences = append(a.Differences, Difference{Drill: i + 1, Probe: "downtime", Was: reported, Is: recalculated})
+		}
 	}
 	if len(a.Differences) > 0 && r.Probing == nil {
 		a.Unknown = "the run's --interval, --probe-timeout and --settle values were not recorded, and the default values do not reproduce the report"

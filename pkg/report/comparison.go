@@ -34,7 +34,9 @@ type ModeChange struct {
 // next failover.
 type Typical struct {
 	Rounds int `json:"rounds"`
-	// Median is the median outage. For an even number of rounds, it is the average of the two middle outages.
+	// Downtime is the median downtime, and Median is the median outage of TCP connections. For an even number of rounds,
+	// each is the average of the two middle values.
+	Downtime     *Outage `json:"downtime"`
 	Median       *Outage `json:"median"`
 	LowerSeconds float64 `json:"lowerSeconds"`
 	UpperSeconds float64 `json:"upperSeconds"`
@@ -44,26 +46,38 @@ type Typical struct {
 func NewComparison(before, after *DrillReport) *Comparison {
 	c := &Comparison{Meta: newMeta(KindComparison), Before: before.RunID, After: after.RunID, Modes: []ModeChange{}}
 	for _, mode := range text.AppendUnique(before.modes(), after.modes()...) {
-		outagesBefore, outagesAfter := before.sortedMeasuredOutages(mode), after.sortedMeasuredOutages(mode)
+		outagesBefore, outagesAfter := before.sortedMeasuredOutages(mode, downtimeOf), after.sortedMeasuredOutages(mode, downtimeOf)
 		switch {
 		case len(outagesBefore)+len(outagesAfter) == 0:
 		case len(outagesBefore) == 0 || len(outagesAfter) == 0:
 			c.Missing = append(c.Missing, mode)
 		default:
-			typicalBefore, typicalAfter := before.estimateTypicalDowntime(mode), after.estimateTypicalDowntime(mode)
-			c.Modes = append(c.Modes, ModeChange{
-				Mode:   mode,
-				Before: newTypical(typicalBefore, outagesBefore),
-				After:  newTypical(typicalAfter, outagesAfter),
-				Change: outage.Compare(typicalBefore, typicalAfter),
-			})
+			change := outage.Compare(before.estimateTypicalDowntime(mode), after.estimateTypicalDowntime(mode))
+			if change != outage.Worse && (before.hasUnmeasuredRound(mode) || after.hasUnmeasuredRound(mode)) {
+				change = outage.Unclear
+			}
+			c.Modes = append(c.Modes, ModeChange{Mode: mode, Before: before.typical(mode), After: after.typical(mode), Change: change})
 		}
 	}
 	return c
 }
 
-func newTypical(t outage.Typical, outages []*Outage) Typical {
-	return Typical{len(outages), medianOutage(outages), t.Lower.Seconds(), t.Upper.Seconds()}
+// typical summarizes a mode that has at least one measured round.
+func (r *DrillReport) typical(mode string) Typical {
+	bounds, downtimes := r.estimateTypicalDowntime(mode), r.sortedMeasuredOutages(mode, downtimeOf)
+	t := Typical{Rounds: len(downtimes), Downtime: medianOutage(downtimes), LowerSeconds: bounds.Lower.Seconds(), UpperSeconds: bounds.Upper.Seconds()}
+	t.Median = t.Downtime
+	if outages := r.sortedMeasuredOutages(mode, func(d Drill) *Outage { return d.Outage }); len(outages) > 0 {
+		t.Median = medianOutage(outages)
+	}
+	return t
+}
+
+func downtimeOf(d Drill) *Outage { return d.downtime().outage() }
+
+// hasUnmeasuredRound reports whether the downtime of a round is unknown. That round may have been the slowest.
+func (r *DrillReport) hasUnmeasuredRound(mode string) bool {
+	return slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.Mode == mode && d.faultInjected() && !downtimeOf(d).isMeasured() })
 }
 
 // WorseBy reports whether the failover time of any mode increased by more than percent.
@@ -83,8 +97,8 @@ func (c *Comparison) Unclear() bool {
 func (c *Comparison) Grids(wide bool) []Grid {
 	g := newGrid("MODE", "BEFORE", "ROUNDS", "AFTER", "ROUNDS", "CHANGE", "BOUNDS BEFORE", "BOUNDS AFTER")
 	for _, m := range c.Modes {
-		g.addRow(m.Mode, m.Before.Median.formatShort(), strconv.Itoa(m.Before.Rounds), m.After.Median.formatShort(),
-			strconv.Itoa(m.After.Rounds), string(m.Change), m.Before.String(), m.After.String())
+		g.addRow(m.Mode, cmp.Or(m.Before.Downtime, m.Before.Median).formatShort(), strconv.Itoa(m.Before.Rounds),
+			cmp.Or(m.After.Downtime, m.After.Median).formatShort(), strconv.Itoa(m.After.Rounds), string(m.Change), m.Before.String(), m.After.String())
 	}
 	if len(c.Modes) == 0 {
 		return []Grid{{Title: "Nothing to compare: no drill mode was measured in both runs."}}
@@ -115,10 +129,10 @@ func (r *DrillReport) modes() (names []string) {
 func (o *Outage) isMeasured() bool { return o != nil && o.Seconds != nil && o.UpperSeconds != nil }
 
 // sortedMeasuredOutages returns the measured outages of a mode, shortest first. It returns nil for a roll.
-func (r *DrillReport) sortedMeasuredOutages(mode string) (all []*Outage) {
+func (r *DrillReport) sortedMeasuredOutages(mode string, outageOf func(Drill) *Outage) (all []*Outage) {
 	for _, d := range r.Drills {
-		if d.Mode == mode && r.Roll == nil && d.Outage.isMeasured() {
-			all = append(all, d.Outage)
+		if o := outageOf(d); d.Mode == mode && r.Roll == nil && o.isMeasured() {
+			all = append(all, o)
 		}
 	}
 	slices.SortFunc(all, func(a, b *Outage) int {
@@ -145,8 +159,8 @@ func (r *DrillReport) estimateTypicalDowntime(mode string) outage.Typical {
 	var rounds []outage.Bounds
 	var expected outage.Bounds
 	for _, d := range r.Drills {
-		if d.Mode == mode && d.Outage.isMeasured() {
-			rounds = append(rounds, outage.Bounds{Lower: toDuration(d.Outage.LowerSeconds), Upper: toDuration(*d.Outage.UpperSeconds)})
+		if o := downtimeOf(d); d.Mode == mode && o.isMeasured() {
+			rounds = append(rounds, outage.Bounds{Lower: toDuration(o.LowerSeconds), Upper: toDuration(*o.UpperSeconds)})
 			expected = outage.Bounds{Lower: toDuration(d.Predicted.LowerSeconds), Upper: toDuration(d.Predicted.UpperSeconds)}
 		}
 	}

@@ -102,7 +102,10 @@ func (r *DrillReport) Add(o chaos.Outcome) {
 				Samples: p.Measurement.Samples, Late: p.Late, Suspect: p.Suspect,
 			})
 		}
-		d.Outage, d.IdleWatch = d.Probes[0].Outage, newWatchStall(o)
+		if len(d.Probes) > 0 && d.Probes[0].Outage != nil {
+			d.Outage, d.Downtime = d.Probes[0].Outage, newDowntime(o)
+		}
+		d.IdleWatch = newWatchStall(o)
 	}
 	r.Drills = append(r.Drills, d)
 }
@@ -148,7 +151,7 @@ type Drill struct {
 	KubePrism chaos.KubePrism `json:"kubePrism,omitempty" jsonschema:"enum=on,enum=off"`
 	Result    chaos.Result    `json:"result" jsonschema:"enum=pass,enum=objectiveMissed,enum=notWhole,enum=splitBrain,enum=inconclusive,enum=interrupted,enum=refused,enum=stopped"`
 	Error     string          `json:"error,omitempty"`
-	// Doubt explains why an inconclusive drill could not measure the downtime. It is omitted otherwise.
+	// Doubt explains why a drill is inconclusive, unless Error does. It is omitted otherwise.
 	Doubt string `json:"doubt,omitempty"`
 	Hint  string `json:"hint,omitempty"`
 	// Caveats state what a roll did not verify or repair, and its side effects on the node.
@@ -156,6 +159,8 @@ type Drill struct {
 	// FaultAt is the instant just before the request that injected the fault was sent. It is null if no fault
 	// was injected.
 	FaultAt *Instant `json:"faultAt" jsonschema:"nullable"`
+	// Downtime is the result of the drill. It is omitted if Outage is null, and in reports of earlier releases.
+	Downtime *Downtime `json:"downtime,omitempty"`
 	// Outage is the outage of new TCP connections during which the VIP moved, or else the first outage after
 	// the fault. It is null if no fault was injected, or if a roll found the VIP unreachable beforehand.
 	Outage *Outage `json:"outage" jsonschema:"nullable"`

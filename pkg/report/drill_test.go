@@ -54,6 +54,7 @@ func TestOutageTimesAreRelativeToFault(t *testing.T) {
 }
 
 func TestSingleDrill(t *testing.T) {
+	unobserved := outage.Record{Period: outage.Span{To: 20 * time.Second}, Unobserved: outage.Spans{{From: 5 * time.Second, To: 11200 * time.Millisecond}}}
 	var out strings.Builder
 	for _, tt := range []struct {
 		name, verdict string
@@ -68,9 +69,10 @@ func TestSingleDrill(t *testing.T) {
 		}},
 		{"a busy machine", "INCONCLUSIVE", func(o *chaos.Outcome) {
 			o.Result, o.Probes[0].Measurement = chaos.ResultInconclusive, outage.Measurement{Samples: 900, Suspect: 310, State: outage.Inconclusive}
+			o.Probes[0].Record = unobserved
 		}},
 		{"a machine without a network", "INCONCLUSIVE", func(o *chaos.Outcome) {
-			o.Result, o.Probes[0].Excused = chaos.ResultInconclusive, 300
+			o.Result, o.Probes[0].Excused, o.Probes[0].Record = chaos.ResultInconclusive, 300, unobserved
 			o.Probes[0].Measurement = outage.Measurement{Samples: 900, Suspect: 310, State: outage.Inconclusive}
 		}},
 		{"too long", "FAIL", func(o *chaos.Outcome) {
@@ -95,38 +97,6 @@ func TestSingleDrill(t *testing.T) {
 	golden.Compare(t, "testdata/single-drill.txt", out.String())
 }
 
-func TestAPIOutages(t *testing.T) {
-	window := func(from, to float64) Window { return Window{FromAtSeconds: from, ToAtSeconds: &to} }
-	for _, tt := range []struct {
-		name   string
-		readyz []Window
-		want   []string // the data in the only line, or nil for no line
-	}{
-		{"together with the VIP", []Window{window(0.1, 52.6)}, nil},
-		{"a slow request is in flight", []Window{window(-2.5, 52.6)}, nil},
-		{"a request in flight during a move", []Window{window(30, 30.1), window(99.9, 100.1)}, nil},
-		{"after the failover", []Window{window(0.1, 52.6), window(68, 70)}, []string{" 2s", "+68s"}},
-		{"outlasting the VIP", []Window{window(0.1, 60.1)}, []string{" 60s", "+0.1s"}},
-		{"until the end", []Window{{FromAtSeconds: 68, LowerSeconds: 5}}, []string{"+68s"}},
-		{"many", []Window{window(60, 61), window(63, 64), window(66, 67), window(69, 71)}, []string{"4 times", " 5s"}},
-	} {
-		r := &DrillReport{Drills: []Drill{{
-			Result: chaos.ResultPass, Outage: &Outage{Windows: []Window{window(0, 52.4)}},
-			Probes: []Probe{{Name: chaos.HTTPS, Outage: &Outage{Windows: tt.readyz}}},
-			Phases: []Phase{{Name: chaos.AddressAdded, AtSeconds: 100}},
-		}}}
-		lines := r.Drills[0].describeAPIOutages()
-		if len(lines) != min(len(tt.want), 1) {
-			t.Fatalf("%s: lines = %q; want %q", tt.name, lines, tt.want)
-		}
-		for _, want := range tt.want {
-			if got := render(t, Style{}, Table, r); !strings.Contains(got, want) {
-				t.Errorf("%s: the report lacks %q:\n%s", tt.name, want, got)
-			}
-		}
-	}
-}
-
 func TestPlan(t *testing.T) {
 	now := chaos.State{Snapshot: &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1"}, {Name: "cp-2"}}}, Owner: "cp-1", Leader: "cp-2"}
 	var out strings.Builder
@@ -140,20 +110,33 @@ func TestPlan(t *testing.T) {
 	golden.Compare(t, "testdata/plan.txt", out.String())
 }
 
-func TestTableShowsAPIDowntime(t *testing.T) {
-	port := Window{FromAtSeconds: 8.5, ToAtSeconds: new(8.9), Lost: 19}
-	for want, readyz := range map[string]Window{
-		"22s (API)":  {FromAtSeconds: 8.5, ToAtSeconds: new(30.5), Lost: 190},
-		"1.3s (API)": {FromAtSeconds: 7.7, ToAtSeconds: new(9.0), Lost: 11},
-		"0.4s ±":     {FromAtSeconds: 8.4, ToAtSeconds: new(9.0), Lost: 5},
+// The reports of earlier releases have only the outages of each probe.
+func TestDowntimeOfEarlierReleases(t *testing.T) {
+	window := func(from, to float64, lost int) Window {
+		return Window{FromAtSeconds: from, ToAtSeconds: &to, LowerSeconds: to - from - 0.1, UpperSeconds: new(to - from + 0.1), Lost: lost}
+	}
+	for _, tt := range []struct {
+		name   string
+		readyz []Window
+		want   []string
+	}{
+		{name: "the API returns with the VIP", readyz: []Window{window(0, 7.2, 70)}, want: []string{" 7.2s ±"}},
+		{name: "the API returns later", readyz: []Window{window(0, 31.9, 300)}, want: []string{" 31.9s ±", "failover itself took 7.2s"}},
+		{name: "the API hangs just after the move", readyz: []Window{window(7.5, 34.1, 200)}, want: []string{" 34.1s ±"}},
+		{name: "a later outage", readyz: []Window{window(68, 70, 20)}, want: []string{" 7.2s ±", "for 2s at +68s"}},
+		{name: "several later outages", readyz: []Window{window(60, 61, 10), window(63, 65, 20)}, want: []string{"2 times, for 3s"}},
+		{name: "a request in flight", readyz: []Window{window(7.3, 7.5, 2)}, want: []string{" 7.2s ±"}},
+		{name: "the API stays down", readyz: []Window{{FromAtSeconds: 68, LowerSeconds: 15, Lost: 150}}, want: []string{" >15s"}},
 	} {
 		r := &DrillReport{Drills: []Drill{{
-			FaultAt: &Instant{},
-			Outage:  &Outage{State: "closed", Seconds: new(0.4), UpperSeconds: new(0.42), Windows: []Window{port}},
-			Probes:  []Probe{{Name: chaos.HTTPS, Outage: &Outage{Windows: []Window{readyz}}}},
+			FaultAt: &Instant{}, Result: chaos.ResultPass, NewOwner: "cp-2",
+			Outage: &Outage{State: "closed", Seconds: new(7.2), UpperSeconds: new(7.3), Windows: []Window{window(0, 7.2, 360)}},
+			Probes: []Probe{{Name: chaos.HTTPS, Outage: &Outage{Windows: tt.readyz}}},
 		}}}
-		if got := render(t, Style{}, Table, r); !strings.Contains(got, want) {
-			t.Errorf("the table lacks %q:\n%s", want, got)
+		for _, want := range tt.want {
+			if got := render(t, Style{}, Table, r); !strings.Contains(got, want) {
+				t.Errorf("%s: the report lacks %q:\n%s", tt.name, want, got)
+			}
 		}
 	}
 }

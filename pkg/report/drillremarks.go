@@ -12,26 +12,27 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// maxClosingLines is the number of lines below the table of a drill or roll, except with -o wide. Caveats do not count.
+// maxClosingLines is the number of lines below the table of a drill or roll, except with -o wide. Caveats do not count,
+// and neither do unobserved time and stalled watches, without which the downtime would mislead.
 const maxClosingLines = 3
 
 // closingLines returns the lines below the result table. The last line points to the full report, unless failures
 // need all the lines.
 func (r *DrillReport) closingLines() []string {
 	lines := slices.Concat(r.remarks(Drill.actionLines), r.errorLines(), r.remarks(Drill.otherFailureLines))
-	caveats := r.remarks(func(d Drill) []string { return d.Caveats })
+	caveats := slices.Concat(r.remarks(func(d Drill) []string { return d.Caveats }), r.remarks(Drill.unobservedLines), describeStalls(r.Drills))
 	if resume := r.resumeLines(); resume != nil {
 		return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, resume)
 	}
 	if len(lines) >= maxClosingLines {
-		return lines[:maxClosingLines]
+		return slices.Concat(lines[:maxClosingLines], caveats)
 	}
-	lines = slices.Concat(lines, r.dryRunLines(), r.remarks(Drill.additionalOutageLines), r.remarks(Drill.explanationLines), r.rollLines(), describeStalls(r.Drills))
+	lines = slices.Concat(lines, r.dryRunLines(), r.remarks(Drill.explanationLines), r.remarks(Drill.additionalOutageLines), r.rollLines())
 	if r.RunID == "" || r.DryRun {
-		return lines[:min(len(lines), maxClosingLines)]
+		return slices.Concat(lines[:min(len(lines), maxClosingLines)], caveats)
 	}
 	fullReport := "Full report: vipctl runs show " + text.ShellQuote(r.RunID) + " -o html > report.html"
-	return slices.Concat(caveats, lines[:min(len(lines), maxClosingLines-1)], []string{fullReport})
+	return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, []string{fullReport})
 }
 
 // wideClosingLines returns all remarks and statistics.
@@ -129,27 +130,45 @@ func (d Drill) hintLines() []string { return optionalLine("hint: ", d.Hint) }
 
 // notes returns everything to report about a drill except its failures.
 func (d Drill) notes() []string {
-	lines := slices.Concat(d.hintLines(), d.Caveats, d.explanationLines(), d.additionalOutageLines())
+	lines := slices.Concat(d.hintLines(), d.Caveats, d.unobservedLines(), d.explanationLines(), d.additionalOutageLines())
 	if d.MovedByAgent != nil && d.Cause != "" {
 		lines = text.AppendUnique(lines, d.Cause)
 	}
 	return lines
 }
 
-// additionalOutageLines reports the outages other than the failover.
+// additionalOutageLines reports the outages other than the one that the downtime measures.
 func (d Drill) additionalOutageLines() []string {
-	if d.Outage == nil {
+	downtime := d.downtime()
+	if downtime == nil || downtime.Seconds == nil {
 		return nil
 	}
-	return append(describeOutages("The VIP was also down", d.Outage.Interruptions), d.describeAPIOutages()...)
+	spans := toSpans(downtime.Down).Outages()
+	return describeSpans("The Kubernetes API was also down", spans.Without(outage.Spans{spans.Longest()}))
+}
+
+// unobservedLines reports the time in which the VIP was not observed for a second or more, unless Doubt does.
+func (d Drill) unobservedLines() []string {
+	if d.Downtime == nil || d.Doubt != "" {
+		return nil
+	}
+	spans := slices.DeleteFunc(toSpans(d.Downtime.Unobserved), func(s outage.Span) bool { return s.Length() < outage.Apart })
+	return describeSpans("The VIP was not observed", spans)
 }
 
 func (d Drill) explanationLines() []string { return optionalLine("", d.explainDowntime()) }
 
 // explainDowntime returns "" if the downtime needs no explanation.
 func (d Drill) explainDowntime() string {
+	cause := d.Cause
+	if d.Outage.isMeasured() && d.downtime().LowerSeconds > *d.Outage.UpperSeconds+outage.Apart.Seconds() {
+		cause = "The failover itself took " + d.Outage.formatShort() + ", but the Kubernetes API was down for longer."
+	}
+	if d.isFarSlowerThanExpected() {
+		return strings.TrimSpace("Downtime was far longer than expected. " + cause)
+	}
 	if d.Length == chaos.Longer {
-		return strings.TrimSpace("Downtime was longer than expected. " + d.Cause)
+		return strings.TrimSpace("Downtime was longer than expected. " + cause)
 	}
 	if d.MovedByAgent != nil {
 		return "The vipctl agent moved the VIP before the owner's etcd lease expired."
@@ -159,86 +178,27 @@ func (d Drill) explainDowntime() string {
 	if d.Length == chaos.Shorter && hasMoved && !wasReleased { // a monitor leaves no evidence in the cluster
 		return "Downtime was shorter than expected, as with fast failover or a shorter lease."
 	}
-	return d.Cause
+	return cause
 }
 
-func (d Drill) describeAPIOutages() []string {
-	lines := describeOutages("The Kubernetes API was down", d.apiOutages())
-	if len(lines) > 0 {
-		lines[0] += " TCP downtime: " + d.Outage.formatShort() + "."
-	}
-	return lines
-}
-
-// formatAPIDowntime formats the total time in which /readyz failed on the VIP. It returns "" if the downtime of the VIP
-// accounts for those failures, and for the result.
-func (d Drill) formatAPIDowntime() string {
-	if d.Outage == nil {
-		return ""
-	}
-	total, prefix := 0.0, ""
-	for _, w := range d.findProbe(chaos.HTTPS).windows() {
-		total += w.end() - w.FromAtSeconds
-		if w.ToAtSeconds == nil {
-			prefix = ">"
-		}
-	}
-	decidesResult := d.Objective == "missed" && d.Outage.LowerSeconds <= d.ObjectiveSeconds && total > 0
-	if len(d.apiOutages()) == 0 && !decidesResult {
-		return ""
-	}
-	return prefix + formatSeconds(total)
-}
-
-// apiOutages returns the periods in which /readyz failed on the VIP, except those that a VIP outage or a move
-// of the VIP accounts for.
-func (d Drill) apiOutages() []Window {
-	if d.Outage == nil {
+// describeSpans returns one sentence about the spans, or nothing if there are none.
+func describeSpans(statement string, spans outage.Spans) []string {
+	switch len(spans) {
+	case 0:
 		return nil
+	case 1:
+		return []string{fmt.Sprintf("%s for %s at %s.", statement, text.Seconds(spans.Total()), formatOffset(spans[0].From.Seconds()))}
+	default:
+		return []string{fmt.Sprintf("%s %d times, for %s in total.", statement, len(spans), text.Seconds(spans.Total()))}
 	}
-	explained := slices.Clone(d.Outage.Windows)
-	for _, phase := range d.Phases {
-		if phase.Name == chaos.AddressAdded { // a move breaks the requests in flight
-			explained = append(explained, Window{FromAtSeconds: phase.AtSeconds, ToAtSeconds: &phase.AtSeconds})
-		}
-	}
-	// A failed request can be sent up to its timeout before the outage. /readyz is probed less often than TCP, so the
-	// end of its window is less exact.
-	const maxInFlight = 2
-	after := outage.Apart.Seconds()
-	isExplained := func(w Window) bool {
-		return slices.ContainsFunc(explained, func(down Window) bool {
-			before := chaos.RequestTimeout.Seconds()
-			if w.Lost > maxInFlight { // a terminating kube-apiserver fails /readyz before it closes its port
-				before = min(before, (w.end()-w.FromAtSeconds)/4)
-			}
-			return down.FromAtSeconds-before <= w.FromAtSeconds && w.end() <= down.end()+after
-		})
-	}
-	return slices.DeleteFunc(slices.Clone(d.findProbe(chaos.HTTPS).windows()), isExplained)
 }
 
-// describeOutages returns one sentence about the windows, or nothing if there are none.
-func describeOutages(statement string, windows []Window) []string {
-	if len(windows) == 0 {
-		return nil
-	}
-	if len(windows) == 1 {
-		return []string{statement + " " + windows[0].formatPeriod() + "."}
-	}
-	total := 0.0
-	for _, w := range windows {
-		total += w.end() - w.FromAtSeconds
-	}
-	return []string{fmt.Sprintf("%s %d times, for %s in total.", statement, len(windows), formatSeconds(total))}
-}
-
-// describeStalls reports the longest stall of an idle watch. A short downtime alone would suggest that no client
-// noticed the failover.
+// describeStalls reports the longest stall of an idle watch that outlasted the downtime of its drill. The downtime alone
+// would suggest that no client was affected for longer.
 func describeStalls(drills []Drill) []string {
 	var stalls []stall
 	for _, d := range drills {
-		if idle, isKnown := d.idleWatchStall(); isKnown && idle.seconds > 0 {
+		if idle, isKnown := d.idleWatchStall(); isKnown && idle.seconds > d.downtime().worstSeconds()+d.ResolutionSeconds {
 			stalls = append(stalls, idle)
 		}
 	}

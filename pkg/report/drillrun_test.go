@@ -56,7 +56,7 @@ func sampleRun() *DrillReport {
 // sampleOutcome returns a passed drill with a later interruption.
 func sampleOutcome() chaos.Outcome {
 	m := sampleMeasurement(5 * time.Second)
-	m.Later = []outage.Window{{Start: 17 * time.Second, End: 17300 * time.Millisecond, Value: 300 * time.Millisecond, Upper: 320 * time.Millisecond, Lost: 5}}
+	m.Later = []outage.Window{{Start: 17 * time.Second, End: 17300 * time.Millisecond, Value: 300 * time.Millisecond, Lower: 80 * time.Millisecond, Upper: 320 * time.Millisecond, Lost: 5}}
 	return chaos.Outcome{
 		Mode: mode("graceful"), Round: 1, Target: "cp-1", Owner: "cp-1", NewOwner: "cp-2", OwnerLeads: vip.OwnerLeads,
 		Predicted: vip.Timing{Lease: 0}.Handover(), Objective: 2 * time.Second, Resolution: 220 * time.Millisecond,

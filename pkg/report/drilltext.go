@@ -77,7 +77,7 @@ func (r *DrillReport) resultGrid() Grid {
 		if d.faultInjected() && d.NewOwner == d.OldOwner {
 			failover = "none (" + d.OldOwner + ")"
 		}
-		g.addRow(strconv.Itoa(i+1), d.Mode, failover, downtime, formatPrediction(d.Predicted), formatResult(d.Result, r.DryRun))
+		g.addRow(strconv.Itoa(i+1), d.Mode, failover, downtime, formatPrediction(d.Predicted), d.formatResult(r.DryRun))
 	}
 	if len(r.Drills) == 1 {
 		return g.withoutColumns("DRILL")
@@ -100,6 +100,14 @@ func formatResult(result chaos.Result, isDryRun bool) string {
 	}
 }
 
+// formatResult returns the text of the RESULT column for a drill.
+func (d Drill) formatResult(isDryRun bool) string {
+	if d.Result == chaos.ResultPass && d.isFarSlowerThanExpected() {
+		return "PASS (slow)"
+	}
+	return formatResult(d.Result, isDryRun)
+}
+
 // drillHeading returns the title of the drill or roll step with index i.
 func (r *DrillReport) drillHeading(i int) string {
 	unit := "Drill"
@@ -109,19 +117,18 @@ func (r *DrillReport) drillHeading(i int) string {
 	return fmt.Sprintf("%s %d: %s", unit, i+1, r.Drills[i].describeAction())
 }
 
-// summaryLines returns the statistics of each mode that has several rounds, and a hint if a stall was not measured
-// in full.
+// summaryLines returns the statistics of each mode that has several rounds, and the longest stall of a watch.
 func (r *DrillReport) summaryLines() (lines []string) {
 	for _, mode := range r.modes() {
 		lines = slices.Concat(lines, r.formatDowntimeStatistics(mode), r.formatStallStatistics(mode))
 	}
-	return append(lines, r.idleWatchHint()...)
+	return slices.Concat(lines, describeStalls(r.Drills), r.idleWatchHint())
 }
 
 // formatDowntimeStatistics summarizes the downtime of new connections in the rounds of a mode. It returns nil if
 // fewer than two rounds were measured.
 func (r *DrillReport) formatDowntimeStatistics(mode string) []string {
-	all := r.sortedMeasuredOutages(mode)
+	all := r.sortedMeasuredOutages(mode, downtimeOf)
 	n := len(all)
 	if n < 2 {
 		return nil
@@ -133,8 +140,8 @@ func (r *DrillReport) formatDowntimeStatistics(mode string) []string {
 	if undetected, highest := maxUpperBounds(all); *all[n-1].Seconds <= undetected {
 		values = "each " + formatUpperBound(highest)
 	}
-	if typical := r.estimateTypicalDowntime(mode); n >= outage.EnoughRounds {
-		values += fmt.Sprintf(" (95%% confidence interval of the median: %s)", newTypical(typical, all))
+	if n >= outage.EnoughRounds {
+		values += fmt.Sprintf(" (95%% confidence interval of the median: %s)", r.typical(mode))
 	}
 	return []string{fmt.Sprintf("%s, new connections: %d rounds, %s", mode, n, values)}
 }
@@ -156,17 +163,25 @@ func (r *DrillReport) headline() string {
 	result := formatResult(r.Result, r.DryRun)
 	switch {
 	case r.Roll != nil:
-		return result + ": " + r.rollProgress()
+		return result + ": " + r.rollProgress() + r.describeLongestDowntime()
 	case len(r.Drills) == 0:
 		return result + ": No failover was tested."
-	case len(r.Drills) == 1:
-		return result + ": " + r.Drills[0].describeFailover()
+	case len(r.Drills) == 1 && r.Result == r.Drills[0].Result:
+		return r.Drills[0].formatResult(r.DryRun) + ": " + r.Drills[0].describeFailover()
 	default:
-		return fmt.Sprintf("%s: %d failover drills on %s", result, len(r.Drills), r.VIP)
+		return fmt.Sprintf("%s: %s on %s.%s", result, text.Count(len(r.Drills), "failover drill", "failover drills"), r.VIP, r.describeLongestDowntime())
 	}
 }
 
-// describeFailover reports where the VIP moved and how long it was down.
+// describeLongestDowntime returns a sentence with a leading space, or "" if no node was disrupted.
+func (r *DrillReport) describeLongestDowntime() string {
+	if !slices.ContainsFunc(r.Drills, Drill.faultInjected) {
+		return ""
+	}
+	return " Longest downtime: " + withLongestDowntime(r.Drills).formatDowntime() + "."
+}
+
+// describeFailover reports the downtime, and where the VIP moved.
 func (d Drill) describeFailover() string {
 	if !d.faultInjected() {
 		return "No node was disrupted."
@@ -177,33 +192,10 @@ func (d Drill) describeFailover() string {
 	} else if d.NewOwner != "" {
 		move = "The VIP moved from " + d.OldOwner + " to " + d.NewOwner + ". "
 	}
-	if d.Outage == nil || (d.Outage.Seconds == nil && d.Outage.State != string(outage.Open)) {
-		return move + "Downtime is unknown."
-	}
 	if d.isUndisrupted() {
 		return move + "There was no downtime."
 	}
-	return fmt.Sprintf("%sDowntime was %s (expected %s).", move, d.formatDowntime(), formatPrediction(d.Predicted))
-}
-
-// isUndisrupted reports whether the VIP stayed on its owner and no probe failed.
-func (d Drill) isUndisrupted() bool {
-	if d.NewOwner != d.OldOwner || d.Outage == nil {
-		return false
-	}
-	return d.Outage.State == string(outage.None) && len(d.Outage.Interruptions) == 0 && len(d.apiOutages()) == 0
-}
-
-// formatDowntime formats the downtime for every table and sentence. If the Kubernetes API was down for longer than its
-// port, clients saw the downtime of the API.
-func (d Drill) formatDowntime() string {
-	if api := d.formatAPIDowntime(); api != "" {
-		return api + " (API)"
-	}
-	if d.isUndisrupted() {
-		return "none"
-	}
-	return d.Outage.String()
+	return strings.TrimSpace(fmt.Sprintf("Downtime was %s (expected %s). %s", d.formatDowntime(), formatPrediction(d.Predicted), move))
 }
 
 // faultInjected reports whether the fault was injected, or may have been.
@@ -282,7 +274,7 @@ func (d Drill) clusterGrid() Grid {
 // clientGrid renders the downtime for each kind of client.
 func (d Drill) clientGrid() Grid {
 	g := newGrid("CLIENT", "DOWNTIME")
-	g.addRow("kubectl and other new connections", d.formatDowntime()+d.Outage.formatInterruptions())
+	g.addRow("kubectl and other new connections", d.formatDowntime())
 	g.Footer = []string{
 		"A busy connection sends a request every second, like a controller.",
 		"An idle watch only receives events, like kubectl get --watch.",
@@ -329,12 +321,17 @@ func (d Drill) describeBusyWatch() string {
 func (d Drill) failureMessages() (lines []string) {
 	lines = optionalLine("", d.describeResult())
 	switch {
-	case d.Objective == "missed":
+	case d.hasMissedObjective():
 		lines = append(lines, "objective missed: downtime exceeded the limit of "+formatSeconds(d.ObjectiveSeconds))
-	case d.Objective == "unknown" && d.Outage != nil && d.Outage.Seconds != nil:
+	case d.Objective == "unknown" && d.Doubt == "" && d.downtime().outage().isMeasured():
 		lines = append(lines, "inconclusive: the downtime measurement is too imprecise to compare with the limit of "+formatSeconds(d.ObjectiveSeconds))
 	}
 	return lines
+}
+
+// hasMissedObjective reports whether the downtime exceeded the objective. Objective is also "missed" for other failures.
+func (d Drill) hasMissedObjective() bool {
+	return d.Objective == "missed" && d.downtime().worstSeconds() > d.ObjectiveSeconds
 }
 
 // describeResult explains why the drill did not pass. It returns "" if the drill passed or its objective is the only reason.
@@ -347,12 +344,12 @@ func (d Drill) describeResult() string {
 		return label + ": " + strings.TrimPrefix(d.Error, label+" ")
 	case d.Doubt != "":
 		return label + ": " + d.Doubt
-	case d.Objective == "missed" || d.Objective == "unknown":
+	case d.hasMissedObjective() || d.Objective == "unknown":
 		return ""
-	case d.Result == chaos.ResultObjectiveMissed && d.Predicted.UpperSeconds == 0:
+	case d.Result == chaos.ResultObjectiveMissed && d.Predicted.UpperSeconds == 0 && d.NewOwner != d.OldOwner:
 		return "The VIP moved unexpectedly. Its owner had not been disrupted."
 	case d.Result == chaos.ResultObjectiveMissed:
-		return "The VIP did not fail over within --drill-timeout."
+		return "The Kubernetes API was not back within --drill-timeout."
 	case d.Result == chaos.ResultSplitBrain:
 		return label + ": two nodes owned the VIP at the same time"
 	case d.Result == chaos.ResultInterrupted:
@@ -366,8 +363,8 @@ func (d Drill) detailGrids(title string) []Grid {
 	about := Grid{Title: title, Rows: [][]string{
 		{"Expected:", formatPrediction(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Probe resolution:", formatSeconds(d.ResolutionSeconds) + " (shorter outages may go undetected)"},
 	}}
-	if d.Outage.isMeasured() {
-		about.addRow("Measured:", formatBounds(d.Outage.LowerSeconds, *d.Outage.UpperSeconds))
+	if downtime := d.downtime(); downtime != nil && downtime.UpperSeconds != nil {
+		about.addRow("Measured:", formatBounds(downtime.LowerSeconds, *downtime.UpperSeconds))
 	}
 	if d.Outage != nil && d.Outage.Flapping {
 		about.addRow("Flapping:", fmt.Sprintf("%d periods of failed probes", len(d.Outage.Windows)-len(d.Outage.Interruptions)))
@@ -395,7 +392,7 @@ func (d Drill) detailGrids(title string) []Grid {
 		probes.addRow(p.Name, p.Target, p.Outage.String(), strconv.Itoa(p.Samples),
 			strconv.Itoa(lost), strconv.Itoa(p.Late), strconv.Itoa(p.Suspect))
 	}
-	return []Grid{about, d.clusterGrid(), d.clientGrid(), phases, {Drawing: d.timeline().renderText(), Footer: []string{"Legend: - up, x down, = VIP owner or etcd leader"}}, probes}
+	return []Grid{about, d.clusterGrid(), d.clientGrid(), phases, {Drawing: d.timeline().renderText(), Footer: []string{"Legend: - up, x down, ? not observed, = VIP owner or etcd leader"}}, probes}
 }
 
 // resultLabel returns the display name of a result, such as "objective missed".
@@ -408,39 +405,6 @@ func resultLabel(r chaos.Result) string {
 
 // formatPreciseOffset formats the time of an event. It keeps milliseconds, because the events of a failover are that close.
 func formatPreciseOffset(at float64) string { return fmt.Sprintf("%+.3fs", at) }
-
-// String returns the duration of the outage with its margin of error, as in "12.6s ±0.3s". The margin is rounded up,
-// so that the printed range contains the measured bounds.
-func (o *Outage) String() string {
-	if !o.isMeasured() || o.State == string(outage.None) {
-		return o.formatShort()
-	}
-	value := toDuration(*o.Seconds)
-	shown := value.Round(text.Precision(value))
-	margin := max(shown-toDuration(o.LowerSeconds), toDuration(*o.UpperSeconds)-shown)
-	return text.Seconds(shown) + " ±" + text.Seconds(roundUp(margin, text.Precision(max(value, margin))))
-}
-
-// formatUpperBound describes an outage of which only the upper bound is known.
-func formatUpperBound(upper float64) string {
-	return "less than " + text.Seconds(roundUpForDisplay(upper))
-}
-
-// formatShort returns the duration of the outage without its margin of error.
-func (o *Outage) formatShort() string {
-	switch {
-	case o == nil:
-		return "not measured"
-	case o.State == string(outage.None) && o.UpperSeconds != nil:
-		return "<" + text.Seconds(roundUpForDisplay(*o.UpperSeconds))
-	case o.State == string(outage.Open), o.Seconds != nil && o.UpperSeconds == nil:
-		return ">" + text.Seconds(roundDownForDisplay(o.LowerSeconds))
-	case o.Seconds == nil:
-		return "unknown"
-	default:
-		return formatSeconds(*o.Seconds)
-	}
-}
 
 // formatInterruptions lists the later interruptions, as in ", and for 2s at +68s".
 func (o *Outage) formatInterruptions() (list string) {

@@ -34,6 +34,8 @@ var pageFuncs = template.FuncMap{
 	"faultInjected":    Drill.faultInjected,
 	"lower":            strings.ToLower,
 	"prediction":       formatPrediction,
+	"downtime":         downtimeOf,
+	"isState":          func(is string) bool { return is == "up" || is == "down" || is == "unobserved" },
 	"short":            (*Outage).formatShort,
 	"timelines":        newDrawings,
 	"rounds":           newRoundsDrawing,
@@ -79,15 +81,15 @@ func (m marker) Label() string {
 // end returns the x coordinate of the end of the label.
 func (m marker) end() float64 { return m.X + 9*float64(len(m.Label())) }
 
-// newDrawings returns a drawing of the failover. If the drill has later events, a second drawing covers the
-// whole drill, at a scale on which the failover may be too short to see.
+// newDrawings returns a drawing of the failover. If the API was down or not observed later, a second drawing covers
+// that time too, at a scale on which the failover may be too short to see.
 func newDrawings(d Drill) []*drawing {
 	if !d.faultInjected() {
 		return nil
 	}
 	all := []*drawing{newDrawing(d, d.timeline())}
-	if last := d.lastEventTime(); last > all[0].To {
-		all = append(all, newDrawing(d, d.buildTimelineUntil(last, d.ownerSegments())))
+	if later := d.disruptions(); len(later) > 0 && later[len(later)-1].To.Seconds() > all[0].To {
+		all = append(all, newDrawing(d, d.buildTimelineUntil(later[len(later)-1].To.Seconds(), d.ownerSegments())))
 	}
 	return all
 }
@@ -140,10 +142,10 @@ type roundsDrawing struct {
 func newRoundsDrawing(r *DrillReport) *roundsDrawing {
 	d := &roundsDrawing{}
 	for _, drill := range r.Drills {
-		if drill.Outage.isMeasured() {
+		if downtime := downtimeOf(drill); downtime.isMeasured() {
 			d.Drills = append(d.Drills, drill)
 			d.HasLimit = d.HasLimit || drill.ObjectiveSeconds > 0
-			d.Longest = max(d.Longest, *drill.Outage.UpperSeconds, drill.Predicted.UpperSeconds, drill.ObjectiveSeconds)
+			d.Longest = max(d.Longest, *downtime.UpperSeconds, drill.Predicted.UpperSeconds, drill.ObjectiveSeconds)
 		}
 	}
 	if len(d.Drills) < 2 || r.Roll != nil { // the steps of a roll are not rounds of the same drill

@@ -103,10 +103,8 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 		if r.Roll != nil {
 			t.Name = d.Target
 		}
-		if d.Outage != nil && d.Outage.Seconds != nil {
-			t.Time = fmt.Sprintf("%.3f", *d.Outage.Seconds)
-			downtime += *d.Outage.Seconds
-		}
+		t.Time = fmt.Sprintf("%.3f", d.downtime().worstSeconds())
+		downtime += d.downtime().worstSeconds()
 		found := &junit.Result{Message: strings.Join(d.failureAndNoteLines(), "; "), Type: string(d.Result)}
 		switch {
 		case d.Result == chaos.ResultPass && d.FaultAt == nil:

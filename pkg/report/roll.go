@@ -108,7 +108,7 @@ func (o *Outage) maxDowntime() float64 {
 func (r *DrillReport) rollResultGrid() Grid {
 	g := newGrid("NODE", "TALOS", "BACK AFTER", "VIP OWNER", "DOWNTIME", "RESULT")
 	for _, d := range r.Drills {
-		result := formatResult(d.Result, r.DryRun)
+		result := d.formatResult(r.DryRun)
 		if d.faultInjected() {
 			g.addRow(
 				d.Target,

@@ -67,8 +67,7 @@ func TestRollReport(t *testing.T) {
 	golden.Compare(t, "testdata/roll.txt", screens.String()+"\n"+render(t, Style{Width: 80}, Table, r))
 	slow := *r
 	slow.Drills = slices.Clone(r.Drills[:1])
-	unready := &Outage{State: string(outage.Closed), Windows: []Window{{ToAtSeconds: new(23.1)}}}
-	slow.Drills[0].Probes = append(slices.Clone(slow.Drills[0].Probes), Probe{Name: chaos.HTTPS, Outage: unready})
+	slow.Drills[0].Downtime = &Downtime{Seconds: new(23.1), LowerSeconds: 23, UpperSeconds: new(23.2)}
 	if got := slow.Back(); !strings.Contains(got, "23.1s") {
 		t.Errorf("Back = %q; want the downtime of the Kubernetes API", got)
 	}

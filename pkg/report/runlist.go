@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -25,10 +24,12 @@ type KeptRun struct {
 	Result chaos.Result `json:"result,omitempty"`
 	DryRun bool         `json:"dryRun,omitempty"`
 	// Unfinished is true if the run may have left faults for vipctl recover to revert.
-	Unfinished bool        `json:"unfinished,omitempty"`
-	Context    string      `json:"context,omitempty"`
-	VIP        string      `json:"vip,omitempty"`
-	Drills     []KeptDrill `json:"drills"`
+	Unfinished bool `json:"unfinished,omitempty"`
+	// Running is true if the run is disrupting a node now. Unfinished is then true as well.
+	Running bool        `json:"running,omitempty"`
+	Context string      `json:"context,omitempty"`
+	VIP     string      `json:"vip,omitempty"`
+	Drills  []KeptDrill `json:"drills"`
 }
 
 // KeptDrill summarizes one drill of a recorded run.
@@ -36,6 +37,7 @@ type KeptDrill struct {
 	Mode      string            `json:"mode"`
 	OldOwner  string            `json:"oldOwner"`
 	NewOwner  string            `json:"newOwner"`
+	Downtime  *Downtime         `json:"downtime,omitempty"`
 	Outage    *Outage           `json:"outage" jsonschema:"nullable"`
 	Predicted checks.Prediction `json:"predicted"`
 	Result    chaos.Result      `json:"result"`
@@ -53,7 +55,10 @@ func (l *RunList) Add(id string, began time.Time, unfinished bool, doc *DrillRep
 			if doc.Roll != nil {
 				d.Mode = "roll"
 			}
-			run.Drills = append(run.Drills, KeptDrill{d.Mode, d.OldOwner, d.NewOwner, d.Outage, d.Predicted, d.Result})
+			run.Drills = append(run.Drills, KeptDrill{
+				Mode: d.Mode, OldOwner: d.OldOwner, NewOwner: d.NewOwner,
+				Downtime: d.downtime(), Outage: d.Outage, Predicted: d.Predicted, Result: d.Result,
+			})
 		}
 	}
 	l.Items = append(l.Items, run)
@@ -76,23 +81,21 @@ func (l *RunList) Grids(wide bool) []Grid {
 	}
 	for _, r := range l.Items {
 		began := r.BeganAt.Local().Format(format)
-		drills := r.Drills
-		switch n := len(drills); {
-		case n == 0:
-			drills = []KeptDrill{{Result: r.Result}}
-		case drills[0].Mode == "roll": // the VIP owner is the last node of a roll
-			drills = slices.Clone(drills[n-1:])
-			drills[0].Result = r.Result
-		}
-		for _, d := range drills {
-			result := cmp.Or(formatResult(d.Result, r.DryRun), "no report")
+		for _, d := range r.rows() {
+			result := cmp.Or(d.formatResult(r.DryRun), "no report")
+			if r.Running {
+				result = "RUNNING"
+			}
 			downtime, expected := "", ""
 			if d.Outage != nil {
-				downtime, expected = d.Outage.formatShort(), formatPrediction(d.Predicted)
+				downtime, expected = downtimeOf(d).formatShort(), formatPrediction(d.Predicted)
+			}
+			if d.isUndisrupted() {
+				downtime = "none"
 			}
 			g.addRow(r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, downtime, expected, result)
 		}
-		if r.Unfinished {
+		if r.Unfinished && !r.Running {
 			g.addFooter("warning: a run did not finish or is still running. To restore the cluster:", "$ vipctl recover "+text.ShellQuote(r.RunID))
 		}
 	}
@@ -103,4 +106,23 @@ func (l *RunList) Grids(wide bool) []Grid {
 		g = g.withoutColumns("CONTEXT", "FROM", "TO", "EXPECTED")
 	}
 	return []Grid{g}
+}
+
+// rows returns the drills that the list shows. A roll is represented by the node with the longest downtime.
+func (r KeptRun) rows() (drills []Drill) {
+	for _, d := range r.Drills {
+		drills = append(drills, Drill{
+			Mode: d.Mode, OldOwner: d.OldOwner, NewOwner: d.NewOwner,
+			Downtime: d.Downtime, Outage: d.Outage, Predicted: d.Predicted, Result: d.Result,
+		})
+	}
+	if len(drills) == 0 {
+		return []Drill{{Result: r.Result}}
+	}
+	if drills[0].Mode != "roll" {
+		return drills
+	}
+	longest := withLongestDowntime(drills)
+	longest.Result = r.Result
+	return []Drill{longest}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/charmbracelet/lipgloss"
 
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // timeline shows the events around an outage, with one lane per source. Times are in seconds relative to the
@@ -17,6 +18,8 @@ import (
 type timeline struct {
 	From, To float64
 	Lanes    []lane
+
+	unobserved outage.Spans // applies to all lanes
 }
 
 type lane struct {
@@ -28,11 +31,17 @@ type lane struct {
 // node is the etcd leader.
 type segment struct {
 	From, To float64
-	Is       string // up, down, VIP, or the name of a node
+	Is       string // up, down, unobserved, VIP, or the name of a node
 }
 
-// timeline returns the timeline from shortly before the fault until shortly after the VIP is reachable on a
-// single node again.
+// disruptions returns the time in which the API was down or not observed.
+func (d Drill) disruptions() outage.Spans {
+	downtime := cmp.Or(d.downtime(), &Downtime{})
+	return outage.Union(toSpans(downtime.Down), toSpans(downtime.Unobserved))
+}
+
+// timeline returns the timeline from shortly before the fault until shortly after the failover and the longest
+// disruption.
 func (d Drill) timeline() timeline {
 	owners, end := d.ownerSegments(), 0.0
 	for _, p := range d.Probes {
@@ -43,6 +52,7 @@ func (d Drill) timeline() timeline {
 			end = max(end, w.end())
 		}
 	}
+	end = max(end, d.disruptions().Outages().Longest().To.Seconds())
 	for i, o := range owners[1:] { // include any period with two owners
 		if before := owners[i]; before.To > o.From {
 			end = max(end, min(before.To, o.To, d.Phases[len(d.Phases)-1].AtSeconds))
@@ -51,23 +61,13 @@ func (d Drill) timeline() timeline {
 	return d.buildTimelineUntil(end, owners)
 }
 
-// lastEventTime returns the time of the last phase or the end of the last failure window, whichever is later.
-func (d Drill) lastEventTime() (end float64) {
-	for _, p := range d.Phases {
-		end = max(end, p.AtSeconds)
-	}
-	for _, p := range d.Probes {
-		for _, w := range p.windows() {
-			end = max(end, w.end())
-		}
-	}
-	return end
-}
-
 // buildTimelineUntil returns the timeline from the fault to end, with a margin on both sides.
 func (d Drill) buildTimelineUntil(end float64, owners []segment) timeline {
 	margin := max(0.1, 0.3*end)
 	t := timeline{From: -margin, To: end + margin}
+	if d.Downtime != nil {
+		t.unobserved = toSpans(d.Downtime.Unobserved)
+	}
 	t.addLane("etcd leader", d.leaderSegments(t)...)
 	for _, p := range d.Probes {
 		if p.Outage == nil {
@@ -186,15 +186,23 @@ func (w Window) end() float64 {
 	return *w.ToAtSeconds
 }
 
-// addLane adds a lane with the segments clipped to the timeline. An empty lane is omitted.
-func (t *timeline) addLane(name string, spans ...segment) {
+// addLane adds a lane with the observed parts of the segments, clipped to the timeline. An empty lane is omitted.
+func (t *timeline) addLane(name string, segments ...segment) {
 	l := lane{Name: name}
-	for _, s := range spans {
-		s.From, s.To = max(s.From, t.From), min(s.To, t.To)
-		if s.From < s.To && s.Is != "" {
-			l.Spans = append(l.Spans, s)
+	add := func(spans outage.Spans, is string) {
+		for _, s := range spans {
+			l.Spans = append(l.Spans, segment{From: s.From.Seconds(), To: s.To.Seconds(), Is: is})
 		}
 	}
+	for _, s := range segments {
+		s.From, s.To = max(s.From, t.From), min(s.To, t.To)
+		if s.From < s.To && s.Is != "" {
+			span := outage.Span{From: toDuration(s.From), To: toDuration(s.To)}
+			add(outage.Spans{span}.Without(t.unobserved), s.Is)
+			add(t.unobserved.Within(span), "unobserved")
+		}
+	}
+	slices.SortStableFunc(l.Spans, func(a, b segment) int { return cmp.Compare(a.From, b.From) })
 	if len(l.Spans) > 0 {
 		t.Lanes = append(t.Lanes, l)
 	}
@@ -220,7 +228,7 @@ func (t timeline) renderText() [][]stroke {
 			if to <= from {
 				continue
 			}
-			letter, known := map[string]string{"up": "-", "down": "x"}[s.Is]
+			letter, known := map[string]string{"up": "-", "down": "x", "unobserved": "?"}[s.Is]
 			text := strings.Repeat(letter, to-from)
 			if name := "= " + s.Is + " "; !known {
 				text = strings.Repeat("=", to-from)

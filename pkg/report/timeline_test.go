@@ -24,19 +24,15 @@ func TestTimelineOfAnOwnerThatBootsEarly(t *testing.T) {
 	}
 }
 
-// The drawings must include a node that boots long after the failover, because the page lists that event.
-func TestDrawingsIncludeLastEvent(t *testing.T) {
-	for name, doc := range loadResultReports(t) {
-		for _, d := range doc.Drills {
-			all := newDrawings(d)
-			if !d.faultInjected() || len(d.Phases) == 0 {
-				continue
-			}
-			last := all[len(all)-1]
-			if n := len(last.Events); last.To < d.lastEventTime() || n == 0 || last.Events[n-1].Last != len(d.Phases) {
-				t.Errorf("%s: the last drawing ends at %g s with the events %v; want all %d, until %g s",
-					name, last.To, last.Events, len(d.Phases), d.lastEventTime())
-			}
-		}
+func TestSecondTimelineRequiresALaterDisruption(t *testing.T) {
+	d := loadResultReports(t)["pass"].Drills[0]
+	if n := len(newDrawings(d)); n != 1 {
+		t.Errorf("%d timelines of a single outage; want 1", n)
+	}
+	d.Downtime = d.downtime()
+	d.Downtime.Unobserved = []Period{{FromAtSeconds: 40, ToAtSeconds: 42}}
+	all := newDrawings(d)
+	if len(all) != 2 || !slices.Contains(all[1].Lanes[1].Spans, segment{From: 40, To: 42, Is: "unobserved"}) {
+		t.Errorf("%d timelines; want a second one that shows the unobserved time", len(all))
 	}
 }

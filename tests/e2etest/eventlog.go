@@ -50,6 +50,9 @@ func (l *Lab) VerifyAgainstEventLog(doc report.DrillReport) {
 			l.T.Errorf("%s: measured %s; the truth is %.6f to %.6fs (%+v to %v, fault %v), outside its bounds",
 				d.Mode, d.Outage, shortest, longest, lost, back, fault)
 		}
+		if d.Downtime.UpperSeconds != nil && shortest > *d.Downtime.UpperSeconds {
+			l.T.Errorf("%s: the downtime is at most %vs; the truth is at least %.6fs", d.Mode, *d.Downtime.UpperSeconds, shortest)
+		}
 		isEarly := longest < d.Predicted.LowerSeconds-EarlyTolerance.Seconds()
 		isLate := longest > d.Predicted.UpperSeconds+LateTolerance.Seconds()
 		if isEarly || isLate || d.Predicted.Basis == "" {

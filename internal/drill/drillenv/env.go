@@ -57,7 +57,9 @@ type Env struct {
 
 // New returns an Env without contacting the cluster. namedNodes is the value of --nodes.
 func New(o *observer.Observer, namedNodes []string) *Env {
-	return &Env{Observer: o, Clock: probe.NewClock(), namedNodes: namedNodes, powerControllers: map[string]*chaos.TrackedSwitch{}}
+	clock := probe.NewClock()
+	clock.CountsSleep = true
+	return &Env{Observer: o, Clock: clock, namedNodes: namedNodes, powerControllers: map[string]*chaos.TrackedSwitch{}}
 }
 
 // SelectVIPs queries the cluster and sets VIP and OtherVIPs. Unless allVIPs is true, the cluster must have a single VIP,

@@ -119,9 +119,9 @@ func (w *watcher) watchAddress(ctx context.Context, n cluster.Node) {
 		if !gap && c.Holds(w.VIP) != holds {
 			holds = !holds
 			if holds {
-				w.recordEvent(chaos.AddressAdded, n.Name, c.At.Sub(w.Clock.Start))
+				w.recordEvent(chaos.AddressAdded, n.Name, outage.Elapsed(w.Clock.Start, c.At))
 			} else if !wasGap { // after a gap, the time is unknown
-				w.recordEvent(chaos.AddressGone, n.Name, c.At.Sub(w.Clock.Start))
+				w.recordEvent(chaos.AddressGone, n.Name, outage.Elapsed(w.Clock.Start, c.At))
 			}
 		}
 		wasGap = gap

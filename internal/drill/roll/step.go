@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // step is the state of a roll while it processes one node.
@@ -254,4 +255,4 @@ func (s *step) record(kind chaos.Kind, detail string) error {
 	})
 }
 
-func (s *step) elapsed() time.Duration { return time.Since(s.Env.Start) }
+func (s *step) elapsed() time.Duration { return outage.Elapsed(s.Env.Start, time.Now()) }

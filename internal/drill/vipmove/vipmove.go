@@ -168,6 +168,7 @@ func (m *Move) measure(ctx context.Context, release func(context.Context) error)
 	waiting, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	clock, pacer, samples := probe.NewClock(), probe.Pacer{Interval: 10 * time.Millisecond, Timeout: 200 * time.Millisecond}, &probe.Recorder{}
+	clock.CountsSleep = true
 	go probe.Run(waiting, clock, pacer, probe.TCP{Addr: m.VIP}, samples.Add)
 	if err := pause.For(waiting, 10*pacer.Interval); err != nil {
 		return done, err

@@ -227,7 +227,7 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 			if drill.DryRun {
 				continue
 			}
-			if err := d.coolDown(ctx, d.Clock.Start.Add(out.FaultAt+cooldown)); err != nil {
+			if err := d.coolDown(ctx, out.FaultAt+cooldown-d.Clock.Now()); err != nil {
 				return err
 			}
 		}
@@ -256,12 +256,12 @@ func (d *session) confirmDrills(ctx context.Context, drills []chaos.Drill) error
 }
 
 // coolDown prints the remaining cooldown and waits until the next drill may start.
-func (d *session) coolDown(ctx context.Context, until time.Time) error {
-	if remaining := time.Until(until).Round(time.Second); remaining > 0 {
-		d.progress.print(time.Now(), fmt.Sprintf("Waiting %s before the next drill (--cooldown)", text.Seconds(remaining)))
-		defer d.streams.Clock(time.Now(), clockIndent+"Cooling down ", " of "+text.Seconds(remaining))()
+func (d *session) coolDown(ctx context.Context, remaining time.Duration) error {
+	if rounded := remaining.Round(time.Second); rounded > 0 {
+		d.progress.print(time.Now(), fmt.Sprintf("Waiting %s before the next drill (--cooldown)", text.Seconds(rounded)))
+		defer d.streams.Clock(time.Now(), clockIndent+"Cooling down ", " of "+text.Seconds(rounded))()
 	}
-	return pause.For(ctx, time.Until(until))
+	return pause.For(ctx, remaining)
 }
 
 // buildDrills returns the requested drills in order. The caller must still set their World.

@@ -208,7 +208,7 @@ func TestCooldownIsReportedInAPipe(t *testing.T) {
 	d := &session{streams: streams, progress: &progressPrinter{streams: streams}}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := d.coolDown(ctx, time.Now().Add(time.Hour)); !errors.Is(err, context.Canceled) || !strings.Contains(stderr.String(), "--cooldown") {
+	if err := d.coolDown(ctx, time.Hour); !errors.Is(err, context.Canceled) || !strings.Contains(stderr.String(), "--cooldown") {
 		t.Errorf("coolDown = %v, stderr = %q; want a line about the wait", err, stderr.String())
 	}
 }

@@ -38,7 +38,7 @@ func (s *progressPrinter) printEvent(e chaos.Event) {
 	if e.Detail == "" {
 		return
 	}
-	at := s.start.Add(time.Duration(e.RunSeconds * float64(time.Second)))
+	at := s.start.Round(0).Add(time.Duration(e.RunSeconds * float64(time.Second)))
 	label, expected := "", ""
 	if e.Kind == chaos.KindDown {
 		label, expected = e.Detail+" ", " (expected "+report.Span(e.Predicted)+")"

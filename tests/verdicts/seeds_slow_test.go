@@ -1,0 +1,5 @@
+//go:build slow
+
+package verdicts
+
+func init() { *seeds = 10_000 }
