@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -115,8 +116,7 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 	}
 }
 
-// refuseDuringDrill adds a blocker to every item if a drill or roll is running, because the run can take
-// another node down at any time. The returned error identifies the run. The check is skipped if no item is
+// refuseDuringDrill adds a blocker to every item if a drill or roll is running. The returned error identifies the run. The check is skipped if no item is
 // allowed or if live is nil, as it is with --from.
 func refuseDuringDrill(ctx context.Context, live *observer.Observer, snapshot *cluster.Snapshot, items []checks.Permission) error {
 	isYes := func(p checks.Permission) bool { return p.Answer == checks.Yes }
@@ -124,12 +124,7 @@ func refuseDuringDrill(ctx context.Context, live *observer.Observer, snapshot *c
 		return nil
 	}
 	running := drillcmd.Running(ctx, live, snapshot)
-	if running == nil {
-		return nil
-	}
-	for i := range items {
-		items[i].Block(checks.Blocker{ID: checks.BlockerDrill, Reason: running.Error(), Certain: true})
-	}
+	clusterlock.Block(items, running)
 	return running
 }
 

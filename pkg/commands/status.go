@@ -13,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -73,6 +74,9 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 		}
 	}
 	stop()
+	if code != cli.ExitOK { // a drill may be the cause
+		drillcmd.WarnOfUnfinished(f.Streams, "")
+	}
 	err := f.WriteDocument(doc)
 	if file, fileErr := talos.Open(f.Flags.Talosconfig); fileErr == nil && !f.Flags.HasMultipleContexts() && len(file.Contexts()) > 1 {
 		f.Streams.Errorf("hint: the talosconfig has %s. Use --all-contexts to show all of them", text.Count(len(file.Contexts()), "context", "contexts"))

@@ -106,8 +106,25 @@ func TestManualHardDrill(t *testing.T) {
 		if !strings.Contains(doctor.Stdout, "is running") || strings.Contains(doctor.Stdout, "recover") || strings.Contains(doctor.Stdout, "$ ") {
 			t.Errorf("want doctor to report the drill, and to suggest no command\n%s", doctor)
 		}
+		for _, command := range []string{"runs list", "runs show last", "status"} {
+			if r := d.Shell(d.script("vipctl " + command + " 2>&1")); !strings.Contains(strings.ToLower(r.Stdout), "running") || strings.Contains(r.Stdout, "recover") {
+				t.Errorf("want %s to report the drill, and not to suggest a recovery\n%s", command, r)
+			}
+		}
 		d.restorePowerOnRequest(d.target)
 		d.VerifyAgainstEventLog(d.wait(0))
+	})
+	t.Run("second node off", func(t *testing.T) {
+		d := startManualDrill(l.ForSubtest(t), "")
+		d.Fault("inject", "power-off", d.target)
+		d.waitFor("Leave it off")
+		d.waitFor("Restore power to " + d.target)
+		d.Fault("inject", "power-off", d.bystander)
+		d.restorePowerOnRequest(d.bystander)
+		d.restorePowerOnRequest(d.target)
+		if doc := d.wait(7); !strings.HasPrefix(doc.Drills[0].Doubt, d.bystander+" ") {
+			t.Errorf("doubt = %q; want it to name %s", doc.Drills[0].Doubt, d.bystander)
+		}
 	})
 	t.Run("wrong node", func(t *testing.T) {
 		d := startManualDrill(l.ForSubtest(t), "")

@@ -10,6 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
 )
@@ -61,4 +62,22 @@ func IsRunning(u runstate.Undo) bool {
 	_, err := hostlock.Check(hostLockName(u.Before, u.VIP))
 	busy, isBusy := errors.AsType[*hostlock.BusyError](err)
 	return isBusy && busy.Holder == u.Holder
+}
+
+// IsLocked reports whether a run on this host holds the lock of the cluster.
+func IsLocked(snapshot *cluster.Snapshot) bool {
+	_, err := hostlock.Check(runstate.ClusterID(snapshot))
+	_, isBusy := errors.AsType[*hostlock.BusyError](err)
+	return isBusy
+}
+
+// Block refuses every action if running, a result of CheckNoDrillRunning, is not nil. The run can take another node down
+// at any time.
+func Block(permissions []checks.Permission, running error) {
+	if running == nil {
+		return
+	}
+	for i := range permissions {
+		permissions[i].Block(checks.Blocker{ID: checks.BlockerDrill, Reason: running.Error(), Certain: true})
+	}
 }

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -88,6 +89,7 @@ func (m *model) renderVIP(v watch.VIP, events []monitor.Event, now time.Time) []
 	if n := len(record.Outages); n > 0 && record.Outages[n-1].Seconds != nil {
 		last := record.Outages[n-1]
 		long, _, _ := strings.Cut(last.LengthBy(now), " (") // the event list shows the bounds
+		long = cmp.Or(m.DrillDowntime(v.Address, *last.StartedAt), long)
 		summary := fmt.Sprintf("Last outage at %s lasted %s", last.StartedAt.Local().Format(time.TimeOnly), long)
 		if last.Reason != "" {
 			summary += ": " + last.Reason
@@ -184,10 +186,18 @@ func etcdRole(n cluster.Node) string {
 	}
 }
 
+const drillRunning = "a drill or roll is running"
+
+func (m *model) isDrillRunning(s watch.State) bool {
+	return s.IsDrillRunning || m.IsLocked(s.Assessment.Snapshot)
+}
+
 // renderRebootSafety renders the result of "can-i reboot" for a node.
 func (m *model) renderRebootSafety(s watch.State, node string) string {
 	i := slices.IndexFunc(s.MayReboot, func(p checks.Permission) bool { return p.Node == node })
 	switch {
+	case m.isDrillRunning(s):
+		return m.paint.warn(checks.No) + ": " + drillRunning
 	case i < 0 || s.Error != nil || s.IsOutOfDate():
 		return m.paint.warn("unknown") + ": rechecking"
 	case s.MayReboot[i].Answer == checks.Yes:
@@ -207,10 +217,17 @@ func (m *model) renderProblems(s watch.State) (lines []string) {
 	case s.IsOutOfDate():
 		return m.wrap(s.RecheckMessage(), "")
 	}
+	wait, isDrillRunning := m.paint.warn("WAIT")+"  ", m.isDrillRunning(s)
+	if isDrillRunning {
+		lines = m.wrapWithLabel(wait, "Do not change the cluster: "+drillRunning)
+	}
 	if stage := m.rebootStage(s); stage != "" && !slices.ContainsFunc(s.VIPs, watch.VIP.IsDown) {
-		return m.wrapWithLabel(m.paint.warn("WAIT")+"  ", "Planned reboot: "+stage)
+		return append(lines, m.wrapWithLabel(wait, "Planned reboot: "+stage)...)
 	}
 	for _, p := range s.Problems {
+		if isDrillRunning { // a repair would interfere with the run
+			p.Do = nil
+		}
 		if p.Severity != string(checks.Note) {
 			lines = append(lines, m.renderProblem(p)...)
 		}

@@ -19,14 +19,18 @@ import (
 
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // Source supplies the dashboard's data. Its functions must be safe for concurrent use.
 type Source struct {
 	Clusters func() []watch.State
 	Events   func() []monitor.Event // in the order in which they were recorded
-	// LastFault returns when a drill or roll on this machine last disrupted a node, or the zero time. It may be nil.
-	LastFault func(cluster, node string) time.Time
+	// IsLocked reports whether a drill or roll on this host has locked a cluster. A poll notices that only later.
+	IsLocked func(*cluster.Snapshot) bool
+	// DrillDowntime returns the downtime that a drill or roll on this host measured for the outage of a VIP at the
+	// given time, or "".
+	DrillDowntime func(vip string, at time.Time) string
 }
 
 // refreshInterval is how often the screen is redrawn. Only changed lines are written to the terminal.

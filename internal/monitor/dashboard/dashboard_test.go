@@ -55,6 +55,8 @@ func newTestModel(width, height int, states []watch.State, events ...monitor.Eve
 	plain := lipgloss.NewRenderer(io.Discard)
 	plain.SetColorProfile(termenv.Ascii)
 	source := Source{Clusters: func() []watch.State { return states }, Events: func() []monitor.Event { return events }}
+	source.IsLocked = func(*cluster.Snapshot) bool { return false }
+	source.DrillDowntime = func(string, time.Time) string { return "" }
 	return &model{Source: source, paint: painter{plain}, width: width, height: height}
 }
 

@@ -17,36 +17,21 @@ var plannedStages = []string{"rebooting", "upgrading"}
 type plannedReboots struct {
 	observed  *checks.Assessment   // the last assessment that observe processed
 	requested map[string]time.Time // by node name
-	booted    map[string]time.Time // the last known boot of each node, which completes any earlier request
 }
 
-// observe records the reboots that an assessment shows, and those that a drill or roll on this machine requested.
-func (p *plannedReboots) observe(a *checks.Assessment, lastFault func(cluster, node string) time.Time) {
+// observe records the reboots that an assessment shows.
+func (p *plannedReboots) observe(a *checks.Assessment) {
 	if a == p.observed {
 		return
 	}
 	p.observed = a
-	clusterID := ""
 	for _, n := range a.Snapshot.Nodes {
-		if n.Cluster.Known() {
-			clusterID = n.Cluster.Value
-		}
-	}
-	for _, n := range a.Snapshot.Nodes {
-		if n.BootTime.Known() {
-			p.booted[n.Name] = n.BootTime.Value
-		}
 		requested, isTracked := p.requested[n.Name]
 		switch {
 		case isTracked && a.RebootStage(n.Name, requested) == "":
 			delete(p.requested, n.Name)
-		case isTracked:
-		case slices.Contains(plannedStages, n.Stage.Value.Stage):
+		case !isTracked && slices.Contains(plannedStages, n.Stage.Value.Stage):
 			p.requested[n.Name] = a.Snapshot.TakenAt
-		case !n.Reachable.Known() && lastFault != nil:
-			if at := lastFault(clusterID, n.Name); at.After(p.booted[n.Name]) {
-				p.requested[n.Name] = at
-			}
 		}
 	}
 }
@@ -58,10 +43,10 @@ func (m *model) rebootStage(s watch.State) string {
 		m.reboots = map[string]*plannedReboots{}
 	}
 	if m.reboots[s.Context] == nil {
-		m.reboots[s.Context] = &plannedReboots{requested: map[string]time.Time{}, booted: map[string]time.Time{}}
+		m.reboots[s.Context] = &plannedReboots{requested: map[string]time.Time{}}
 	}
 	reboots, snap := m.reboots[s.Context], s.Assessment.Snapshot
-	reboots.observe(s.Assessment, m.LastFault)
+	reboots.observe(s.Assessment)
 	for _, n := range snap.Nodes {
 		if requested := reboots.requested[n.Name]; snap.TakenAt.Sub(requested) < chaos.RebootLimit {
 			return s.Assessment.RebootStage(n.Name, requested)

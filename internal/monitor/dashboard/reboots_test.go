@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -20,9 +21,8 @@ func TestRebootStages(t *testing.T) {
 	unready := snap.SetNodeResponse(2, snap.APIServerResponse(2, 500))
 	booted := snap.EditNode(2, func(n *cluster.Node) { n.BootTime = cluster.Got(snap.TestTime.Add(time.Minute)) })
 	for _, tt := range []struct {
-		name      string
-		lastFault time.Time
-		polls     []poll
+		name  string
+		polls []poll
 	}{
 		{
 			name: "a reboot with talosctl, and a later crash",
@@ -36,34 +36,21 @@ func TestRebootStages(t *testing.T) {
 			},
 		},
 		{
-			name:      "a power cut by a drill, and a later crash",
-			lastFault: snap.TestTime,
-			polls: []poll{
-				{after: time.Second, changes: []snap.Change{off}, want: "cp-2 is rebooting"},
-				{after: 2 * time.Minute, changes: []snap.Change{booted}},
-				{after: 3 * time.Minute, changes: []snap.Change{off}},
-			},
+			name:  "the reboot takes too long",
+			polls: []poll{{changes: []snap.Change{rebooting}, want: "cp-2 is shutting down"}, {after: 6 * time.Minute, changes: []snap.Change{off}}},
 		},
 		{
-			name:      "the reboot takes too long",
-			lastFault: snap.TestTime,
-			polls:     []poll{{after: 6 * time.Minute, changes: []snap.Change{off}}},
+			name:  "another node fails during the reboot",
+			polls: []poll{{changes: []snap.Change{rebooting}, want: "cp-2 is shutting down"}, {changes: []snap.Change{off, snap.PoweredOff(3)}}},
 		},
 		{
-			name:      "another node fails during the reboot",
-			lastFault: snap.TestTime,
-			polls:     []poll{{changes: []snap.Change{off, snap.PoweredOff(3)}}},
-		},
-		{
-			name:      "another etcd member stops during the reboot",
-			lastFault: snap.TestTime,
-			polls:     []poll{{changes: []snap.Change{off, snap.EtcdStopped(3)}}},
+			name:  "another etcd member stops during the reboot",
+			polls: []poll{{changes: []snap.Change{rebooting}, want: "cp-2 is shutting down"}, {changes: []snap.Change{off, snap.EtcdStopped(3)}}},
 		},
 		{name: "a crash", polls: []poll{{changes: []snap.Change{off}}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			m := newTestModel(80, 24, nil)
-			m.LastFault = func(_, _ string) time.Time { return tt.lastFault }
 			for _, p := range tt.polls {
 				s := snap.Healthy(3, p.changes...)
 				s.TakenAt = snap.TestTime.Add(p.after)
@@ -72,5 +59,21 @@ func TestRebootStages(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestRunningDrill(t *testing.T) {
+	for name, changes := range map[string][]snap.Change{"waiting for the power cut": nil, "the node is off": {snap.PoweredOff(2)}} {
+		a := checks.Assess(snap.Healthy(3, changes...))
+		mayReboot, _ := a.InOrder(checks.Reboot)
+		s := watch.State{Assessment: a, MayReboot: mayReboot, Problems: a.Problems(a.Run(checks.All()))}
+		m := newTestModel(80, 40, []watch.State{s})
+		m.IsLocked = func(*cluster.Snapshot) bool { return true }
+		screen := m.render(snap.TestTime)
+		for _, wrong := range []string{" yes", "Planned reboot", "Fix"} {
+			if strings.Contains(screen, wrong) || !strings.Contains(screen, drillRunning) {
+				t.Errorf("%s: want a running drill, and no %q:\n%s", name, wrong, screen)
+			}
+		}
 	}
 }

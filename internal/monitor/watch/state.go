@@ -33,6 +33,8 @@ type State struct {
 	Results   []checks.Result
 	Problems  []checks.Problem
 	MayReboot []checks.Permission
+	// IsDrillRunning is true if a drill or roll was running during the last successful poll.
+	IsDrillRunning bool
 	// Row is the "vipctl status" row for the last successful poll. Status adds the changes since then.
 	Row report.ClusterStatus
 	// EtcdVoters and EtcdQuorum are kept from the last successful member listing, because no node can list
@@ -207,6 +209,7 @@ func (w *Watch) storePoll(l pollResult) {
 	}
 	w.state.Expires = l.Expires
 	w.state.Assessment, w.state.PolledAt, w.state.Results, w.state.MayReboot = l.Assessment, l.began, l.Results, l.MayReboot
+	w.state.IsDrillRunning = l.IsDrillRunning
 	w.state.Problems = l.Problems(l.Results)
 	w.state.Row = report.NewClusterStatus(w.Context, l.Assessment, w.state.Problems)
 }

@@ -62,6 +62,8 @@ type Observation struct {
 	*checks.Assessment
 	Results   []checks.Result     // the results of the doctor checks
 	MayReboot []checks.Permission // the result of "can-i reboot" for each node
+	// IsDrillRunning is true if a drill or roll holds the cluster lock.
+	IsDrillRunning bool
 	// Nodes is the client for address watches and logs. Credentials is a fingerprint of its credentials.
 	Nodes       *talos.Client
 	Credentials string

@@ -16,6 +16,8 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/statefile"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -68,6 +70,7 @@ func listRuns(f *factory.Factory) error {
 		}
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			list.Add(run.ID, run.Began(), run.Unfinished(), doc)
+			list.Items[len(list.Items)-1].Running = isRunning(run)
 			err = nil
 		}
 		err = cmp.Or(run.Check(), err)
@@ -82,6 +85,12 @@ func listRuns(f *factory.Factory) error {
 		return err
 	}
 	return cmp.Or(f.WriteDocument(list), err)
+}
+
+// isRunning reports whether a run is disrupting a node now.
+func isRunning(run *runs.Run) bool {
+	var u runstate.Undo
+	return run.Undo(&u) == nil && clusterlock.IsRunning(u)
 }
 
 func newRunsShowCommand(f *factory.Factory) *cobra.Command {
@@ -123,6 +132,9 @@ func explainRunError(name string, run *runs.Run, err error) error {
 		return err
 	case run == nil || !errors.Is(err, fs.ErrNotExist):
 		return usererr.WithCommandHint(&usererr.UsageError{Err: err}, "to list the runs, run", "vipctl runs list")
+	}
+	if isRunning(run) {
+		return usererr.WithHint(fmt.Errorf("run %s has no report because it is still running", run.ID), "wait for the run to finish")
 	}
 	err = fmt.Errorf("run %s has no report because the run is still in progress or was interrupted", run.ID)
 	if !run.Unfinished() {

@@ -16,9 +16,11 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/dashboard"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
+	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
@@ -122,14 +124,25 @@ func runDashboard(ctx context.Context, f *factory.Factory) error {
 		running.Go(func() { w.Run(watching) })
 	}
 	return dashboard.Run(ctx, dashboard.Source{
-		Clusters:  func() []watch.State { return watch.States(watches) },
-		LastFault: runs.LastFault,
+		Clusters:      func() []watch.State { return watch.States(watches) },
+		IsLocked:      clusterlock.IsLocked,
+		DrillDowntime: drillDowntime,
 		Events: func() []monitor.Event {
 			mu.Lock()
 			defer mu.Unlock()
 			return slices.Clip(events)
 		},
 	}, f.Streams.In, f.Streams.Out, f.Streams.Color)
+}
+
+// drillDowntime returns the downtime that the last run reports for an outage, or "". A run probes more often than the
+// dashboard, whose own figure would differ.
+func drillDowntime(vip string, at time.Time) string {
+	var doc report.DrillReport
+	if run, err := runs.Find(runs.Last); err != nil || run.ReadReport(&doc) != nil || doc.VIP != vip {
+		return ""
+	}
+	return doc.DowntimeAt(at)
 }
 
 // selectRecentEvents returns the events of the last hour, plus the older events that are still relevant: the

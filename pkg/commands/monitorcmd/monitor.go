@@ -18,6 +18,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/journal"
 	"github.com/vipctl/vipctl/internal/monitor/notify"
@@ -306,9 +307,12 @@ func pollCluster(ctx context.Context, f *factory.Factory, facts talos.Facts) (wa
 		return watch.Observation{}, err
 	}
 	mayReboot, err := assessment.InOrder(checks.Reboot)
+	running := clusterlock.CheckNoDrillRunning(ctx, o.Kube, assessment.Snapshot)
+	clusterlock.Block(mayReboot, running)
 	config, _ := o.Kube.ProbeTLS()
 	return watch.Observation{
-		TLS: config, Token: o.Kube, Authenticated: o.IsAuthenticated(assessment.Snapshot.Nodes),
+		IsDrillRunning: running != nil,
+		TLS:            config, Token: o.Kube, Authenticated: o.IsAuthenticated(assessment.Snapshot.Nodes),
 		Assessment: assessment, Nodes: o.Talos, Credentials: o.Talosconfig.Fingerprint(), Expires: o.Talosconfig.Expires(),
 		Results: factory.ApplySuppressions(o.Settings, assessment.Run(checks.All())), MayReboot: mayReboot,
 	}, err
