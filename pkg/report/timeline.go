@@ -73,9 +73,15 @@ func (d Drill) buildTimelineUntil(end float64, owners []segment) timeline {
 		if p.Outage == nil {
 			continue
 		}
-		up := t.From
+		up, windows := t.From, p.Outage.Windows
+		if p.Name == chaos.HTTPS && d.Downtime != nil { // a request that was in flight when this host stalled has no result
+			windows = nil
+			for _, down := range d.Downtime.Down {
+				windows = append(windows, Window{FromAtSeconds: down.FromAtSeconds, ToAtSeconds: &down.ToAtSeconds})
+			}
+		}
 		var spans []segment
-		for _, w := range slices.SortedFunc(slices.Values(p.Outage.Windows), func(a, b Window) int { return cmp.Compare(a.FromAtSeconds, b.FromAtSeconds) }) {
+		for _, w := range slices.SortedFunc(slices.Values(windows), func(a, b Window) int { return cmp.Compare(a.FromAtSeconds, b.FromAtSeconds) }) {
 			spans = append(spans, p.splitUptimeByOwnership(up, w.FromAtSeconds, owners)...)
 			up = w.end()
 			if w.ToAtSeconds == nil {
