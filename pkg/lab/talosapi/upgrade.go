@@ -99,7 +99,7 @@ func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.Appl
 		if err := s.cfg.Sequencer.ApplyConfig(cfg, mode != machine.ApplyConfigurationRequest_NO_REBOOT); err != nil {
 			return nil, err
 		}
-		message = "The configuration was saved. The lab emulates only the extraArgs of kube-apiserver, the kubelet and etcd."
+		message = "The configuration was saved. The lab emulates only the extraArgs of kube-apiserver, the kubelet and etcd, and the kubelet's extraConfig."
 		if mode == machine.ApplyConfigurationRequest_REBOOT {
 			message += " The node is rebooting as requested."
 			s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)

@@ -10,23 +10,12 @@ import (
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 
 	"github.com/vipctl/vipctl/pkg/lab/background"
-	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/node/services"
 )
 
 // crashRestartDelay is how long Talos waits before restarting a kubelet that has exited (v1.13.9
 // internal/app/machined/pkg/system/runner/restart).
 const crashRestartDelay = 5 * time.Second
-
-// SetArgs sets the kubelet's extra arguments. A change restarts the kubelet in the background.
-func (k *Kubelet) SetArgs(args node.Args) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !args.Equal(k.args) && !k.firstStart.IsZero() {
-		go k.Restart()
-	}
-	k.args = args
-}
 
 // crashLoop emulates a kubelet that exits on an unknown flag at every start, until ctx is done. The
 // KubeletLifecycle resource remains, so the node stays in the VIP election.

@@ -67,7 +67,11 @@ type Kubelet struct {
 	absent  bool               // true while a fault has removed the kube-apiserver's static pod
 	cancel  context.CancelFunc // stops the tasks of a running or crash-looping kubelet
 
-	args        node.Args // machine.kubelet.extraArgs
+	spec           Spec // the settings in the machine configuration
+	isSpecRejected bool
+	awaitsSpec     bool // the boot has reached the kubelet, but its settings were rejected
+
+	args        node.Args // the arguments of the last spec that was accepted
 	firstStart  time.Time // first attempt to start the kubelet in this boot
 	terminating bool      // true while an outdated kube-apiserver pod terminates
 }
@@ -113,6 +117,9 @@ func (k *Kubelet) Start() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.running {
+		return
+	}
+	if k.awaitsSpec = k.isSpecRejected && k.firstStart.IsZero(); k.awaitsSpec {
 		return
 	}
 	k.cancel() // ends a crash loop

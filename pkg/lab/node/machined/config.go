@@ -11,6 +11,8 @@ import (
 	talosconfig "github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
+
+	"github.com/vipctl/vipctl/pkg/lab/node/kubelet"
 )
 
 // configFile is the file on the node's disk that holds the last machine configuration that a client applied.
@@ -51,7 +53,7 @@ func (m *machine) ApplyConfig(cfg talosconfig.Provider, staged bool) error {
 // activateConfig passes the settings that the lab emulates to the node's components.
 func (m *machine) activateConfig(cfg talosconfig.Provider) error {
 	m.State.PublishMachineConfig(config.ActiveID, cfg)
-	m.kubelet.SetArgs(cfg.Machine().Kubelet().ExtraArgs())
+	m.kubelet.SetSpec(kubelet.Spec{Args: cfg.Machine().Kubelet().ExtraArgs(), ExtraConfig: cfg.Machine().Kubelet().ExtraConfig()})
 	if m.Config.Worker {
 		return nil
 	}
