@@ -191,6 +191,18 @@ var talosRows = map[string][]row{
 			wantNodes: []string{"cp-2"},
 		},
 	},
+	"controllers-run": {
+		{
+			name: "a controller keeps failing",
+			snapshot: snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) {
+				n.FailingControllers.Value = []cluster.ControllerFailure{
+					{Controller: "etcd.SpecController", Error: "no suitable address", Count: 3, First: snap.TestTime, Last: snap.TestTime},
+				}
+			})),
+			want:      Fail,
+			wantNodes: []string{"cp-2"},
+		},
+	},
 	"memory-available": {
 		{name: "200 MiB", snapshot: snap.Healthy(3, snap.SetAvailableMemory(2, 200)), want: Pass},
 		{

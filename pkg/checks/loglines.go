@@ -25,6 +25,10 @@ type LogLine struct {
 	Last  time.Time `json:"last,omitzero"`
 	// AgeSeconds is the time from Last to the snapshot, or 0 if Last is zero.
 	AgeSeconds float64 `json:"ageSeconds"`
+	// LineAgeSeconds is the age of Line. It is omitted unless Line is the slowest operation, and not the last.
+	LineAgeSeconds float64 `json:"lineAgeSeconds,omitempty"`
+	// Ongoing is true if the message is still being logged.
+	Ongoing bool `json:"ongoing,omitempty"`
 }
 
 // LogName returns the name of a log on screen. The kernel log also has the messages of Talos, so it is named after the
@@ -44,12 +48,24 @@ func (l LogLine) Quote() string { return `"` + evidence.Shorten(l.Line, maxQuote
 
 // Source describes where and when the line was logged, such as "etcd on cp-1 (31 times, last 2h ago)".
 func (l LogLine) Source() string {
-	return fmt.Sprintf("%s on %s (%s)", LogName(l.Log), text.List(l.Nodes), describeFrequency(l.Count, l.Last, l.AgeSeconds))
+	return fmt.Sprintf("%s on %s (%s)", LogName(l.Log), text.List(l.Nodes), l.describeFrequency())
 }
 
 // String returns a text such as `etcd on cp-1 logged "slow fdatasync" (31 times, last 2h ago)`.
 func (l LogLine) String() string {
-	return fmt.Sprintf("%s on %s logged %s (%s)", LogName(l.Log), text.List(l.Nodes), l.Quote(), describeFrequency(l.Count, l.Last, l.AgeSeconds))
+	verb := "logged"
+	if l.Ongoing {
+		verb = "keeps logging"
+	}
+	return fmt.Sprintf("%s on %s %s %s (%s)", LogName(l.Log), text.List(l.Nodes), verb, l.Quote(), l.describeFrequency())
+}
+
+func (l LogLine) describeFrequency() string {
+	frequency := describeFrequency(l.Count, l.Last, l.AgeSeconds)
+	if l.LineAgeSeconds == 0 {
+		return frequency
+	}
+	return "this line " + text.ApproximateDuration(time.Duration(l.LineAgeSeconds)*time.Second) + " ago; " + frequency
 }
 
 // describeFrequency returns a text such as "once, 5m ago" or "31 times, last 2h ago".
@@ -74,10 +90,14 @@ func (a *Assessment) ageSeconds(t time.Time) float64 {
 
 func (a *Assessment) newLogLines(groups []evidence.Group) (lines []LogLine) {
 	for _, g := range groups {
-		lines = append(lines, LogLine{
+		line := LogLine{
 			Nodes: g.Nodes, Log: g.Log, Line: g.Line, Level: g.Level, Count: g.Count,
-			First: g.First, Last: g.Last, AgeSeconds: a.ageSeconds(g.Last),
-		})
+			First: g.First, Last: g.Last, AgeSeconds: a.ageSeconds(g.Last), Ongoing: g.IsOngoing(a.Snapshot.TakenAt),
+		}
+		if age := a.ageSeconds(g.LineAt); age != line.AgeSeconds {
+			line.LineAgeSeconds = age
+		}
+		lines = append(lines, line)
 	}
 	return lines
 }

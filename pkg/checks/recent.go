@@ -11,13 +11,16 @@ import (
 // Recent lists the notable errors and restarts of the last 24 hours, except those that coincide with a reboot or a
 // requested restart. They never affect the verdict.
 type Recent struct {
-	// LogLines lists the grave or repeated messages, the worst first.
+	// LogLines lists the grave messages and the errors that are still being logged, the latter first.
 	LogLines []LogLine `json:"logLines,omitempty"`
 	// Restarts lists the components that exited unexpectedly, the most frequent first.
 	Restarts []Restarts `json:"restarts,omitempty"`
 	// EtcdDisruption describes the last unplanned election or loss of contact between etcd members, with its age.
 	EtcdDisruption string `json:"etcdDisruption,omitempty"`
 }
+
+// IsOngoing reports whether one of the messages is still being logged.
+func (r *Recent) IsOngoing() bool { return len(r.LogLines) > 0 && r.LogLines[0].Ongoing }
 
 // Restarts counts the restarts of a Talos service or a static pod on one node.
 type Restarts struct {

@@ -32,6 +32,8 @@ type LogGroup struct {
 	// First and Last are the times of the first and last message, or zero if the log has no timestamps.
 	First time.Time `json:"first,omitzero"`
 	Last  time.Time `json:"last,omitzero"`
+	// LineAt is the time of Line, if that differs from Last.
+	LineAt time.Time `json:"lineAt,omitzero"`
 	// Secondary is true if the message only reports an unreachable dependency, such as a refused
 	// connection or a timeout. Such a message is rarely the cause of a failure.
 	Secondary bool `json:"secondary,omitempty"`
@@ -55,3 +57,18 @@ const (
 	LogError   LogLevel = "error"
 	LogFatal   LogLevel = "fatal" // the program exited, or a boot task failed
 )
+
+// ControllerFailure is a series of failed attempts of a Talos controller. Its times are on the node's clock.
+type ControllerFailure struct {
+	// Controller is a name such as k8s.KubeletSpecController.
+	Controller string `json:"controller"`
+	// Error is the error of the last attempt, as a single line with secrets redacted.
+	Error string `json:"error"`
+	// Count is the number of attempts from First to Last, in the part of the log that was read.
+	Count int       `json:"count"`
+	First time.Time `json:"first"`
+	Last  time.Time `json:"last"`
+	// RecoveredAt is set if Talos has restarted the controller since Last. It is the time at which that attempt has run
+	// for long enough to count as a success, which can be later than the snapshot.
+	RecoveredAt time.Time `json:"recoveredAt,omitzero"`
+}

@@ -289,6 +289,8 @@ type Node struct {
 	Memory    Fact[Capacity]  `json:"memory,omitzero"`
 	// StaticPods lists the control plane pods for which Talos has a manifest.
 	StaticPods Fact[[]StaticPod] `json:"staticPods,omitzero"`
+	// FailingControllers lists the Talos controllers whose last attempt failed, sorted by name.
+	FailingControllers Fact[[]ControllerFailure] `json:"failingControllers,omitzero"`
 	// Schematic is the Image Factory schematic ID of the running image, or "" if the image has none.
 	Schematic Fact[string] `json:"schematic,omitzero"`
 	// Neighbour is the entry for Addr in this machine's neighbor table. It provides the MAC address of a node

@@ -68,6 +68,8 @@ func (d *DoctorReport) closingSummary(listsChecks bool) string {
 		return fmt.Sprintf("%s found.%s", text.Count(count, "problem", "problems"), listHint)
 	case slices.ContainsFunc(d.summary, isNotOK):
 		return "No problems confirmed, but not every component is known to be healthy." + listHint
+	case recent != "" && d.Recent.IsOngoing():
+		return fmt.Sprintf("No check failed, but %s.%s", recent, d.timelineHint())
 	case recent != "":
 		return fmt.Sprintf("No problems found now, but %s.%s", recent, d.timelineHint())
 	case d.Timeline == nil && slices.ContainsFunc(d.summary, isHealthyVIP):

@@ -2,6 +2,7 @@ package talos
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
+	"github.com/vipctl/vipctl/internal/health/logline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -107,6 +109,24 @@ func (c *connection) readServiceLog(ctx context.Context, id string, lines int32)
 		return c.readServiceLog(ctx, id, lines/3)
 	}
 	return log, err
+}
+
+// controllerLog is the log of the Talos controllers. Unlike the kernel log, it has every failure, and exists in a container.
+const controllerLog = "controller-runtime"
+
+// readFailingControllers reads enough of the controller log to cover several attempts, which are up to 90s apart.
+func readFailingControllers(ctx context.Context, c *connection) ([]cluster.ControllerFailure, error) {
+	const minPeriod = 5 * time.Minute
+	for lines := int32(tailLines); ; lines *= 20 {
+		log, err := c.readServiceLog(ctx, controllerLog, lines)
+		if err = cmp.Or(err, context.Cause(ctx)); err == nil && len(log.text) == 0 { // the stream hides a timeout
+			err = newEmptyLogError()
+		}
+		failures, from := logline.FailingControllers(string(log.text))
+		if err != nil || !log.truncated || lines > tailLines || time.Since(from) > minPeriod {
+			return failures, err
+		}
+	}
 }
 
 // readContainerLog reads the log of a container with the given name. It prefers a container that has exited.

@@ -223,6 +223,7 @@ func nodeHealthQueries(n *cluster.Node) []query {
 		factQuery(Complete, &n.DiskUsage, readDiskUsage),
 		factQuery(Described, &n.Memory, readMemory),
 		factQuery(Described, &n.StaticPods, readStaticPods),
+		factQuery(Complete, &n.FailingControllers, readFailingControllers),
 		factQuery(Described, &n.Schematic, readSchematic),
 	}
 }

@@ -307,8 +307,9 @@ func TestReadEverything(t *testing.T) {
 			DiskUsage: cluster.Got(cluster.DiskUsage{Ephemeral: cluster.Capacity{Total: 100 << 30, Available: 90 << 30}}),
 			Memory:    cluster.Got(cluster.Capacity{Total: 8 << 30, Available: 6 << 30}),
 
-			StaticPods: cluster.Got([]cluster.StaticPod{{Name: "kube-apiserver", Status: cluster.APIServerPod{Phase: "Running", Ready: true}}}),
-			Schematic:  cluster.Got(""),
+			StaticPods:         cluster.Got([]cluster.StaticPod{{Name: "kube-apiserver", Status: cluster.APIServerPod{Phase: "Running", Ready: true}}}),
+			Schematic:          cluster.Got(""),
+			FailingControllers: cluster.Got([]cluster.ControllerFailure{}),
 		}
 		g, v := reflect.ValueOf(got), reflect.ValueOf(want)
 		for i := range v.NumField() {

@@ -68,7 +68,7 @@ func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error
 	boot := stat.BootedAt
 	var log, kernel vipLogParser
 	err = conn.readLog(ctx, log.parseLine, func(ctx context.Context) (logStream, error) {
-		return conn.Logs(ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, "controller-runtime", false, -1)
+		return conn.Logs(ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, controllerLog, false, -1)
 	})
 	if err != nil {
 		return vip.Log{}, err

@@ -166,7 +166,8 @@ func TestMergeUnquotesKlogMessages(t *testing.T) {
 }
 
 func TestNotableGroups(t *testing.T) {
-	rare := warning(overload, 20, time.Hour)
+	const linkDown = "the link is down" // is notable whenever it repeats
+	rare := warning(linkDown, 20, time.Hour)
 	rare.First = rare.Last.AddDate(0, -2, 0)
 	rare.Bursts = []cluster.LogBurst{{From: rare.First, To: rare.First, Count: 19}, {From: rare.Last, To: rare.Last, Count: 1}}
 	drilled := snap.EditNode(3, func(n *cluster.Node) { n.Drilled = true })
@@ -179,28 +180,36 @@ func TestNotableGroups(t *testing.T) {
 		n.Digests = []cluster.LogDigest{{Log: cluster.KernelLog, ReadyAt: n.Kernel.Value.BootedAt.Add(time.Minute)}}
 	})
 	restartedKubelet := snap.EditNode(2, func(n *cluster.Node) { n.Services.Value[1].Since = snap.TestTime.Add(-time.Hour) })
-	repeated := func(ago time.Duration) snap.Change { return snap.AddLogGroups(1, "etcd", warning(overload, 31, ago)) }
+	repeated := func(ago time.Duration) snap.Change { return snap.AddLogGroups(1, "etcd", warning(linkDown, 31, ago)) }
+	failure := func(ago time.Duration) snap.Change {
+		g := warning("failed to save the snapshot", 31, ago)
+		g.Level = cluster.LogError
+		return snap.AddLogGroups(1, "etcd", g)
+	}
 	killed := snap.AddLogGroups(2, cluster.KernelLog, warning(oomKill, 1, 6*time.Minute))
 	for name, tt := range map[string]struct {
 		changes []snap.Change
 		want    []string
 	}{
-		"repeated":                 {[]snap.Change{repeated(time.Hour)}, []string{overload}},
-		"severe before repeated":   {[]snap.Change{repeated(time.Hour), killed}, []string{oomKill, overload}},
-		"one slow disk write":      {[]snap.Change{snap.AddLogGroups(1, "etcd", warning(slowDisk, 1, time.Hour))}, []string{slowDisk}},
-		"OOM kill in a user pod":   {[]snap.Change{snap.AddLogGroups(2, cluster.KernelLog, warning("Out of memory: Killed process 7 (java)", 9, 0))}, nil},
-		"older than a day":         {[]snap.Change{repeated(25 * time.Hour)}, nil},
-		"twice":                    {[]snap.Change{snap.AddLogGroups(1, "etcd", warning(overload, 2, time.Hour))}, nil},
-		"rare":                     {[]snap.Change{snap.AddLogGroups(1, "etcd", rare)}, nil},
-		"secondary":                {[]snap.Change{snap.AddLogGroups(1, "etcd", secondary(warning("i/o timeout", 99, time.Hour)))}, nil},
-		"reboot of another node":   {[]snap.Change{snap.BootedAfterShutdown(3), lostPeer(6 * time.Minute), repeated(6 * time.Minute)}, nil},
-		"before a peer went down":  {[]snap.Change{snap.BootedAfterShutdown(3), lostPeer(6 * time.Minute), repeated(9 * time.Minute)}, []string{overload}},
-		"hard drill":               {[]snap.Change{snap.BootedAfterCrash(3, 1, time.Hour), lostPeer(time.Minute), repeated(time.Minute)}, nil},
-		"earlier drill":            {[]snap.Change{snap.BootedAfterShutdown(3), drilled, lostPeer(time.Hour), repeated(time.Hour)}, nil},
-		"earlier outage":           {[]snap.Change{snap.BootedAfterShutdown(3), lostPeer(time.Hour), repeated(time.Hour)}, []string{overload}},
-		"requested restart":        {[]snap.Change{restartedKubelet, repeated(time.Hour)}, nil},
-		"continues after reboot":   {[]snap.Change{snap.BootedAfterShutdown(3), becameReady, repeated(0)}, []string{overload}},
-		"OOM kill before a reboot": {[]snap.Change{snap.BootedAfterShutdown(3), killed}, []string{oomKill}},
+		"repeated":                  {[]snap.Change{repeated(time.Hour)}, []string{linkDown}},
+		"severe before repeated":    {[]snap.Change{repeated(time.Hour), killed}, []string{oomKill, linkDown}},
+		"an error that has stopped": {[]snap.Change{failure(time.Hour)}, nil},
+		"an error that continues":   {[]snap.Change{failure(time.Second), killed}, []string{"failed to save the snapshot", oomKill}},
+		"a routine warning":         {[]snap.Change{snap.AddLogGroups(1, "etcd", warning("dropped internal Raft message", 235, 0))}, nil},
+		"one slow disk write":       {[]snap.Change{snap.AddLogGroups(1, "etcd", warning(slowDisk, 1, time.Hour))}, []string{slowDisk}},
+		"OOM kill in a user pod":    {[]snap.Change{snap.AddLogGroups(2, cluster.KernelLog, warning("Out of memory: Killed process 7 (java)", 9, 0))}, nil},
+		"older than a day":          {[]snap.Change{repeated(25 * time.Hour)}, nil},
+		"twice":                     {[]snap.Change{snap.AddLogGroups(1, "etcd", warning(linkDown, 2, time.Hour))}, nil},
+		"rare":                      {[]snap.Change{snap.AddLogGroups(1, "etcd", rare)}, nil},
+		"secondary":                 {[]snap.Change{snap.AddLogGroups(1, "etcd", secondary(warning("i/o timeout", 99, time.Hour)))}, nil},
+		"reboot of another node":    {[]snap.Change{snap.BootedAfterShutdown(3), lostPeer(6 * time.Minute), repeated(6 * time.Minute)}, nil},
+		"before a peer went down":   {[]snap.Change{snap.BootedAfterShutdown(3), lostPeer(6 * time.Minute), repeated(9 * time.Minute)}, []string{linkDown}},
+		"hard drill":                {[]snap.Change{snap.BootedAfterCrash(3, 1, time.Hour), lostPeer(time.Minute), repeated(time.Minute)}, nil},
+		"earlier drill":             {[]snap.Change{snap.BootedAfterShutdown(3), drilled, lostPeer(time.Hour), repeated(time.Hour)}, nil},
+		"earlier outage":            {[]snap.Change{snap.BootedAfterShutdown(3), lostPeer(time.Hour), repeated(time.Hour)}, []string{linkDown}},
+		"requested restart":         {[]snap.Change{restartedKubelet, repeated(time.Hour)}, nil},
+		"continues after reboot":    {[]snap.Change{snap.BootedAfterShutdown(3), becameReady, repeated(0)}, []string{linkDown}},
+		"OOM kill before a reboot":  {[]snap.Change{snap.BootedAfterShutdown(3), killed}, []string{oomKill}},
 	} {
 		s := snap.Healthy(3, append([]snap.Change{bootedLongAgo}, tt.changes...)...)
 		if got := linesOf(NewLogs(s).NotableGroups()); !slices.Equal(got, tt.want) {

@@ -42,6 +42,8 @@ type Group struct {
 	First, Last time.Time
 	// Nodes lists the nodes that logged the message, in the order of the snapshot.
 	Nodes []string
+	// LineAt is the time of Line, which is before Last if Line is the slowest operation.
+	LineAt time.Time
 	// Secondary is true if the message only reports an unreachable dependency.
 	Secondary bool
 
@@ -81,6 +83,7 @@ func (l *Logs) addDigest(n *cluster.Node, digest cluster.LogDigest) {
 		group := Group{
 			Log: digest.Log, Line: unquoteMessage(g.Line), Level: g.Level, Count: g.Count, Nodes: []string{n.Name}, Secondary: g.Secondary,
 			First: localTime(n, g.First), Last: localTime(n, g.Last), key: cmp.Or(g.Key, g.Line),
+			LineAt:        localTime(n, cmp.Or(g.LineAt, g.Last)),
 			recentCount:   countSince(n, g, l.snapshot.TakenAt.Add(-RecentPeriod)),
 			lastHourCount: countSince(n, g, l.snapshot.TakenAt.Add(-time.Hour)),
 		}
@@ -175,7 +178,7 @@ func (g *Group) add(other Group) {
 		g.First = other.First
 	}
 	if took, otherTook := logline.Took(g.Line), logline.Took(other.Line); otherTook > took || (otherTook == took && other.Last.After(g.Last)) {
-		g.Line = other.Line
+		g.Line, g.LineAt = other.Line, other.LineAt
 	}
 	if other.Last.After(g.Last) {
 		g.Last = other.Last

@@ -64,19 +64,40 @@ func (g Group) isRepeated() bool {
 	return g.recentCount >= max(threshold, len(g.Nodes)+1)
 }
 
-// NotableGroups returns the critical or repeated messages of RecentPeriod, the worst first. It omits secondary messages.
+// ongoingAge is the age up to which a repeated message counts as still being logged.
+const ongoingAge = 2 * time.Minute
+
+// IsOngoing reports whether the message repeats, and was logged just before the given time.
+func (g Group) IsOngoing(now time.Time) bool { return g.isRepeated() && now.Sub(g.Last) < ongoingAge }
+
+// isNotable reports whether an operator should know of a message, even if the cluster is healthy now. An ordinary
+// error matters only until it stops. A check reports the controllers that keep failing.
+func (l *Logs) isNotable(g Group) bool {
+	switch {
+	case g.isRoutine() || strings.Contains(g.Line, "controller failed"):
+		return false
+	case SlowDisk.rank(g) >= 0: // a start writes a lot
+		return g.isRepeated() || !l.noise.IsDuringRestart(g.Last)
+	case g.isCritical():
+		return true
+	case networkFault().MatchString(g.Line):
+		return g.isRepeated()
+	default:
+		isCommon := g.isFromKubernetes() || strings.Contains(g.Line, "fetch failed")
+		return !isCommon && g.Level != cluster.LogWarning && g.IsOngoing(l.snapshot.TakenAt)
+	}
+}
+
+// NotableGroups returns the notable messages of RecentPeriod, the worst first. It omits secondary messages.
 func (l *Logs) NotableGroups() []Group {
 	recent := slices.DeleteFunc(slices.Clone(l.groups), func(g Group) bool {
 		return g.Secondary || g.Last.Before(l.snapshot.TakenAt.Add(-RecentPeriod)) // a message without a time is not known to be recent
 	})
-	notable := slices.DeleteFunc(merge(recent), func(g Group) bool {
-		isCommon := g.isFromKubernetes() || strings.Contains(g.Line, "fetch failed") || !g.isRepeated()
-		return g.isRoutine() || (isCommon && !g.isCritical())
-	})
+	notable := slices.DeleteFunc(merge(recent), func(g Group) bool { return !l.isNotable(g) })
 	slices.SortStableFunc(notable, func(a, b Group) int {
 		return cmp.Or(
+			compareTrueFirst(a.IsOngoing(l.snapshot.TakenAt), b.IsOngoing(l.snapshot.TakenAt)),
 			compareTrueFirst(a.isCritical(), b.isCritical()),
-			compareTrueFirst(networkFault().MatchString(a.Line), networkFault().MatchString(b.Line)),
 			cmp.Compare(severity(b.Level), severity(a.Level)),
 			cmp.Compare(b.recentCount, a.recentCount),
 		)

@@ -118,8 +118,10 @@ func groupEntries(entries []entry, isKernelLog bool) (groups []cluster.LogGroup)
 		g := &groups[i]
 		g.Line, g.Level = redactLine(Redact(e.message)+describeFields(e.fields)), logLevels[e.severity]
 		if !isKernelLog || (IsFromTalos(e.message) && e.severity < fatal) { // a hardware timeout or a failed boot task is primary
-			message := strings.Join(strings.Fields(e.message), " ")
-			g.Secondary = (consequences.MatchString(message) || unspecific.MatchString(message)) && !containsAny(message, "pull image", "failed to pull")
+			g.Secondary = IsSecondary(e.message)
+		}
+		if !e.at.Equal(g.Last) {
+			g.LineAt = e.at
 		}
 	}
 	return groups

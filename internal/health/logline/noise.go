@@ -1,6 +1,7 @@
 package logline
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -218,6 +219,7 @@ func withoutBursts(g cluster.LogGroup, periods []period) cluster.LogGroup {
 	if len(bursts) == 0 {
 		return g
 	}
+	lineAt := cmp.Or(g.LineAt, g.Last)
 	g.Bursts, g.First, g.Last = nil, time.Time{}, time.Time{}
 	for _, b := range bursts {
 		if slices.ContainsFunc(periods, func(p period) bool { return p.contains(b.From) && p.contains(b.To) }) {
@@ -226,6 +228,9 @@ func withoutBursts(g cluster.LogGroup, periods []period) cluster.LogGroup {
 		}
 		g.Bursts = append(g.Bursts, b)
 		g.First, g.Last = g.Bursts[0].From, b.To
+	}
+	if !lineAt.Equal(g.Last) {
+		g.LineAt = lineAt
 	}
 	return g
 }

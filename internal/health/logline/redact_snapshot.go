@@ -44,6 +44,7 @@ func RedactNode(n cluster.Node) cluster.Node {
 	n.Volumes.Value = editCopy(n.Volumes.Value, func(v *cluster.Volume) { v.Error = redactDetail(v.Error) })
 	n.StaticPod.Value.Message = redactDetail(n.StaticPod.Value.Message)
 	n.StaticPods.Value = editCopy(n.StaticPods.Value, func(p *cluster.StaticPod) { p.Status.Message = redactDetail(p.Status.Message) })
+	n.FailingControllers.Value = editCopy(n.FailingControllers.Value, func(f *cluster.ControllerFailure) { f.Error = redactLine(f.Error) })
 	n.Logs = editCopy(n.Logs, func(l *cluster.LogLine) { l.Line = redactLine(l.Line) })
 	n.Past.Value = editCopy(n.Past.Value, func(e *cluster.Event) { e.Of, e.Why = redactLine(e.Of), redactLine(e.Why) })
 	n.Members.Value = editCopy(n.Members.Value, func(m *cluster.Member) {

@@ -14,6 +14,7 @@ import (
 // Checks lists every check in display order. To register a check, add it here.
 var Checks = []*diagnosis.Check{
 	&nodes.ReachableCheck,
+	&nodes.ControllersCheck,
 	&nodes.UpCheck,
 	&nodes.ReadyCheck,
 	&nodes.DiagnosticsCheck,

@@ -33,6 +33,9 @@ func (p *Policy) checkServicesStartAfterBoot(n *cluster.Node) []Blocker {
 	if isConfigUnknown && p.etcd.HasHealthyMember(n) { // a reboot cannot make an unhealthy member worse
 		blockers = append(blockers, uncertainBlocker(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s after a boot", n.Name))
 	}
+	if analysis.IsRequestFailure(n.FailingControllers) && analysis.TalosAPIResponds(n) {
+		blockers = append(blockers, uncertainBlocker(BlockerReturn, "cannot read the controller log of %s: %s", n.Name, n.FailingControllers.Why()))
+	}
 	if !p.needsKubelet(n) {
 		return blockers
 	}

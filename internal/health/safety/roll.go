@@ -79,7 +79,7 @@ func (p *Policy) Risks(node string, addrs []netip.Addr) []Blocker {
 		risk := certainBlocker(s.Check, "%s", s.Describe()).causedBy(node)
 		if s.Prevents(Reboot.Name) && slices.Contains(s.BlockedNodes, node) {
 			risks = append(risks, risk.Restating(BlockerReturn))
-		} else if s.Severity == diagnosis.Fail || s.Breaks&diagnosis.Candidacy != 0 {
+		} else if s.Severity == diagnosis.Fail || s.Breaks&diagnosis.Candidacy != 0 || s.Check == nodes.ControllersID {
 			risks = append(risks, risk)
 		}
 	}

@@ -92,10 +92,11 @@ func HealthyNode(i int, members []cluster.Member) cluster.Node {
 		Peers:     cluster.Got(Connections(i, members)), EtcdConfig: cluster.Got(cluster.EtcdConfig{}),
 		Endpoint: cluster.Got("https://192.0.2.50:6443"), KubePrism: cluster.Got(true), KubernetesReady: cluster.Got(true),
 
-		Diagnostics: cluster.Got([]cluster.Diagnostic{}),
-		Volumes:     cluster.Got([]cluster.Volume{ephemeralVolume(100_000)}),
-		DiskUsage:   cluster.Got(cluster.DiskUsage{Ephemeral: capacityMiB(100_000, 90_000)}),
-		Memory:      cluster.Got(capacityMiB(4096, 2048)),
+		FailingControllers: cluster.Got([]cluster.ControllerFailure{}),
+		Diagnostics:        cluster.Got([]cluster.Diagnostic{}),
+		Volumes:            cluster.Got([]cluster.Volume{ephemeralVolume(100_000)}),
+		DiskUsage:          cluster.Got(cluster.DiskUsage{Ephemeral: capacityMiB(100_000, 90_000)}),
+		Memory:             cluster.Got(capacityMiB(4096, 2048)),
 	}
 }
 

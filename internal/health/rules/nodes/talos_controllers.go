@@ -1,0 +1,142 @@
+package nodes
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// ControllersID is the ID of ControllersCheck.
+const ControllersID = "controllers-run"
+
+// ControllersCheck verifies that no Talos controller keeps failing.
+var ControllersCheck = diagnosis.Check{
+	ID:       ControllersID,
+	Category: diagnosis.CategoryNodes,
+	Title:    "no Talos controller keeps failing",
+	Impact:   "Talos cannot apply the settings that this controller manages.",
+	Requires: []diagnosis.Requirement{
+		diagnosis.OptionalFact("controller log", func(n *cluster.Node) cluster.Fact[[]cluster.ControllerFailure] { return n.FailingControllers }),
+	},
+	Rules: []diagnosis.Rule{checkTalosControllers},
+	Details: []string{
+		"Talos accepts some invalid settings, such as an unknown kubelet field, and a controller rejects them afterward. The node " +
+			"keeps running on the earlier result until it reboots. The check reads `talosctl logs controller-runtime`.",
+		"A controller for the kubelet, etcd, static pods, secrets or the network fails the check and blocks reboots. Any other " +
+			"controller is a warning. Failures during a normal start are ignored. Talos retries up to 90s after a correction.",
+	},
+}
+
+var controllerFails = diagnosis.Type{
+	Check: ControllersID, Severity: diagnosis.Warn,
+	Summary:     "the Talos controller {controller} keeps failing on {nodes}",
+	Evidence:    "On {node}, it has failed {count} times, last {ago} ago.",
+	BlockReason: "the node may not come back, because the Talos controller {controller} keeps failing: {error}",
+}
+
+var (
+	// bootController matches the controllers whose results the next boot needs, unless clientController or
+	// optionalController matches too.
+	bootController     = text.LazyRegexp(`^(k8s|etcd|secrets|network|cri|files)\.`)
+	optionalController = text.LazyRegexp(`Manifest|Node(Label|Annotation|Taint|Cordoned)|ImageGC|Probe|DNS|^network\.\w*Status`)
+	// clientController matches the controllers that fail whenever the kubelet, etcd or the Kubernetes API is unavailable.
+	clientController = text.LazyRegexp(`^kubeaccess\.|\.(NodeApply|NodeStatus|ManifestApply|KubeletStaticPod|Endpoint|KubernetesPu..|Member|AdvertisedPeer)Controller`)
+	// controllerField captures the controller in a line of the kernel log.
+	controllerField = text.LazyRegexp(`^\[talos\] controller failed: (.*) \(controller=([\w.]+)`)
+)
+
+const (
+	minControllerFailures = 3
+	// transientFailurePeriod is how long a controller may fail because something that it needs is still starting.
+	transientFailurePeriod = 30 * time.Second
+	// maxControllerRetry exceeds the longest backoff of 90s, plus the time of a slow attempt.
+	maxControllerRetry = 4 * time.Minute
+)
+
+func checkTalosControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	for _, n := range d.Nodes.Each() {
+		for _, f := range controllerFailures(n) {
+			if !keepsFailing(d, n, f) {
+				continue
+			}
+			s := found.Add(&controllerFails, n.Name).With("controller", f.Controller).With("count", f.Count)
+			s.With("ago", max(time.Second, d.Nodes.Clocks.Since(n, f.Last))).Error = analysis.ShortenError(f.Error)
+			s.With("error", s.Error)
+			if cause := analysis.CauseInError(f.Error); cause == analysis.DiskError || cause == analysis.DiskFull {
+				s.Needs = diagnosis.EtcdStorage
+			}
+			isOptional := clientController().MatchString(f.Controller) || optionalController().MatchString(f.Controller)
+			if bootController().MatchString(f.Controller) && !isOptional {
+				markNeededForBoot(d, s, f.Controller)
+			}
+		}
+	}
+}
+
+// markNeededForBoot blocks reboots, and makes the symptom the cause of a component that the node has been unable to start.
+func markNeededForBoot(d *diagnosis.Diagnosis, s *diagnosis.Symptom, controller string) {
+	s.Severity, s.Blocks = diagnosis.Fail, diagnosis.WithBoot
+	s.Impact = "After a reboot, {nodes} may be unable to start what this controller manages. Correct the error first."
+	missing := ""
+	switch n := s.FirstNode(); {
+	case strings.HasPrefix(controller, "network."):
+		return
+	case analysis.Service(n, "kubelet").State == "" && n.Services.Known():
+		missing, s.Breaks = "the kubelet", diagnosis.LocalKubelet|diagnosis.LocalEtcd
+	case !d.Etcd.HasHealthyMember(n) && !analysis.MayHaveLaunchedProcess(n, "etcd"):
+		missing, s.Breaks = "etcd", diagnosis.EtcdArguments|diagnosis.LocalEtcd
+	case d.Nodes.APIServers.LacksPod(n):
+		missing, s.Breaks = "the kube-apiserver", diagnosis.LocalKubelet
+	default:
+		return
+	}
+	s.Breaks |= diagnosis.LocalAPIServer | diagnosis.Readiness
+	s.Variant, s.Impact = missing, "Talos has not started "+missing+" on {nodes}."
+}
+
+// keepsFailing reports whether a failure is still occurring, and is neither part of a normal start nor the consequence of
+// another failure.
+func keepsFailing(d *diagnosis.Diagnosis, n *cluster.Node, f cluster.ControllerFailure) bool {
+	hasRecovered := !f.RecoveredAt.IsZero() && d.Nodes.Clocks.Since(n, f.RecoveredAt) > 0
+	hasStopped := hasRecovered || d.Nodes.Clocks.Since(n, f.Last) > maxControllerRetry
+	if hasStopped || f.Count < minControllerFailures || analysis.IsShuttingDown(n) {
+		return false
+	}
+	isPersistent := f.Last.Sub(f.First) >= transientFailurePeriod
+	if clientController().MatchString(f.Controller) {
+		return isPersistent && !logline.IsSecondary(f.Error) && hadWorkingDependencies(d, n, f.Last)
+	}
+	podStarted := n.StaticPod.Value.StartedAt
+	beganWithBoot := f.First.Sub(n.Kernel.Value.BootedAt) < transientFailurePeriod && (podStarted.IsZero() || f.First.Before(podStarted))
+	return isPersistent || (!beganWithBoot && !logline.IsSecondary(f.Error))
+}
+
+// hadWorkingDependencies reports whether the kubelet, etcd and the kube-apiserver of a node had completed their start at
+// the given time, and still work.
+func hadWorkingDependencies(d *diagnosis.Diagnosis, n *cluster.Node, at time.Time) bool {
+	starts := []time.Time{analysis.Service(n, "kubelet").Since, analysis.Service(n, "etcd").Since, n.StaticPod.Value.StartedAt}
+	hasSettled := at.Sub(slices.MaxFunc(starts, time.Time.Compare)) > analysis.StartingLimit
+	return hasSettled && analysis.IsKubeletHealthy(n) && d.Etcd.HasHealthyMember(n) && d.Nodes.APIServers.IsServing(n)
+}
+
+// controllerFailures returns the failures in the controller log, or else those in the kernel log, which is all that the
+// snapshots of earlier releases have.
+func controllerFailures(n *cluster.Node) (failures []cluster.ControllerFailure) {
+	if n.FailingControllers.Known() {
+		return n.FailingControllers.Value
+	}
+	for _, digest := range n.Digests {
+		for _, g := range digest.Groups {
+			if m := controllerField().FindStringSubmatch(g.Line); m != nil {
+				failures = append(failures, cluster.ControllerFailure{Controller: m[2], Error: m[1], Count: g.Count, First: g.First, Last: g.Last})
+			}
+		}
+	}
+	return failures
+}
