@@ -2,6 +2,7 @@ package cli
 
 import (
 	"io"
+	"os"
 	"os/signal"
 	"sync"
 	"syscall"
@@ -12,7 +13,8 @@ import (
 //
 // Writes to Out can still block.
 func (s *Streams) Detach() (flush func()) {
-	signal.Ignore(syscall.SIGPIPE) // by default, a write to a closed stdout or stderr terminates a Go program
+	// By default, a write to a closed stdout or stderr terminates a Go program. Child processes would inherit signal.Ignore.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	q := &asyncWriter{to: s.Err, more: make(chan struct{}, 1), empty: make(chan struct{})}
 	go q.run()
 	s.mu.Lock()

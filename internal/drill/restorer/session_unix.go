@@ -3,6 +3,7 @@
 package restorer
 
 import (
+	"os"
 	"os/exec"
 	"os/signal"
 	"syscall"
@@ -18,6 +19,7 @@ func setNewSession(cmd *exec.Cmd) error {
 	return nil
 }
 
+// ignoreSignals discards the signals. The command of a power controller would inherit signal.Ignore.
 func ignoreSignals() {
-	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE)
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE)
 }
