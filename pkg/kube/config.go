@@ -211,3 +211,14 @@ func sanitizeLoadError(err error) error {
 	}
 	return fmt.Errorf(invalidKubeconfig+": %s", text.OneLine(text.StripQuotedValues(message)))
 }
+
+// MergeWithContext returns one kubeconfig that merges the files and has the given current context. It returns nil if that
+// context is already current.
+func MergeWithContext(files []string, name string) ([]byte, error) {
+	merged, err := (&clientcmd.ClientConfigLoadingRules{Precedence: files}).Load()
+	if err != nil || merged.CurrentContext == name {
+		return nil, err
+	}
+	merged.CurrentContext = name
+	return clientcmd.Write(*merged)
+}

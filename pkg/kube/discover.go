@@ -15,6 +15,9 @@ import (
 	"time"
 
 	"k8s.io/client-go/tools/clientcmd"
+	certutil "k8s.io/client-go/util/cert"
+
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // LoadDefault reads ~/.kube/config, which can have contexts for any number of clusters. A Client starts anonymous,
@@ -79,7 +82,8 @@ func (c *Config) isAdoptable() bool {
 
 // Context returns the kubeconfig path and the name of the context in use. If the client has adopted no context of the
 // default kubeconfig, Context returns the current context of that file, or "" if the client cannot verify that context.
-// isForeign is true if the CA of the context did not sign the kube-apiserver certificates of the nodes.
+// isForeign is true if the context has the CA of another Kubernetes cluster. Any other CA can belong to a proxy, such as
+// Teleport or Rancher, so the context may be for this cluster.
 func (c *Client) Context(ctx context.Context, nodes []netip.Addr) (path, name string, isForeign bool) {
 	cfg := cmp.Or(c.config().current, c.config())
 	if cfg.full == nil {
@@ -95,10 +99,19 @@ func (c *Client) Context(ctx context.Context, nodes []netip.Addr) (path, name st
 			_ = conn.Close()
 			return cfg.Path, cfg.context, false
 		}
-		isForeign = isForeign || errors.As(err, &x509.UnknownAuthorityError{})
+		isForeign = isForeign || (errors.As(err, &x509.UnknownAuthorityError{}) && isClusterCA(cfg.full.CAData))
 	}
 	if !isForeign && cfg == c.config().current {
 		return "", "", false
 	}
 	return cfg.Path, cfg.context, isForeign
+}
+
+// clusterCASubject matches the CAs that Talos, kubeadm, EKS, minikube, K3s and RKE2 create for a cluster.
+var clusterCASubject = text.LazyRegexp(`^(O|CN)=(kubernetes|minikubeCA|(k3s|rke2)-server-ca@\d+)$`)
+
+// isClusterCA reports whether a PEM bundle contains the CA of a Kubernetes cluster.
+func isClusterCA(bundle []byte) bool {
+	authorities, _ := certutil.ParseCertsPEM(bundle)
+	return slices.ContainsFunc(authorities, func(ca *x509.Certificate) bool { return clusterCASubject().MatchString(ca.Subject.String()) })
 }

@@ -272,7 +272,10 @@ func TestDefaultKubeconfig(t *testing.T) {
 }
 
 func TestContext(t *testing.T) {
-	ourCA, theirCA := issue(t, nil, x509.Certificate{}), issue(t, nil, x509.Certificate{})
+	kubernetes := x509.Certificate{Subject: pkix.Name{Organization: []string{"kubernetes"}}}
+	ourCA, theirCA := issue(t, nil, kubernetes), issue(t, nil, kubernetes)
+	proxy := testContext{ca: issue(t, nil, x509.Certificate{Subject: pkix.Name{CommonName: "teleport.example.com"}})}
+	k3s := testContext{ca: issue(t, nil, x509.Certificate{Subject: pkix.Name{CommonName: "k3s-server-ca@1700000000"}})}
 	apiServer := issue(t, ourCA, x509.Certificate{DNSNames: []string{serviceName}})
 	user := clientcmdapi.AuthInfo{Token: "token"}
 	ours, theirs := testContext{ca: ourCA, user: user}, testContext{ca: theirCA, user: user}
@@ -286,6 +289,9 @@ func TestContext(t *testing.T) {
 		"only another cluster":            {contexts: map[string]testContext{"current": theirs}, wantName: "current", wantForeign: true},
 		"another cluster, no credentials": {contexts: map[string]testContext{"current": {ca: theirCA}}, wantName: "current", wantForeign: true},
 		"no CA":                           {contexts: map[string]testContext{"current": {user: user}}},
+		"a K3s cluster":                   {contexts: map[string]testContext{"current": k3s}, wantName: "current", wantForeign: true},
+		"a proxy":                         {contexts: map[string]testContext{"current": proxy}},
+		"specified, a proxy":              {contexts: map[string]testContext{"current": proxy}, isSpecified: true, wantName: "current"},
 		"specified":                       {contexts: map[string]testContext{"current": ours}, isSpecified: true, wantName: "current"},
 		"specified, other cluster":        {contexts: map[string]testContext{"current": theirs}, isSpecified: true, wantName: "current", wantForeign: true},
 	} {

@@ -169,7 +169,7 @@ var commandRolls = []rollScenario{
 	{
 		name:      "gives the command the selected Kubernetes context",
 		prepare:   selectAnotherCluster,
-		args:      `$A --no-reboot -- sh -c ': {}; IFS=:; n=0; for f in ${KUBECONFIG:-$HOME/.kube/config}; do cp $f seen-$((n+=1)); done'`,
+		args:      `$A --no-reboot -- sh -c ': {}; cp "$KUBECONFIG" seen'`,
 		wantCodes: []int{0}, wantStarted: "$A",
 		check: checkCommandContext,
 	},
@@ -240,10 +240,8 @@ func selectAnotherCluster(l *rollLab) {
 	l.variables["HOME"], l.variables["KUBECONFIG"] = l.dir, ""
 }
 
-// checkCommandContext merges the command's kubeconfig files as kubectl does.
 func checkCommandContext(l *rollLab, _ rollResult) {
-	files, _ := filepath.Glob(filepath.Join(l.dir, "seen-*"))
-	merged, err := (&clientcmd.ClientConfigLoadingRules{Precedence: files}).Load()
+	merged, err := clientcmd.LoadFromFile(filepath.Join(l.dir, "seen"))
 	if err != nil {
 		l.T.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
@@ -15,7 +14,7 @@ import (
 )
 
 // AcquireHostLock excludes other runs on this host until the lock is released and any roll command that inherited it has
-// exited. It also deletes the talosconfig files that killed rolls left behind.
+// exited. It also deletes the credentials that killed rolls left behind.
 func AcquireHostLock(snapshot *cluster.Snapshot, vip netip.Addr) (*hostlock.Lock, error) {
 	clusterID := runstate.ClusterID(snapshot)
 	if err := checkLegacyRollCommand(clusterID); err != nil {
@@ -26,7 +25,7 @@ func AcquireHostLock(snapshot *cluster.Snapshot, vip netip.Addr) (*hostlock.Lock
 		return nil, hostLockError(err)
 	}
 	for run := range runstate.RollsOfCluster(runs.All(), clusterID) { // the lock proves that their commands have exited
-		_ = os.Remove(runstate.CommandTalosconfigPath(run.Path))
+		runstate.RemoveCommandCredentials(run.Path)
 	}
 	return lock, nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
@@ -47,7 +48,10 @@ func (c *Command) Start(ctx context.Context, node cluster.Node) (<-chan error, e
 	if err != nil {
 		return nil, &chaos.RejectedError{Err: err}
 	}
-	cleanUp := func() { _, _ = log.Close(), os.Remove(runstate.CommandTalosconfigPath(c.RunDirectory)) }
+	cleanUp := func() {
+		_ = log.Close()
+		runstate.RemoveCommandCredentials(c.RunDirectory)
+	}
 	cmd := child.Command(ctx, argv[0], argv[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = c.Directory, log, log
 	if err = cmp.Or(c.setEnvironment(cmd, node), c.Lock.LendTo(cmd)); err == nil {
@@ -83,15 +87,26 @@ func (c *Command) setEnvironment(cmd *exec.Cmd, node cluster.Node) error {
 	if err := statefile.Write(talosconfig, config, 0o600); err != nil || c.Kubeconfig == "" {
 		return err
 	}
-	// kubectl takes the current context from the first file in the list, so no credentials need to be copied.
-	files := []string{filepath.Join(c.RunDirectory, "kubeconfig")}
+	kubeconfig, err := c.selectKubeContext()
+	cmd.Env = append(cmd.Env, "KUBECONFIG="+kubeconfig)
+	return err
+}
+
+// selectKubeContext returns the value of $KUBECONFIG for the command. It never turns one file into a list, because scripts
+// pass the variable to --kubeconfig. To change the current context, it writes a copy of the kubeconfig.
+func (c *Command) selectKubeContext() (string, error) {
+	var files []string
 	for _, file := range filepath.SplitList(c.Kubeconfig) {
 		if absolute, err := filepath.Abs(file); err == nil && file != "" {
 			files = append(files, absolute)
 		}
 	}
-	cmd.Env = append(cmd.Env, "KUBECONFIG="+strings.Join(files, string(filepath.ListSeparator)))
-	return statefile.Write(files[0], fmt.Appendf(nil, "apiVersion: v1\nkind: Config\ncurrent-context: %q\n", c.KubeContext), 0o600)
+	content, err := kube.MergeWithContext(files, c.KubeContext)
+	if content == nil {
+		return strings.Join(files, string(filepath.ListSeparator)), err
+	}
+	path := runstate.CommandKubeconfigPath(c.RunDirectory)
+	return path, statefile.Write(path, content, 0o600)
 }
 
 // errorHeading matches an error that continues on the next lines. talosctl prints the rejected part of a patch there.

@@ -94,26 +94,25 @@ func TestCommandUsesSelectedDirectoryAndContext(t *testing.T) {
 	if err := os.WriteFile("config", []byte(`{current-context: staging, contexts: [{name: "admin@prod: 1"}]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	command := Command{
-		Args: []string{"sh", "-c", `printf %s "$KUBECONFIG" >{}`}, Directory: t.TempDir(), RunDirectory: t.TempDir(),
-		Talosconfig: cfg, Lock: lock, Kubeconfig: "config", KubeContext: "admin@prod: 1",
-	}
-	exited, err := command.Start(t.Context(), cluster.Node{Name: "cp-1"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := <-exited; err != nil {
-		t.Fatal(err)
-	}
-
-	t.Chdir(command.Directory)
-	files, err := os.ReadFile("cp-1")
-	if err != nil {
-		t.Fatalf("the command ran in another directory: %v", err)
-	}
-	merged, err := (&clientcmd.ClientConfigLoadingRules{Precedence: filepath.SplitList(string(files))}).Load()
-	if err != nil || merged.CurrentContext != command.KubeContext || merged.Contexts[command.KubeContext] == nil {
-		t.Errorf("the command's kubeconfig is %+v, %v; want the context %q", merged, err, command.KubeContext)
+	for _, name := range []string{"admin@prod: 1", "staging"} {
+		command := Command{
+			Args: []string{"sh", "-c", `cp "$KUBECONFIG" {}`}, Directory: t.TempDir(), RunDirectory: t.TempDir(),
+			Talosconfig: cfg, Lock: lock, Kubeconfig: "config", KubeContext: name,
+		}
+		exited, err := command.Start(t.Context(), cluster.Node{Name: "cp-1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := <-exited; err != nil {
+			t.Fatalf("$KUBECONFIG is not a single file: %v", err)
+		}
+		seen, err := clientcmd.LoadFromFile(filepath.Join(command.Directory, "cp-1"))
+		if err != nil || seen.CurrentContext != name || seen.Contexts["admin@prod: 1"] == nil {
+			t.Errorf("the command's kubeconfig is %+v, %v; want the context %q", seen, err, name)
+		}
+		if _, err := os.Stat(runstate.CommandKubeconfigPath(command.RunDirectory)); err == nil {
+			t.Error("the copy of the kubeconfig still exists after the command exited")
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package runstate
 
 import (
 	"iter"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -63,3 +64,11 @@ func CommandLogPath(dir, node string) string { return filepath.Join(dir, node+".
 
 // CommandTalosconfigPath returns the path of the talosconfig that exists in a run directory while a roll's command runs.
 func CommandTalosconfigPath(dir string) string { return filepath.Join(dir, "talosconfig") }
+
+// CommandKubeconfigPath is like CommandTalosconfigPath, for the kubeconfig.
+func CommandKubeconfigPath(dir string) string { return filepath.Join(dir, "kubeconfig") }
+
+// RemoveCommandCredentials deletes the talosconfig and the kubeconfig of a roll's command.
+func RemoveCommandCredentials(dir string) {
+	_, _ = os.Remove(CommandTalosconfigPath(dir)), os.Remove(CommandKubeconfigPath(dir))
+}
