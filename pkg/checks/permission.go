@@ -12,6 +12,8 @@ import (
 //   - Name string: the name on the command line.
 //   - Does string: the description for users.
 //   - Leaves bool: whether the node's member leaves etcd permanently.
+//   - Image string: the installer image of an upgrade, if it is known.
+//   - Roles string: the comma-separated roles of the talosconfig that runs an upgrade, if they are known.
 type Action = safety.Action
 
 // Reboot is the action that drills and rolls perform.

@@ -31,7 +31,12 @@ var Failover = safety.Failover
 //   - Owner string: if set, the node that must own the first VIP during a drill.
 //   - ByLease bool: whether a failover revokes the owner's lease, which requires reading the election.
 //   - Successor string: the hostname of the next candidate in that election, if any.
+//   - Restarts []Restart: the restarts that a roll has caused.
+//   - Repairs []string: the broken nodes that a planned roll processes before Node.
 type Request = safety.Request
+
+// Restart is the period in which a roll was processing a node. Its fields are Node string, and From and To time.Time.
+type Restart = safety.Restart
 
 // Blockers returns every reason why the request is unsafe now, certain blockers first. Overrides are not an input, but
 // a filter on the result (see Override). docs/drills.md lists the blockers.

@@ -57,6 +57,8 @@ type StaticPod struct {
 	Name string `json:"name"`
 	// ChangedAt is when Talos last changed the pod's manifest, by the node's clock. It is zero for the first manifest.
 	ChangedAt time.Time `json:"changedAt,omitzero"`
+	// Version is the image tag in the manifest, such as v1.36.3. It is "" in the snapshots of earlier releases.
+	Version string `json:"version,omitempty"`
 	// Status is zero if the kubelet does not report the pod.
 	Status APIServerPod `json:"status,omitzero"`
 }

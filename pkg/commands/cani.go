@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -24,6 +26,7 @@ import (
 func newCanICommand(f *factory.Factory) *cobra.Command {
 	var snapshot snapshotFlags
 	var wait time.Duration
+	var image string
 	cmd := &cobra.Command{
 		Use:        "can-i ACTION [NODE]",
 		Short:      "Check whether it is safe to take a control plane node down",
@@ -39,7 +42,7 @@ Without NODE, all control plane nodes are listed in the recommended order, with
 the VIP owner last. To reboot or upgrade them in that order, use "vipctl roll".`,
 		Example: `  vipctl can-i reboot cp-2
   vipctl can-i reboot cp-2 --wait 10m
-  vipctl can-i upgrade`,
+  vipctl can-i upgrade --image factory.talos.dev/metal-installer/ID:v1.14.1`,
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, _ string) (offers []cobra.Completion, _ cobra.ShellCompDirective) {
 			switch len(args) {
 			case 0:
@@ -53,23 +56,25 @@ the VIP owner last. To reboot or upgrade them in that order, use "vipctl roll".`
 		},
 		Args: cobrautil.RangeArgs(1, 2, "ACTION and an optional NODE", "reboot cp-2"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := snapshot.validate(cmd); err != nil {
+			action, err := parseAction(args[0], image)
+			if err := cmp.Or(snapshot.validate(cmd), factory.RejectEmpty(cmd.Flags(), "image"), err); err != nil {
 				return err
 			}
-			return runCanI(cmd.Context(), f, &snapshot, args, time.Now().Add(wait))
+			return runCanI(cmd.Context(), f, &snapshot, action, args[1:], time.Now().Add(wait))
 		},
 	}
 	snapshot.registerFlags(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for the action to become safe")
+	cmd.Flags().StringVar(&image, "image", "", "installer image of the upgrade, to also check its version and the talosconfig's role")
+	_ = cmd.RegisterFlagCompletionFunc("image", cobra.NoFileCompletions)
 	return cmd
 }
 
 // runCanI checks whether the action is safe for the named node, or for every node. It repeats the check until
 // the answer is yes or the deadline has passed.
-func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, args []string, deadline time.Time) error {
-	action, err := parseAction(args[0])
-	if err != nil {
-		return err
+func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, action checks.Action, node []string, deadline time.Time) error {
+	if warning := safety.UpgradeWarning(action.Image); warning != "" {
+		f.Streams.Errorf("warning: %s.", warning)
 	}
 	stop := f.Streams.Waiting("Querying the cluster")
 	defer stop()
@@ -79,7 +84,10 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 		if assessment == nil {
 			return saveErr
 		}
-		doc, err := evaluatePermissions(f, assessment, action, args[1:])
+		if action.Image != "" && live != nil {
+			action.Roles = strings.Join(live.Talosconfig.Roles(), ",")
+		}
+		doc, err := evaluatePermissions(f, assessment, action, node)
 		if err != nil {
 			return &usererr.UsageError{Err: err}
 		}
@@ -151,10 +159,14 @@ func evaluatePermissions(f *factory.Factory, assessment *checks.Assessment, acti
 	return doc, nil
 }
 
-func parseAction(name string) (checks.Action, error) {
+func parseAction(name, image string) (checks.Action, error) {
+	if image != "" && name != safety.Upgrade.Name {
+		return checks.Action{}, usererr.WithCommandHint(usererr.Usagef("--image applies only to an upgrade"), "run", "vipctl can-i upgrade --image IMAGE")
+	}
 	var names []string
 	for _, a := range checks.Actions {
 		if a.Name == name {
+			a.Image = image
 			return a, nil
 		}
 		names = append(names, a.Name)

@@ -122,7 +122,7 @@ func renderSnapshot(t *testing.T, snapshot string) map[string]string {
 	fullDoctor := report.NewDoctor(assessment, results, true)
 	fullDoctor.Timeline = assessment.Timeline(36500 * 24 * time.Hour)
 	canI := func(name string) *report.Permissions {
-		action, err := parseAction(name)
+		action, err := parseAction(name, "")
 		if err != nil {
 			t.Fatal(err)
 		}

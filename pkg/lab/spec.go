@@ -406,3 +406,13 @@ func (s Spec) nodeNames() []string {
 	}
 	return names
 }
+
+// kubernetesVersionFor returns KubernetesVersion, or the newest minor version that an older Talos release supports.
+func kubernetesVersionFor(talosVersion string) string {
+	const minorOffset = 23 // Talos 1.13 supports Kubernetes up to 1.36, and each release adds one minor version
+	var minor int
+	if _, err := fmt.Sscanf(talosVersion, "v1.%d", &minor); err != nil || minor >= 13 {
+		return KubernetesVersion
+	}
+	return fmt.Sprintf("v1.%d.0", minor+minorOffset)
+}

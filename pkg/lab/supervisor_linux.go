@@ -234,7 +234,7 @@ func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string) e
 		Link: p.Links[0].Name, Addr: p.Links[0].Addrs[0], Gateways: s.spec.gateways(p),
 		VIPs: s.spec.configuredVIPs(p), AllVIPs: s.spec.VIPs, ConfigStyle: s.spec.configStyle(),
 		LeaseTTL: s.spec.LeaseTTL, HCloudCall: s.spec.HCloudCall, VIPTraffic: s.spec.VIPTraffic, TalosTiming: s.spec.TalosTiming,
-		TalosVersion: s.spec.TalosVersion, KubernetesVersion: KubernetesVersion,
+		TalosVersion: s.spec.TalosVersion, KubernetesVersion: kubernetesVersionFor(s.spec.TalosVersion),
 		Dir: dir + "/disk", Secrets: s.files.secretsPath(), KubeAPIServer: s.spec.KubeAPIServer,
 		APIServerPort: s.spec.APIServerPort, NoKubePrism: s.spec.NoKubePrism, Endpoint: s.spec.Endpoint,
 		APIServerStartTime: s.spec.apiServerStartTime(), KubeletDelay: s.spec.KubeletDelay, UpgradeTime: s.spec.UpgradeTime,

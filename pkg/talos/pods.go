@@ -2,6 +2,7 @@ package talos
 
 import (
 	"context"
+	"path"
 	"slices"
 	"strings"
 
@@ -13,7 +14,7 @@ import (
 var controlPlanePods = []string{k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID}
 
 var (
-	listPodManifests = listResources((*k8s.StaticPod).Metadata)
+	listPodManifests = listResources(func(r *k8s.StaticPod) *k8s.StaticPod { return r })
 	listPodStatuses  = listResources(func(r *k8s.StaticPodStatus) *k8s.StaticPodStatus { return r })
 )
 
@@ -35,8 +36,9 @@ func readStaticPods(ctx context.Context, c *connection) ([]cluster.StaticPod, er
 	}
 	statuses, err := listPodStatuses(ctx, c)
 	pods := []cluster.StaticPod{}
-	for _, manifest := range manifests {
-		pod := cluster.StaticPod{Name: manifest.ID()}
+	for _, resource := range manifests {
+		manifest := resource.Metadata()
+		pod := cluster.StaticPod{Name: manifest.ID(), Version: imageTag(resource.TypedSpec().Pod)}
 		if !slices.Contains(controlPlanePods, pod.Name) {
 			continue
 		}
@@ -57,4 +59,18 @@ func findPodStatus(statuses []*k8s.StaticPodStatus, name string) (status cluster
 		}
 	}
 	return cluster.APIServerPod{}, false
+}
+
+// imageTag returns the image tag of the first container in a pod manifest, or "".
+func imageTag(pod map[string]any) string {
+	spec, _ := pod["spec"].(map[string]any)
+	containers, _ := spec["containers"].([]any)
+	if len(containers) == 0 {
+		return ""
+	}
+	container, _ := containers[0].(map[string]any)
+	image, _ := container["image"].(string)
+	_, tag, _ := strings.Cut(path.Base(image), ":")
+	tag, _, _ = strings.Cut(tag, "@")
+	return tag
 }

@@ -90,7 +90,9 @@ func (s *step) requireExit() *condition {
 
 // requireNewBoot requires that the node has rebooted into the requested image.
 func (s *step) requireNewBoot(n *cluster.Node) *condition {
-	if s.NoReboot {
+	// With --no-reboot, a script may skip a node that already runs the image.
+	hasUpgradePending := s.bootsNewImage() && (s.RunsOnlyTalosctl() || s.verifyImage(n) != nil)
+	if s.NoReboot && !hasUpgradePending {
 		return nil
 	}
 	if !n.BootedSince(s.node) {
@@ -100,7 +102,7 @@ func (s *step) requireNewBoot(n *cluster.Node) *condition {
 	if !n.Version.Known() || analysis.IsRequestFailure(n.Schematic) {
 		return &condition{stage: awaitingChecks, err: fmt.Errorf("cannot read the image of %s: %s", n.Name, cmp.Or(n.Version.Why(), n.Schematic.Why()))}
 	}
-	if err := requestedImage(s.Command).verify(n); err != nil {
+	if err := s.verifyImage(n); err != nil {
 		return &condition{err: err}
 	}
 	return nil

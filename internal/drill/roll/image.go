@@ -3,14 +3,12 @@ package roll
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -23,57 +21,63 @@ var (
 	upgradePattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\supgrade([\s;&|]|$)`)
 	// rebootPattern matches the other talosctl commands that explain a reboot.
 	rebootPattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\s(reboot|reset|patch|apply-config)\b`)
-	// schematicPattern matches the ID of an Image Factory schematic.
-	schematicPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 	// upgradeImagePattern captures the image of "talosctl upgrade".
 	upgradeImagePattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\supgrade\s(?:[^;&|\n]*\s)?(?:--image[=\s]|-i=?)\s*["']?([^\s"';&|)]+)`)
-	// releasePattern captures the Talos release at the start of a version or image tag. A custom image can add a suffix.
-	releasePattern = regexp.MustCompile(`^v?(1\.\d+\.\d+(?:-(?:alpha|beta|rc)\.\d+)?)`)
+	// otherCredentialsPattern matches a command that does not use the talosconfig of the roll.
+	otherCredentialsPattern = regexp.MustCompile(`--talosconfig|--context|TALOSCONFIG|\b(ssh|sudo|env|docker|podman)\s`)
 )
 
-// image identifies the Talos image that a command installs. A field is "" if the command does not show the value.
-type image struct{ version, schematic string }
-
-// requestedImage returns the image that a command passes to talosctl upgrade. A script with several images is ambiguous.
-func requestedImage(command []string) image {
-	var versions, schematics []string
-	for _, found := range upgradeImagePattern.FindAllStringSubmatch(scriptOf(command), -1) {
-		reference, _, _ := strings.Cut(found[1], "@") // remove the digest
-		name, tag, _ := strings.Cut(path.Base(reference), ":")
-		versions, schematics = append(versions, talosRelease(tag)), append(schematics, schematicPattern.FindString(name))
+// upgradeImages returns the distinct images that the command passes to talosctl upgrade.
+func (r *Roll) upgradeImages() (images []string) {
+	for _, found := range upgradeImagePattern.FindAllStringSubmatch(scriptOf(r.Command), -1) {
+		images = text.AppendUnique(images, found[1])
 	}
-	return image{version: onlyValue(versions), schematic: onlyValue(schematics)}
+	return images
+}
+
+// requestedImage returns the version and the schematic on which all images of the command agree.
+func (r *Roll) requestedImage() (want safety.Image) {
+	for i, reference := range r.upgradeImages() {
+		image := safety.ParseImage(reference)
+		if i == 0 {
+			want = image
+		}
+		if image.Version != want.Version {
+			want.Version = ""
+		}
+		if image.Schematic != want.Schematic {
+			want.Schematic = ""
+		}
+	}
+	return want
+}
+
+// Image returns the installer image for the safety policy, or "" if the command does not name its Talos version. A
+// placeholder replaces an image that depends on a variable or on the node.
+func (r *Roll) Image() string {
+	images := r.upgradeImages()
+	if len(images) == 1 && !strings.ContainsAny(images[0], "${`") {
+		return images[0]
+	}
+	if version := r.requestedImage().Version; version != "" {
+		return "installer:" + version
+	}
+	return ""
 }
 
 func scriptOf(command []string) string {
 	return strings.ReplaceAll(strings.Join(command, " "), "\\\n", " ")
 }
 
-// onlyValue returns the value that all elements have, or "".
-func onlyValue(values []string) string {
-	if values = slices.Compact(values); len(values) == 1 {
-		return values[0]
-	}
-	return ""
-}
-
-// talosRelease returns the release in a version or image tag, such as v1.14.1, or "" if there is none.
-func talosRelease(version string) string {
-	found := releasePattern.FindStringSubmatch(version)
-	if found == nil {
-		return ""
-	}
-	return "v" + found[1]
-}
-
-// verify returns an error if a node runs another image.
-func (want image) verify(n *cluster.Node) error {
+// verifyImage returns an error if a node runs another image than the command requests.
+func (r *Roll) verifyImage(n *cluster.Node) error {
+	want := r.requestedImage()
 	var err error
 	switch {
-	case want.version != "" && talosRelease(n.Version.Value.Tag) != want.version:
-		err = fmt.Errorf("%s runs Talos %s instead of %s", n.Name, n.Version.Value.Tag, want.version)
-	case want.schematic != "" && n.Schematic.Known() && n.Schematic.Value != want.schematic:
-		err = fmt.Errorf("%s runs the schematic %.12s instead of %.12s", n.Name, cmp.Or(n.Schematic.Value, "(none)"), want.schematic)
+	case want.Version != "" && safety.TalosRelease(n.Version.Value.Tag) != want.Version:
+		err = fmt.Errorf("%s runs Talos %s instead of %s", n.Name, n.Version.Value.Tag, want.Version)
+	case want.Schematic != "" && n.Schematic.Known() && n.Schematic.Value != want.Schematic:
+		err = fmt.Errorf("%s runs the schematic %.12s instead of %.12s", n.Name, cmp.Or(n.Schematic.Value, "(none)"), want.Schematic)
 	default:
 		return nil
 	}
@@ -91,15 +95,24 @@ func hasImageChanged(before, after *cluster.Node) bool {
 	return before.Version != after.Version || (before.Schematic.Known() && before.Schematic != after.Schematic)
 }
 
-// action returns what the roll does to a node, which may be nil. A downgrade counts as a reboot, because the policy would
-// mistake each downgraded node for a failed upgrade.
-func (r *Roll) action(n *cluster.Node) checks.Action {
-	if r.NoReboot {
+// bootsNewImage reports whether the command upgrades a node and reboots it, even if the user did not expect a reboot.
+func (r *Roll) bootsNewImage() bool {
+	onlyInstalls := r.NoReboot && strings.Contains(scriptOf(r.Command), "--no-reboot")
+	return r.isUpgrade() && !onlyInstalls
+}
+
+// action returns what the roll does to each node.
+func (r *Roll) action() checks.Action {
+	switch {
+	case r.bootsNewImage():
+		upgrade := safety.Upgrade
+		upgrade.Image = r.Image()
+		if !otherCredentialsPattern.MatchString(scriptOf(r.Command)) {
+			upgrade.Roles = strings.Join(r.Env.Roles, ",")
+		}
+		return upgrade
+	case r.NoReboot:
 		return safety.Reconfigure
-	}
-	requested := &cluster.Node{Version: cluster.Got(cluster.Version{Tag: requestedImage(r.Command).version})}
-	if n != nil && r.isUpgrade() && !analysis.RunsNewerTalos(n, requested) {
-		return safety.Upgrade
 	}
 	return safety.Reboot
 }
@@ -118,15 +131,15 @@ func (r *Roll) MayReinstall() bool {
 
 // describeUnverifiedImage reports a command that may be an upgrade, if nothing proves that the upgrade took effect.
 func (r *Roll) describeUnverifiedImage(before, after *cluster.Node) []string {
-	want := requestedImage(r.Command)
+	want := r.requestedImage()
 	isOpaque := !rebootPattern.MatchString(scriptOf(r.Command))
 	isUnchanged := !hasImageChanged(before, after)
 	switch {
-	case want.schematic != "" && !after.Schematic.Known():
+	case want.Schematic != "" && !after.Schematic.Known():
 		return []string{"Image not verified: the node does not report its schematic."}
 	case isUnchanged && (r.isUpgrade() || isOpaque):
 		return []string{"The Talos image did not change: the version and schematic are the same."}
-	case !isUnchanged && want.version == "":
+	case !isUnchanged && want.Version == "":
 		return []string{"Image not verified: the command does not name a Talos version."}
 	}
 	return nil

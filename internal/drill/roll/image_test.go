@@ -30,7 +30,9 @@ func TestRequestedVersion(t *testing.T) {
 		{name: "image of another command", command: shell("talosctl -n {} upgrade && ./notify --image example.org/i:v1.0.0")},
 		{name: "another program", command: strings.Fields("./firmware upgrade --image example.org/bios:v2.0.0")},
 	} {
-		if got := requestedImage(tt.command).version; got != tt.want {
+		var r Roll
+		r.Command = tt.command
+		if got := r.requestedImage().Version; got != tt.want {
 			t.Errorf("%s: requestedVersion = %q; want %q", tt.name, got, tt.want)
 		}
 	}

@@ -34,7 +34,7 @@ func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blo
 			return now, nil, err
 		}
 		overrides := r.Overrides
-		accepted = overrides.Bind(drillenv.MergeBlockers(r.Left, r.blockers), r.Accept)
+		accepted = overrides.Bind(drillenv.MergeBlockers(r.Left, func(node string) []checks.Blocker { return r.blockers(node) }), r.Accept)
 		expected := drillenv.MergeBlockers(r.Left, func(node string) []checks.Blocker { return r.expectedBlockers(node, broken) })
 		remaining := overrides.Scope.Remaining(expected, r.Accept)
 		if len(remaining) == 0 || attempt == planAttempts {
@@ -64,13 +64,10 @@ func (r *Roll) awaitRestarts(ctx context.Context) error {
 	}
 }
 
-// blockers returns the reasons why the roll cannot act on a node now.
-func (r *Roll) blockers(node string) []checks.Blocker {
-	action := r.action(r.latest.Snapshot.Node(node))
-	blockers := r.latest.policy.Blockers(checks.Request{Action: action, Procedure: checks.Roll, Node: node, VIPs: r.Env.VIPs})
-	isDone := func(name string) bool { return slices.Contains(r.Done, name) }
-	return slices.DeleteFunc(blockers, func(b checks.Blocker) bool { // the roll's own restarts are no sign of instability
-		return b.ID == checks.BlockerStability && len(slices.DeleteFunc(b.Nodes(), isDone)) == 0
+// blockers returns the reasons why the roll cannot act on a node, once it has repaired the given nodes.
+func (r *Roll) blockers(node string, repairs ...string) []checks.Blocker {
+	return r.latest.policy.Blockers(checks.Request{
+		Action: r.action(), Procedure: checks.Roll, Node: node, VIPs: r.Env.VIPs, Restarts: r.Restarts, Repairs: repairs,
 	})
 }
 
@@ -80,13 +77,8 @@ func (r *Roll) expectedBlockers(node string, broken []string) []checks.Blocker {
 	if len(earlier) > 0 && analysis.IsUnreachable(r.latest.Snapshot.Node(node)) {
 		return nil
 	}
-	isRepaired := func(name string) bool { return slices.Contains(earlier, name) && slices.Contains(broken, name) }
-	if !slices.ContainsFunc(broken, isRepaired) {
-		return r.blockers(node)
-	}
-	return slices.DeleteFunc(r.blockers(node), func(b checks.Blocker) bool {
-		return len(slices.DeleteFunc(b.Nodes(), isRepaired)) == 0
-	})
+	repairs := slices.DeleteFunc(slices.Clone(earlier), func(name string) bool { return !slices.Contains(broken, name) })
+	return r.blockers(node, repairs...)
 }
 
 // brokenNodes returns the nodes that have a failed component, or whose state blocks the action on another node.

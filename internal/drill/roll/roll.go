@@ -18,6 +18,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -38,6 +39,8 @@ type Env struct {
 	// World provides what a roll shares with a drill: Start, Talos, StandBy, Observe and Journal.
 	chaos.World
 	VIPs []netip.Addr
+	// Roles are those of the talosconfig that the command receives.
+	Roles []string
 	// Collect queries the cluster. The VIP need not have an owner.
 	Collect func(context.Context) (chaos.State, error)
 	// StartCommand starts the command for a node, and terminates the command when ctx is done.
@@ -81,6 +84,7 @@ func (r *Roll) Run(ctx context.Context) error {
 		if s.out.Result == chaos.ResultPass && !r.DryRun {
 			r.Done, r.Left = append(r.Done, name), r.Left[1:]
 			r.Attempt, r.Current = nil, nil
+			r.Restarts = append(r.Restarts, checks.Restart{Node: name, From: begun, To: time.Now()})
 			r.LongestTurn = max(r.LongestTurn, time.Since(begun).Seconds())
 		}
 		err := r.save()

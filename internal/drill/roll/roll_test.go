@@ -24,7 +24,7 @@ var (
 const (
 	patch    = "talosctl -n {} patch machineconfig"
 	reboot   = "talosctl -n {} reboot"
-	upgrade  = "talosctl -n {} upgrade --image factory.talos.dev/installer"
+	upgrade  = "talosctl -n {} upgrade --image registry.example/installer"
 	allNodes = "cp-2 cp-3 cp-1"
 )
 
@@ -115,6 +115,8 @@ func TestRollVerifiesTheImage(t *testing.T) {
 			return snap.EditNode(i, func(n *cluster.Node) { n.Schematic = snap.Missing[string](reason) })
 		}
 	}
+	operator := func(c *simulation) { c.roles = []string{"os:operator"} }
+	noReboot := func(c *simulation) { c.noReboot = true }
 	toNewSchematic := upgrade + "/" + newSchematic + ":v1.13.9"
 	removedFlag := from(0, snap.SetEtcdArgumentOnAll("experimental-memory-mlock", "true"))
 	runCases(t, map[string]rollCase{
@@ -159,10 +161,49 @@ func TestRollVerifiesTheImage(t *testing.T) {
 			setUp: removedFlag, command: upgrade + ":v1.14.1",
 			want: chaos.ResultRefused, wantErr: "etcd would not start on Talos 1.14",
 		},
-		"patch release with that flag accepted": {
+		"patch release with that flag": {
 			setUp:   removedFlag,
-			command: upgrade + ":v1.13.10", effect: rebootsInto(release("v1.13.10")), accept: []string{"upgrade"},
+			command: upgrade + ":v1.13.10", effect: rebootsInto(release("v1.13.10")),
 			want: pass, wantActed: allNodes,
+		},
+		"patch release from a variable registry with that flag": {
+			setUp:   removedFlag,
+			command: "talosctl -n {} upgrade --image $REGISTRY/installer:v1.13.10", effect: rebootsInto(release("v1.13.10")),
+			want: pass, wantActed: allNodes,
+		},
+		"unknown release with that flag": {
+			setUp: removedFlag, command: "talosctl -n {} upgrade --image $IMAGE",
+			want: chaos.ResultRefused, wantErr: "etcd would not start on Talos 1.14",
+		},
+		"unsupported step": {command: upgrade + ":v1.9.0", want: chaos.ResultRefused, wantErr: "too new to downgrade"},
+		"unsupported Kubernetes version on the last node": {
+			setUp:   from(0, editPod(1, schedulerPod, func(p *cluster.StaticPod) { p.Version = "v1.30.0" })),
+			command: upgrade + ":v1.13.10", want: chaos.ResultRefused, wantErr: "Kubernetes 1.30.0 is too old",
+		},
+		"literal SCHEMATIC": {command: upgrade + "/SCHEMATIC:v1.14.1", want: chaos.ResultRefused, wantErr: "not a valid installer image"},
+		"operator role": {
+			setUp: operator, command: "talosctl -n {} upgrade",
+			want: chaos.ResultRefused, wantErr: "requires the os:admin role",
+		},
+		"operator role, but the command has its own talosconfig": {
+			setUp: operator, command: upgrade + ":v1.14.1 --talosconfig admin", effect: rebootsInto(release("v1.14.1")),
+			want: pass, wantActed: allNodes,
+		},
+		"rolled back with --no-reboot": {
+			setUp: noReboot, command: upgrade + ":v1.14.1", effect: rebootsInto(noChange),
+			want: stopped, wantActed: "cp-2", wantErr: "instead of v1.14.1",
+		},
+		"upgrade with --no-reboot": {
+			setUp: noReboot, command: upgrade + ":v1.14.1", effect: rebootsInto(release("v1.14.1")),
+			want: pass, wantActed: allNodes,
+		},
+		"script skips current nodes with --no-reboot": {
+			setUp: noReboot, command: "./is-current {} || " + upgrade + ":v1.13.9", effect: causes(noChange),
+			want: pass, wantActed: allNodes, wantCaveat: "Change not verified",
+		},
+		"talosctl only installs": {
+			setUp: noReboot, command: upgrade + ":v1.14.1 --no-reboot", effect: causes(noChange),
+			want: pass, wantActed: allNodes, wantCaveat: "Change not verified",
 		},
 		"drain fails": {
 			command: upgrade + ":v1.14.1",
@@ -270,6 +311,14 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 			c.during(4*time.Second, 4*time.Second+duration, change)
 		}
 	}
+	apiServerExitsAfter := func(delay time.Duration) func(*simulation, int) error {
+		return func(c *simulation, i int) error {
+			c.reboot(i)
+			ended := cluster.ContainerEnd{Reason: "Error", ExitCode: 1, At: time.Now().Add(delay)}
+			c.during(delay, forever, editPod(i, apiServerPod, func(p *cluster.StaticPod) { p.Status.Restarts, p.Status.Ended = 4, ended }))
+			return nil
+		}
+	}
 	secondOwner := snap.AddAddress(3, "192.0.2.50/32", "eth0")
 	runCases(t, map[string]rollCase{
 		"power loss": {
@@ -311,6 +360,24 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 		"node becomes unstable": {
 			setUp: from(time.Minute, snap.EtcdExits(1, 2*time.Minute, time.Minute)),
 			want:  chaos.ResultStopped, wantActed: "cp-2", wantErr: "cp-1",
+		},
+		"two nodes were rebooted in quick succession": {
+			setUp: from(0, together(snap.BootedAfterShutdown(1), snap.BootedAfterShutdown(2), snap.EditNode(2, func(n *cluster.Node) {
+				n.StaticPod.Value.Ended.At = n.StaticPod.Value.Ended.At.Add(30 * time.Second)
+			}))),
+			want: chaos.ResultPass, wantActed: allNodes,
+		},
+		"etcd of a finished node keeps exiting": {
+			setUp: from(100*time.Second, snap.EtcdExits(2, 2*time.Minute, time.Minute)),
+			want:  chaos.ResultStopped, wantActed: "cp-2 cp-3", wantErr: "cp-2 keeps exiting",
+		},
+		"kube-apiserver exits while it starts": {
+			command: reboot, effect: apiServerExitsAfter(50 * time.Second),
+			want: chaos.ResultPass, wantActed: allNodes,
+		},
+		"kube-apiserver exits that the roll did not cause": {
+			command: reboot, effect: apiServerExitsAfter(-time.Minute),
+			want: chaos.ResultStopped, wantActed: "cp-2 cp-3", wantErr: "crash-looping",
 		},
 		"unstable node": {
 			setUp: from(0, snap.EtcdExits(3, 2*time.Minute, time.Minute)),

@@ -28,6 +28,8 @@ type simulation struct {
 	// command is the roll's command for node i. It runs after commandTime, unless the roll terminates it first.
 	command     func(c *simulation, i int) error
 	commandTime time.Duration
+	roles       []string // of the talosconfig
+	noReboot    bool
 
 	mu       sync.Mutex // serializes the command with the queries
 	acted    []string   // the nodes for which a reboot or the command took effect
@@ -199,7 +201,8 @@ func (c *simulation) env() Env {
 				return nil
 			},
 		},
-		VIPs: []netip.Addr{snap.TestVIP},
+		VIPs:  []netip.Addr{snap.TestVIP},
+		Roles: c.roles,
 		Collect: func(ctx context.Context) (chaos.State, error) {
 			a := checks.Assess(c.snapshot())
 			if len(a.VIPs[0].Owners) > 1 {
@@ -223,7 +226,7 @@ const nodeTimeout = 10 * time.Minute
 // newRoll returns a roll of all nodes. A command that contains "patch" does not reboot.
 func (c *simulation) newRoll(command string, accept ...string) *Roll {
 	r := &Roll{Env: c.env(), All: true, NodeTimeout: nodeTimeout}
-	r.Command, r.NoReboot, r.Accept = strings.Fields(command), strings.Contains(command, "patch"), accept
+	r.Command, r.NoReboot, r.Accept = strings.Fields(command), c.noReboot || strings.Contains(command, "patch"), accept
 	return r
 }
 

@@ -23,6 +23,8 @@ type Progress struct {
 	Directory string `json:"directory,omitempty"`
 	// Overrides is empty if the roll has no --accept flag, or an earlier release saved it.
 	Overrides Overrides `json:"overrides,omitzero"`
+	// Restarts has an entry for each node that passed. It is empty if an earlier release saved the roll.
+	Restarts []checks.Restart `json:"restarts,omitempty"`
 	// Attempt is nil between nodes, and if an earlier release saved the roll.
 	Attempt *Attempt `json:"attempt,omitempty"`
 	// Current is the state of the node in progress, recorded before the action. The action is complete if the node

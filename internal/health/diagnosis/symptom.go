@@ -73,6 +73,8 @@ type Symptom struct {
 	Affected []string
 	// BlockedNodes are the nodes on which the symptom blocks actions. They are initially its own nodes.
 	BlockedNodes []string
+	// FirstRelease, if set, limits the blocked upgrades to those to this Talos 1.x minor version or later.
+	FirstRelease int
 	// Obstacle is set if the symptom blocks actions only until that other symptom is fixed.
 	Obstacle *Symptom
 	// VIP is invalid unless the symptom concerns exactly one VIP.

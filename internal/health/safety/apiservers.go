@@ -18,14 +18,15 @@ type apiServers struct {
 	failed       []string             // other nodes whose kube-apiserver does not serve
 }
 
-func (p *Policy) classifyAPIServers(node string) apiServers {
+func (p *Policy) classifyAPIServers(r Request) apiServers {
 	servers := apiServers{own: analysis.ServerDown}
 	for _, n := range p.nodes.Each() {
 		pod := n.StaticPod.Value
-		hasCrashed := slices.Contains([]string{"OOMKilled", "Error"}, pod.Ended.Reason)
+		isOwnRestart := r.hasRestarted(n.Name, p.nodes.Clocks.ToLocalTime(n, pod.Ended.At))
+		hasCrashed := slices.Contains([]string{"OOMKilled", "Error"}, pod.Ended.Reason) && !isOwnRestart
 		isRecent := p.nodes.Clocks.Since(n, pod.Ended.At) < analysis.CrashLoopWindow
 		switch state := p.nodes.APIServers.State(n); {
-		case n.Name == node:
+		case n.Name == r.Node:
 			servers.own = state
 		case state.HasFailed():
 			servers.failed = append(servers.failed, n.Name)

@@ -50,7 +50,7 @@ func (b Blocker) IsPermanent() bool { return b.isPermanent }
 //	vip-answers                   checkVIPsRespond
 //	etcd-alarms                   requiredCheckBlockers, checkSymptoms, checkServesAfterBoot
 //	time-server-answers           checkSymptoms
-//	upgrade, reset, remove        checkSymptoms, checkRemoval
+//	upgrade, reset, remove        checkSymptoms, checkRemoval, checkUpgrade
 const (
 	// BlockerQuorum means that etcd could lose quorum.
 	// Rules: checkEtcd, checkQuorum, onlyVoterBlockers, checkEnoughVotersForDrill, checkFailoverQuorum, checkSymptoms, checkReconfiguration.

@@ -5,6 +5,7 @@
 package safety
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -46,7 +47,8 @@ func (p *Policy) Blockers(r Request) []Blocker {
 	var blockers []Blocker
 	for _, b := range found {
 		b.Overridable = p.isOverridable(r, b.ID)
-		if !slices.ContainsFunc(blockers, b.isDuplicateOf) {
+		mayBeRepaired := len(r.Repairs) > 0 && containsAll(r.Repairs, b.Nodes())
+		if !mayBeRepaired && !slices.ContainsFunc(blockers, b.isDuplicateOf) {
 			blockers = append(blockers, b)
 		}
 	}
@@ -105,8 +107,12 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 	if r.Action == Reconfigure {
 		return append(blockers, p.checkReconfiguration(r)...)
 	}
+	canI := []string{"vipctl", "can-i", r.Action.Name, r.Node}
+	if r.Action.Image != "" {
+		canI = append(canI, "--image", r.Action.Image)
+	}
 	for _, b := range p.checkDisruption(r) {
-		blockers = append(blockers, b.WithFix("vipctl can-i "+r.Action.Name+" "+text.ShellQuote(r.Node)))
+		blockers = append(blockers, b.WithFix(cmp.Or(b.fix, text.ShellJoin(canI))))
 	}
 	return blockers
 }
@@ -115,7 +121,7 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 func (p *Policy) checkDisruption(r Request) []Blocker {
 	ofEtcd := p.checkEtcd(r.Action, r.Node)
 	current, recent := p.checkSymptoms(r.Action, r.Node, ofEtcd)
-	blockers := slices.Concat(ofEtcd, current, p.checkServesAfterBoot(r.Action, r.Node))
+	blockers := slices.Concat(p.checkUpgrade(r.Action, r.Node), ofEtcd, current, p.checkServesAfterBoot(r.Action, r.Node))
 	isOnlyNode := len(p.snapshot.Nodes) == 1 && slices.ContainsFunc(blockers, Blocker.IsPermanent)
 	if isOnlyNode { // the quorum blocker already reports that nothing can take over
 		return blockers
@@ -126,7 +132,7 @@ func (p *Policy) checkDisruption(r Request) []Blocker {
 		_, found := p.checkMove(&p.diagnosis.VIPs[i], r.Node)
 		moves = append(moves, found...)
 	}
-	servers := p.classifyAPIServers(r.Node)
+	servers := p.classifyAPIServers(r)
 	isOnlyConcern := len(blockers)+len(moves) == 0
 	lastServer := p.checkLastAPIServer(servers, isOnlyConcern)
 	if len(lastServer) > 0 && lastServer[0].Certain {

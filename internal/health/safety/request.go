@@ -1,6 +1,10 @@
 package safety
 
-import "net/netip"
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
 
 // Action is an operation on a node.
 type Action struct {
@@ -9,6 +13,10 @@ type Action struct {
 	Does string
 	// Leaves is true if the node's member leaves etcd permanently.
 	Leaves bool
+	// Image is the installer image of an upgrade, or "" if it is unknown.
+	Image string
+	// Roles lists the roles of the talosconfig that runs an upgrade, separated by commas. It is "" if they are unknown.
+	Roles string
 }
 
 // The actions that the policy evaluates. All but Failover and Reconfigure stop the node's etcd member.
@@ -51,4 +59,20 @@ type Request struct {
 	ByLease bool
 	// Successor is the hostname of the next candidate in that election, if any.
 	Successor string
+	// Restarts are those that a roll has caused. They are no sign of instability.
+	Restarts []Restart
+	// Repairs are the broken nodes that a planned roll processes before Node. Their problems may be resolved by then.
+	Repairs []string
+}
+
+// Restart is the period in which a roll was processing a node, on this machine's clock.
+type Restart struct {
+	Node string    `json:"node"`
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+// hasRestarted reports whether the roll was processing a node at the given time.
+func (r Request) hasRestarted(node string, at time.Time) bool {
+	return slices.ContainsFunc(r.Restarts, func(own Restart) bool { return own.Node == node && at.After(own.From) && at.Before(own.To) })
 }

@@ -20,10 +20,17 @@ func (p *Policy) checkSymptoms(action Action, node string, ofEtcd []Blocker) (cu
 		if !symptom.Prevents(action.Name) || !slices.Contains(symptom.BlockedNodes, node) {
 			continue
 		}
+		isCertain := slices.Contains(symptom.Blocks, action.Name)
+		if symptomBlockerID(symptom, action, node) == Upgrade.Name && n != nil {
+			if !affectsUpgrade(symptom, n, action.Image) {
+				continue
+			}
+			isCertain = isCertain || (symptom.FirstRelease > 0 && ParseImage(action.Image).Version != "")
+		}
 		b := Blocker{
 			ID:      symptomBlockerID(symptom, action, node),
 			Reason:  symptom.BlockReasonText(),
-			Certain: slices.Contains(symptom.Blocks, action.Name) && !mayBeDown,
+			Certain: isCertain && !mayBeDown,
 		}.causedBy(cmp.Or(symptom.Obstacle, symptom).Nodes...)
 		if b.ID == BlockerReturn { // the same symptom on other nodes does not keep this node from starting
 			b = b.causedBy(node)

@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -73,6 +74,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []strin
 	o.Env = roll.Env{
 		World:        d.newWorld(),
 		VIPs:         d.AllVIPs(),
+		Roles:        d.Talosconfig.Roles(),
 		Collect:      d.CollectState,
 		StartCommand: command.Start,
 		Save:         func(p runstate.Progress) error { return d.run.KeepRoll(p) },
@@ -175,6 +177,9 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	}
 	if o.Continue && len(o.Command) > 0 {
 		lines = append(lines, "The command runs in "+cmp.Or(o.Directory, "the current directory")+".")
+	}
+	if warning := safety.UpgradeWarning(o.Image()); warning != "" {
+		lines = append(lines, "warning: "+warning+".")
 	}
 	if o.MayReinstall() {
 		lines = append(lines, "warning: "+o.Attempt.Node.Name+": "+roll.ReinstallWarning)

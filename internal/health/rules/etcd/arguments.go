@@ -83,8 +83,8 @@ func checkRemovedFlags(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s := found.Add(&removedFlags, n.Name).With("flags", flagsByRelease[release]).With("release", release)
 			if analysis.RunsTalosMinorAtLeast(n, release) {
 				s.Severity, s.Breaks, s.Blocks = diagnosis.Fail, diagnosis.EtcdArguments, diagnosis.WithBoot
-			} else if analysis.RunsTalosMinorAtLeast(n, release-1) {
-				s.MayBlock, s.Variant = diagnosis.OnlyUpgrade, "next release"
+			} else {
+				s.MayBlock, s.FirstRelease = diagnosis.OnlyUpgrade, release
 			}
 			var replacements []string
 			for _, name := range flagsByRelease[release] {
