@@ -64,14 +64,17 @@ func (s *step) requireNoNewFailure(n *cluster.Node) *condition {
 		return nil
 	}
 	unmet := &condition{stage: awaitingChecks, problem: &failures[0], isOutage: true}
+	if s.exited == nil || n.BootedSince(s.node) { // until then, the command may keep a component stopped
+		unmet.limit = chaos.RebootLimit
+	}
 	crashing, down := s.latest.nodes.CrashLoopingComponent(n), s.latest.downComponent(n)
 	switch {
 	case !analysis.TalosAPIResponds(n) && s.NoReboot:
-		unmet.stage = s.node.Name + " is unreachable"
+		unmet.stage, unmet.limit = s.node.Name+" is unreachable", 0
 	case !analysis.TalosAPIResponds(n):
-		unmet.stage = s.node.Name + " is rebooting"
+		unmet.stage, unmet.limit = s.node.Name+" is rebooting", 0
 	case analysis.IsShuttingDown(n):
-		unmet.stage = n.Name + " is shutting down"
+		unmet.stage, unmet.limit = n.Name+" is shutting down", 0
 	case crashing != "" && s.exited == nil:
 		unmet.stage, unmet.limit = crashing+" is crash-looping on "+n.Name, s.startLimit(n)
 	case down != "" && (s.NoReboot || n.BootedSince(s.node)):
@@ -100,7 +103,8 @@ func (s *step) requireNewBoot(n *cluster.Node) *condition {
 		return &condition{stage: "Waiting for " + n.Name + " to reboot", err: err}
 	}
 	if !n.Version.Known() || analysis.IsRequestFailure(n.Schematic) {
-		return &condition{stage: awaitingChecks, err: fmt.Errorf("cannot read the image of %s: %s", n.Name, cmp.Or(n.Version.Why(), n.Schematic.Why()))}
+		err := fmt.Errorf("cannot read the image of %s: %s", n.Name, cmp.Or(n.Version.Why(), n.Schematic.Why()))
+		return &condition{stage: awaitingChecks, limit: chaos.RebootLimit, err: err}
 	}
 	if err := s.verifyImage(n); err != nil {
 		return &condition{err: err}
@@ -132,6 +136,7 @@ func (s *step) requireCurrentPods(n *cluster.Node) *condition {
 	}
 	return &condition{
 		stage: "Waiting for the kubelet on " + n.Name + " to update the static pods",
+		limit: chaos.RebootLimit,
 		err:   withDoctorHint(errors.New("the kubelet on " + n.Name + " has not updated the static pods")),
 	}
 }
@@ -142,7 +147,11 @@ func (s *step) requireNoNewRisk(n *cluster.Node) *condition {
 	if len(risks) == 0 {
 		return nil
 	}
-	return &condition{stage: "Waiting for the check " + risks[0].ID + " to pass", limit: statusDelay, problem: &risks[0]}
+	unmet := &condition{stage: "Waiting for the check " + risks[0].ID + " to pass", limit: statusDelay, problem: &risks[0]}
+	if (checks.Scope{}).With(s.before.policy.Risks(s.node.Name, s.Env.VIPs)...).Covers(risks[0]) {
+		unmet.limit = repairLimit
+	}
+	return unmet
 }
 
 // findHazard returns a new failure of another node, or nil.

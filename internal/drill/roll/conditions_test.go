@@ -75,15 +75,15 @@ func TestFirstUnmetCondition(t *testing.T) {
 		},
 		"etcd restarts after a patch": {
 			command: patch, change: snap.EtcdStopped(2),
-			wantStage: "etcd is starting",
+			wantStage: "etcd is starting", wantLimit: chaos.RebootLimit,
 		},
 		"etcd stops before the reboot": {
 			command: reboot, change: snap.EtcdStopped(2),
-			wantStage: awaitingChecks,
+			wantStage: awaitingChecks, wantLimit: chaos.RebootLimit,
 		},
 		"another node fails": {
 			command: patch, change: snap.EtcdStopped(3),
-			wantStage: awaitingChecks,
+			wantStage: awaitingChecks, wantLimit: chaos.RebootLimit,
 		},
 		"crash loop after a patch": {
 			command: patch, change: kubeletCrashLooping(2),
@@ -99,7 +99,7 @@ func TestFirstUnmetCondition(t *testing.T) {
 		},
 		"version is unknown": {
 			command: reboot, change: together(newBoot(2), versionUnknown),
-			wantStage: awaitingChecks,
+			wantStage: awaitingChecks, wantLimit: chaos.RebootLimit,
 		},
 		"port is filtered": {
 			command: patch, existing: portFiltered,
@@ -121,11 +121,11 @@ func TestFirstUnmetCondition(t *testing.T) {
 		},
 		"no node reports its pods": {
 			command: patch, existing: podsUnreported,
-			wantStage: "static pods",
+			wantStage: "static pods", wantLimit: chaos.RebootLimit,
 		},
 		"new pod may be from an earlier change": {
 			command: patch, change: podReplaced,
-			wantStage: "static pods",
+			wantStage: "static pods", wantLimit: chaos.RebootLimit,
 		},
 		"known problem of a renamed node": {
 			command: patch, existing: snap.SetCampaigningLinks(2), change: snap.EditNode(2, func(n *cluster.Node) { n.Name = "renamed" }),

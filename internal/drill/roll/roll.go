@@ -63,6 +63,8 @@ const (
 	kubeletDelay = 22 * time.Second
 	// restartLimit is how long a component may take to restart. A kube-apiserver is ready up to 65s after a change.
 	restartLimit = 90 * time.Second
+	// repairLimit is how long a problem may outlast its repair. Talos retries a failed controller after up to 90s.
+	repairLimit = 2 * time.Minute
 )
 
 // Run processes the nodes that Plan selected, until all are done or one fails. It returns an error if the roll stops

@@ -52,6 +52,15 @@ func release(tag string) func(int) snap.Change {
 
 func misspelledEtcdFlag(i int) snap.Change { return snap.SetEtcdArgument(i, "electoin-timeout") }
 
+// rejectedSetting makes a controller that the next boot needs fail on node i.
+func rejectedSetting(i int) snap.Change {
+	return snap.EditNode(i, func(n *cluster.Node) {
+		n.FailingControllers = cluster.Got([]cluster.ControllerFailure{{
+			Controller: "k8s.ControlPlaneStaticPodController", Error: `unknown field "maxPod"`, Count: 5, First: time.Now().Add(-time.Minute), Last: time.Now(),
+		}})
+	})
+}
+
 func newMemberID(i int) snap.Change {
 	return func(s *cluster.Snapshot) {
 		s.Nodes[i-1].Etcd.Value.MemberID = "b" + snap.MemberID(i)
@@ -143,7 +152,7 @@ func TestRollVerifiesTheImage(t *testing.T) {
 		},
 		"schematic query fails": {
 			command: toNewSchematic, effect: rebootsInto(unreadableSchematic(cluster.Silent)),
-			want: stopped, wantActed: "cp-2", wantErr: "cannot read the image", wantCaveat: ReinstallWarning, wantTimeout: true,
+			want: stopped, wantActed: "cp-2", wantErr: "cannot read the image", wantCaveat: ReinstallWarning,
 		},
 		"default image rolled back": {
 			command: "talosctl -n {} upgrade", effect: rebootsInto(noChange),
@@ -270,7 +279,7 @@ func TestRollStopsAtTheFirstBrokenNode(t *testing.T) {
 		"kubelet killed on an accepted node": {
 			setUp: stuckExtension, accept: []string{"nodes-ready"},
 			command: patch, effect: causes(func(i int) snap.Change { return snap.SetKubeletState(i, "Finished") }),
-			want: down, wantActed: "cp-2", wantErr: "kubelet", wantTimeout: true,
+			want: down, wantActed: "cp-2", wantErr: "kubelet",
 		},
 		"bad kube-scheduler flag on an accepted node": {
 			setUp: stuckExtension, accept: []string{"nodes-ready"},
@@ -293,13 +302,30 @@ func TestRollStopsAtTheFirstBrokenNode(t *testing.T) {
 			setUp: stuckExtension, accept: []string{"nodes-ready"},
 			want: chaos.ResultPass, wantActed: allNodes, wantCaveat: "ext-nut",
 		},
+		"Talos rejects the setting afterward": {
+			command: patch,
+			effect: func(c *simulation, i int) error {
+				c.during(2*time.Second, forever, rejectedSetting(i))
+				return nil
+			},
+			want: stopped, wantActed: "cp-2", wantErr: "unknown field",
+		},
+		"Talos never creates the static pods": {
+			command: reboot,
+			effect: rebootsInto(func(i int) snap.Change {
+				return together(rejectedSetting(i), portClosed(i), snap.EditNode(i, func(n *cluster.Node) {
+					n.StaticPod, n.StaticPods = snap.Missing[cluster.APIServerPod](cluster.Absent), cluster.Got([]cluster.StaticPod{})
+				}))
+			}),
+			want: down, wantActed: "cp-2", wantErr: "unknown field",
+		},
 		"node stays off": {
 			command: reboot, effect: causes(snap.PoweredOff),
 			want: down, wantActed: "cp-2", wantErr: "cp-2", wantTimeout: true,
 		},
 		"another node gets a new etcd member": {
 			command: reboot, effect: rebootsInto(func(int) snap.Change { return newMemberID(3) }),
-			want: down, wantActed: "cp-2", wantErr: "membership changed", wantTimeout: true,
+			want: down, wantActed: "cp-2", wantErr: "membership changed",
 		},
 	})
 }
@@ -416,6 +442,10 @@ func TestRollRepairsACluster(t *testing.T) {
 		},
 		"no time server": {
 			setUp: broken(snap.NoTimeServer("ntp.example"), 1, 2, 3), command: patch, effect: causes(noChange),
+			want: pass, wantActed: allNodes, wantCaveat: "Change not verified",
+		},
+		"Talos retries a corrected setting late": {
+			setUp: func(c *simulation) { c.during(0, 90*time.Second, rejectedSetting(2)) }, command: patch, effect: causes(noChange),
 			want: pass, wantActed: allNodes, wantCaveat: "Change not verified",
 		},
 		"VIP unreachable from this machine": {
