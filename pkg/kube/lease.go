@@ -108,9 +108,12 @@ func (l *Lease) Renew(ctx context.Context) error {
 }
 
 // Release stops the renewals and deletes the Lease. If the deletion fails, the Lease expires later.
-func (l *Lease) Release() {
+func (l *Lease) Release() { _ = l.Close() }
+
+// Close is like Release, but returns an error if the Lease may still exist.
+func (l *Lease) Close() error {
 	l.stop()
-	l.deleteIfOwned()
+	return l.deleteIfOwned()
 }
 
 // CheckLease returns a *HeldError if a drill holds the Lease. It changes nothing. Any other error means that
@@ -143,7 +146,7 @@ func (c *Client) TakeLease(ctx context.Context, nodes []netip.Addr, holder strin
 // DropLease deletes the Lease of a holder that has crashed. If the deletion fails, the Lease expires later.
 func (c *Client) DropLease(nodes []netip.Addr, holder string) {
 	if l, err := c.newLease(nodes, holder); err == nil {
-		l.deleteIfOwned()
+		_ = l.deleteIfOwned()
 	}
 }
 
@@ -235,12 +238,12 @@ func (l *Lease) acquireOrRenew(ctx context.Context, server leaseServer) error {
 }
 
 // deleteIfOwned deletes the Lease object if it belongs to this Lease.
-func (l *Lease) deleteIfOwned() {
+func (l *Lease) deleteIfOwned() error {
 	ctx, cancel := context.WithTimeout(context.Background(), l.deleteTimeout)
 	defer cancel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = l.tryServers(ctx, func(server leaseServer) error {
+	return l.tryServers(ctx, func(server leaseServer) error {
 		lease, err := server.get(ctx)
 		if err != nil || !l.owns(lease.Spec) {
 			return err

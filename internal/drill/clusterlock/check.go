@@ -30,7 +30,7 @@ func CheckAvailable(ctx context.Context, client *kube.Client, snapshot *cluster.
 	}
 	err = client.CheckLease(ctx, observer.ReachableAPIServers(snapshot))
 	switch held, isHeld := errors.AsType[*kube.HeldError](err); {
-	case isHeld && held.Holder != deadHolder:
+	case isHeld && !hasExited(held.Holder, deadHolder):
 		return "", &usererr.RefusedError{Err: held}
 	case err != nil && !isHeld:
 		return err.Error(), nil

@@ -15,6 +15,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/kube"
 )
 
+// ErrNotRenewed means that no kube-apiserver accepted the renewal of the Lease. A retry may succeed.
+var ErrNotRenewed = errors.New("cannot renew the Kubernetes Lease")
+
 // Lock is an acquired cluster lock.
 type Lock struct {
 	// Host is the file lock on this host.
@@ -36,8 +39,8 @@ func Acquire(ctx context.Context, client *kube.Client, snapshot *cluster.Snapsho
 	client.Ahead = checks.Assess(snapshot).NodeClockOffset()
 	lease, err := client.HoldLease(ctx, nodes, HolderIdentity())
 	held, isHeld := errors.AsType[*kube.HeldError](err)
-	if isHeld && held.Holder == host.DeadHolder { // the holder also held the host lock, so its process has died
-		client.DropLease(nodes, host.DeadHolder)
+	if isHeld && hasExited(held.Holder, host.DeadHolder) {
+		client.DropLease(nodes, held.Holder)
 		lease, err = client.HoldLease(ctx, nodes, HolderIdentity())
 		held, isHeld = errors.AsType[*kube.HeldError](err)
 	}
@@ -53,8 +56,8 @@ func Acquire(ctx context.Context, client *kube.Client, snapshot *cluster.Snapsho
 
 // Release releases the Kubernetes Lease and then the host lock.
 func (l *Lock) Release() {
-	if l.lease != nil {
-		l.lease.Release()
+	if l.lease != nil && l.lease.Close() != nil {
+		recordStaleLease()
 	}
 	l.Host.Release()
 }
@@ -70,7 +73,7 @@ func (l *Lock) Renew(ctx context.Context) error {
 		return usererr.Refusef("this run lost its Kubernetes Lease, possibly because this host was suspended: %w", held)
 	}
 	if err != nil {
-		return usererr.WithCommandHint(usererr.Refusef("cannot renew the Kubernetes Lease: %w", err),
+		return usererr.WithCommandHint(usererr.Refusef("%w: %w", ErrNotRenewed, err),
 			"another drill or roll may have started. To check the cluster, run", "vipctl doctor")
 	}
 	return nil

@@ -35,7 +35,10 @@ func (c *condition) cause(now *state) error {
 	return c.err
 }
 
-const awaitingChecks = "Waiting for the health checks to pass"
+const (
+	awaitingChecks     = "Waiting for the health checks to pass"
+	awaitingConnection = "Waiting for the cluster to be reachable"
+)
 
 // evaluate returns the first condition that the latest state does not meet, or nil.
 func (s *step) evaluate() *condition {

@@ -48,7 +48,7 @@ func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blo
 func (r *Roll) awaitRestarts(ctx context.Context) error {
 	deadline := time.Now().Add(min(r.NodeTimeout, restartLimit))
 	for isFirst := true; ; isFirst = false {
-		if err := r.refresh(ctx); err != nil {
+		if err := r.reconnect(ctx); err != nil {
 			return err
 		}
 		restarting := r.latest.nodes.NamesMatching(r.latest.nodes.IsRestarting)
@@ -56,7 +56,7 @@ func (r *Roll) awaitRestarts(ctx context.Context) error {
 			return nil
 		}
 		if isFirst {
-			_ = r.newStep("", 0).record(chaos.KindWaiting, "Waiting for a restart on "+text.List(restarting)+" to finish")
+			r.newStep("", 0).showStage("Waiting for a restart on " + text.List(restarting) + " to finish")
 		}
 		if err := pause.For(ctx, pollInterval); err != nil {
 			return err

@@ -26,7 +26,7 @@ func (r *Roll) resume(ctx context.Context) error {
 	if r.Attempt == nil && r.Current == nil {
 		return nil
 	}
-	if err := r.refresh(ctx); err != nil {
+	if err := r.reconnect(ctx); err != nil {
 		return err
 	}
 	if r.Attempt == nil { // an earlier release saved the roll, without the problems that it ignored
@@ -59,7 +59,7 @@ func (s *step) awaitInterrupted(ctx context.Context) error {
 		case time.Now().After(deadline):
 			return fmt.Errorf("%w: %w", ErrNotRecovered, unmet.cause(s.latest))
 		}
-		if err := cmp.Or(pause.For(ctx, pollInterval), s.refresh(ctx)); err != nil {
+		if err := cmp.Or(pause.For(ctx, pollInterval), s.reconnect(ctx)); err != nil {
 			return err
 		}
 	}

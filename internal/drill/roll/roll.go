@@ -11,12 +11,14 @@ package roll
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -115,4 +117,19 @@ func (r *Roll) refresh(ctx context.Context) error {
 		r.latest = newState(now)
 	}
 	return err
+}
+
+// reconnect is like refresh, but retries for restartLimit, because this machine's network may be down briefly.
+func (r *Roll) reconnect(ctx context.Context) error {
+	deadline := time.Now().Add(min(r.NodeTimeout, restartLimit))
+	for isFirst := true; ; isFirst = false {
+		err := r.refresh(ctx)
+		if err == nil || ctx.Err() != nil || errors.Is(err, chaos.ErrSplitBrain) || time.Now().After(deadline) {
+			return err
+		}
+		if isFirst {
+			r.newStep("", 0).showStage(awaitingConnection)
+		}
+		_ = pause.For(ctx, pollInterval)
+	}
 }

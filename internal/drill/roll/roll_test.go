@@ -412,6 +412,31 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 	})
 }
 
+func TestRollSurvivesTheWorkstationsNetwork(t *testing.T) {
+	const secondNode = 66 * time.Second // when the first node is done
+	cases := map[string]rollCase{
+		"Lease is unreachable briefly": {
+			setUp: func(c *simulation) { c.unrenewable = [2]time.Duration{secondNode, secondNode + 20*time.Second} },
+			want:  chaos.ResultPass, wantActed: allNodes,
+		},
+		"Lease stays unreachable": {
+			setUp: func(c *simulation) { c.unrenewable = [2]time.Duration{secondNode, forever} },
+			want:  chaos.ResultStopped, wantActed: "cp-2", wantErr: "cannot renew",
+		},
+		"network stays down": {
+			setUp: func(c *simulation) { c.offline = [2]time.Duration{secondNode + time.Second/2, forever} },
+			want:  chaos.ResultStopped, wantActed: "cp-2", wantErr: "network is unreachable",
+		},
+	}
+	for start := secondNode - 2*time.Second; start <= secondNode+2*time.Second; start += time.Second {
+		cases["network is down at "+start.String()] = rollCase{
+			setUp: func(c *simulation) { c.offline = [2]time.Duration{start, start + time.Minute} },
+			want:  chaos.ResultPass, wantActed: allNodes,
+		}
+	}
+	runCases(t, cases)
+}
+
 func TestRollRepairsACluster(t *testing.T) {
 	const pass = chaos.ResultPass
 	broken := func(change func(int) snap.Change, nodes ...int) func(*simulation) {

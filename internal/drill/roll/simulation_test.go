@@ -3,6 +3,7 @@ package roll
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
@@ -30,6 +32,8 @@ type simulation struct {
 	commandTime time.Duration
 	roles       []string // of the talosconfig
 	noReboot    bool
+	// offline and unrenewable are the periods in which queries and Lease renewals fail, relative to the start.
+	offline, unrenewable [2]time.Duration
 
 	mu       sync.Mutex // serializes the command with the queries
 	acted    []string   // the nodes for which a reboot or the command took effect
@@ -185,12 +189,22 @@ func (c *simulation) startCommand(ctx context.Context, n cluster.Node) (<-chan e
 	return exited, nil
 }
 
+func isNow(period [2]time.Duration) bool {
+	now := time.Since(snap.TestTime)
+	return period[0] <= now && now < period[1]
+}
+
 func (c *simulation) env() Env {
 	return Env{
 		World: chaos.World{
-			Start:   time.Now(),
-			Talos:   func(n cluster.Node) chaos.TalosAPI { return simulatedNode{c: c, i: numberOf(n)} },
-			StandBy: func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) { return func() {}, nil },
+			Start: time.Now(),
+			Talos: func(n cluster.Node) chaos.TalosAPI { return simulatedNode{c: c, i: numberOf(n)} },
+			StandBy: func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
+				if isNow(c.unrenewable) {
+					return func() {}, clusterlock.ErrNotRenewed
+				}
+				return func() {}, nil
+			},
 			Observe: func(context.Context, chaos.State, string) chaos.Observation {
 				return chaos.Observation{Moments: func() []chaos.Moment { return nil }}
 			},
@@ -204,6 +218,9 @@ func (c *simulation) env() Env {
 		VIPs:  []netip.Addr{snap.TestVIP},
 		Roles: c.roles,
 		Collect: func(ctx context.Context) (chaos.State, error) {
+			if isNow(c.offline) {
+				return chaos.State{}, errors.New("network is unreachable")
+			}
 			a := checks.Assess(c.snapshot())
 			if len(a.VIPs[0].Owners) > 1 {
 				return chaos.State{}, chaos.ErrSplitBrain

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -67,11 +68,7 @@ func (s *step) run(ctx context.Context) {
 		}
 	}()
 
-	if err := s.check(ctx); err != nil {
-		s.refuse(err)
-		return
-	}
-	release, err := s.Env.StandBy(detached, chaos.Drill{Mode: s.out.Mode}, s.before.State, *s.node)
+	release, err := s.prepare(ctx, detached)
 	if err = cmp.Or(ctx.Err(), err); err == nil {
 		err = s.act(detached)
 	}
@@ -85,12 +82,27 @@ func (s *step) run(ctx context.Context) {
 	}
 }
 
+// prepare checks the node, records the action for recovery, and renews the cluster lock. It starts over if the lock is
+// unreachable. release may be nil.
+func (s *step) prepare(ctx, detached context.Context) (release func(), err error) {
+	if err := s.record(chaos.KindPhase, ""); err != nil {
+		return nil, err
+	}
+	for {
+		if err := s.check(ctx); err != nil {
+			return nil, err
+		}
+		release, err = s.Env.StandBy(detached, chaos.Drill{Mode: s.out.Mode}, s.before.State, *s.node)
+		if !errors.Is(err, clusterlock.ErrNotRenewed) || s.showStage("Waiting to renew the Kubernetes Lease") >= min(s.NodeTimeout, restartLimit) {
+			return release, err
+		}
+		release()
+	}
+}
+
 // check waits until the safety policy allows the action. A blocker that persists for statusDelay stops the roll.
 func (s *step) check(ctx context.Context) error {
-	if err := s.record(chaos.KindPhase, ""); err != nil {
-		return err
-	}
-	for deadline := time.Now().Add(min(s.NodeTimeout, statusDelay)); ; {
+	for {
 		_ = pause.For(ctx, pollInterval) // the first pause gives the probes a sample before the action
 		if err := s.awaitRestarts(ctx); err != nil || ctx.Err() != nil {
 			return cmp.Or(ctx.Err(), err)
@@ -102,10 +114,9 @@ func (s *step) check(ctx context.Context) error {
 			s.known = s.knownProblems(s.node)
 			return nil
 		}
-		if time.Now().After(deadline) {
+		if s.showStage(awaitingChecks) >= min(s.NodeTimeout, statusDelay) {
 			return s.latest.explain(remaining[0])
 		}
-		s.showStage(awaitingChecks)
 	}
 }
 
@@ -190,6 +201,7 @@ func (s *step) poll(ctx context.Context) *condition {
 	s.probes.Compact(s.out, s.Limits, s.elapsed())
 	if err := s.refresh(ctx); err != nil {
 		s.out.SplitBrain = s.out.SplitBrain || errors.Is(err, chaos.ErrSplitBrain)
+		s.hadHazard = false
 		return &condition{stage: "Waiting for the cluster to recover", err: err, isOutage: true}
 	}
 	s.watchOtherNodes()
