@@ -8,9 +8,6 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
-	"github.com/vipctl/vipctl/internal/health/rules/etcd"
-	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
-	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -155,30 +152,6 @@ func (s *step) requireNoNewRisk(n *cluster.Node) *condition {
 		unmet.limit = repairLimit
 	}
 	return unmet
-}
-
-// findHazard returns a new failure of another node, or nil.
-func (s *step) findHazard() error {
-	for _, other := range s.before.Snapshot.Each() {
-		if now := s.latest.find(other); other != s.node && now != nil && now.BootedSince(other) {
-			return withDoctorHint(fmt.Errorf("%s rebooted while %s was in progress", other.Name, s.node.Name))
-		}
-	}
-	n := s.latest.find(s.node)
-	if !s.isUndisrupted(n) || (s.exited == nil && s.NoReboot) {
-		return nil // the other nodes may only be electing a new etcd leader, and requireNoNewFailure waits for them
-	}
-	vital := []string{nodes.ReachableID, nodes.UpID, etcd.VotersID, etcd.PeersID, kubernetes.APIServerID}
-	for _, b := range s.withoutKnown(n, s.latest.policy.Failures(s.Env.VIPs)) {
-		isNewOnOtherNode := func(name string) bool {
-			isFailure := b.ID == etcd.PeersID || s.latest.hasFailed(name) // a drain can make the other nodes slow
-			return name != n.Name && isFailure && !slices.Contains(s.known, checks.ScopeEntry{ID: b.ID, Node: name, Certain: true})
-		}
-		if b.Certain && slices.Contains(vital, b.ID) && slices.ContainsFunc(b.Nodes(), isNewOnOtherNode) {
-			return s.latest.explain(b)
-		}
-	}
-	return nil
 }
 
 // withoutKnown removes the problems that existed before the action, and their consequences. n is the target.

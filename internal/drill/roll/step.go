@@ -212,26 +212,6 @@ func (s *step) poll(ctx context.Context) *condition {
 	return unmet
 }
 
-// watchOtherNodes fails the step if another node fails, and terminates the command before it can take the target down too.
-// Talos completes an installation whose client has disconnected (internal/app/lifecycle/container.go). Once the target is
-// going down, the command keeps running, because it may have to uncordon the node.
-func (s *step) watchOtherNodes() {
-	if s.failure != nil {
-		return
-	}
-	hazard := s.findHazard()
-	isConfirmed := hazard != nil && s.hadHazard // one failed query is no reason to abort an upgrade
-	s.hadHazard = hazard != nil
-	if !isConfirmed {
-		return
-	}
-	s.failure = hazard
-	if s.exited != nil && s.isUndisrupted(s.latest.find(s.node)) {
-		s.terminate()
-		_ = s.record(chaos.KindFailed, "Terminated the command, because another node has failed")
-	}
-}
-
 // hasExpired shows the stage of a condition, and reports whether the condition has exceeded its limit.
 func (s *step) hasExpired(unmet *condition) bool {
 	if unmet.stage == "" {
