@@ -35,6 +35,8 @@ type Command struct {
 	Lock         *hostlock.Lock // stays locked until the command exits
 	// Kubeconfig is a list of files, as in $KUBECONFIG. If Kubeconfig is set, kubectl defaults to KubeContext.
 	Kubeconfig, KubeContext string
+
+	started *exec.Cmd // the most recent process
 }
 
 // Start starts the command for the node. The command is terminated when ctx is done, but keeps running if this process is
@@ -61,6 +63,7 @@ func (c *Command) Start(ctx context.Context, node cluster.Node) (<-chan error, e
 		cleanUp()
 		return nil, &chaos.RejectedError{Err: err}
 	}
+	c.started = cmd
 	exited := make(chan error, 1)
 	go func() {
 		err := cmd.Wait()
@@ -75,6 +78,9 @@ func (c *Command) Start(ctx context.Context, node cluster.Node) (<-chan error, e
 	}()
 	return exited, nil
 }
+
+// Suspend pauses or resumes the command that Start has started.
+func (c *Command) Suspend(isSuspended bool) { child.Suspend(c.started, isSuspended) }
 
 // setEnvironment points talosctl at the node, and kubectl at the selected context.
 func (c *Command) setEnvironment(cmd *exec.Cmd, node cluster.Node) error {

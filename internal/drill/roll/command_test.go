@@ -247,3 +247,35 @@ func TestCommandThatCannotStartIsRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestSuspendedCommandMakesNoProgress(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("reads the process state from /proc")
+	}
+	cfg, err := talos.Load(talos.Options{Talosconfig: talostest.New(t).WriteTalosconfig(time.Hour, "10.5.0.2")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	lock, err := hostlock.Acquire("test", t.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Release()
+	dir := t.TempDir()
+	command := Command{Args: []string{"sh", "-c", "until test -e go; do :; done"}, Directory: dir, RunDirectory: dir, Talosconfig: cfg, Lock: lock}
+	exited, err := command.Start(t.Context(), cluster.Node{Name: "cp-1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	command.Suspend(true)
+	for status := []byte{}; !strings.Contains(string(status), "stopped"); time.Sleep(time.Millisecond) {
+		status, _ = os.ReadFile(fmt.Sprintf("/proc/%d/status", command.started.Process.Pid))
+	}
+	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	command.Suspend(false)
+	if err := <-exited; err != nil {
+		t.Errorf("the resumed command failed: %v", err)
+	}
+}

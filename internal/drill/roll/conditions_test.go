@@ -183,12 +183,14 @@ func TestOnlyNewFailuresOfOtherNodesAreHazards(t *testing.T) {
 
 func TestCommandKeepsRunningOnceTheTargetIsGoingDown(t *testing.T) {
 	simulate(t, "another node reboots", func(t *testing.T, c *simulation) {
-		s := c.stepAfter(reboot, nil, together(shuttingDown(2), newBoot(3)))
+		s := c.stepAfter(reboot, nil, nil)
+		c.during(0, forever, together(shuttingDown(2), newBoot(3)))
+		s.probes = s.Env.Observe(t.Context(), s.latest.State, "cp-2")
 		s.exited, s.terminate = make(chan error), func() { t.Error("the command was terminated") }
-		s.watchOtherNodes()
-		s.watchOtherNodes()
-		if s.failure == nil {
-			t.Error("the step has not failed")
+		s.poll(t.Context())
+		s.poll(t.Context())
+		if s.failure == nil || s.isSuspended {
+			t.Error("the step has not failed, or the command is suspended")
 		}
 	})
 }

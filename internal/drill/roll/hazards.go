@@ -1,9 +1,12 @@
 package roll
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
@@ -11,23 +14,48 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-// watchOtherNodes fails the step if another node fails, and terminates the command before it can take the target down too.
-// Talos completes an installation whose client has disconnected (internal/app/lifecycle/container.go). Once the target is
-// going down, the command keeps running, because it may have to uncordon the node.
-func (s *step) watchOtherNodes() {
-	if s.failure != nil {
-		return
+// watchOtherNodes queries the cluster, and keeps the command from taking the target down while another node is down. The
+// command is suspended as soon as a query is slow or shows a failure, and terminated if the next query confirms the failure.
+// Talos completes an installation whose client has disconnected (internal/app/lifecycle/container.go).
+func (s *step) watchOtherNodes(ctx context.Context) error {
+	queried := make(chan error, 1)
+	canSuspend, usualTime := s.mayStillDisrupt(), s.before.queryTime
+	go func() { queried <- s.refresh(ctx) }()
+	var err error
+	select {
+	case err = <-queried:
+	case <-time.After(usualTime + queryMargin):
+		s.suspend(canSuspend)
+		err = <-queried
 	}
-	hazard := s.findHazard()
-	isConfirmed := hazard != nil && s.hadHazard // one failed query is no reason to abort an upgrade
+
+	var hazard error
+	if err == nil {
+		hazard = s.findHazard()
+		s.lostQuorum = s.lostQuorum || s.latest.etcd.Quorum.CurrentStatus() == quorum.Lost
+	}
+	if hazard != nil && s.hadHazard && s.failure == nil {
+		s.failure = hazard
+		if s.mayStillDisrupt() {
+			s.terminate()
+			_ = s.record(chaos.KindFailed, "Terminated the command, because another node has failed")
+		}
+	}
 	s.hadHazard = hazard != nil
-	if !isConfirmed {
-		return
-	}
-	s.failure = hazard
-	if s.exited != nil && s.isUndisrupted(s.latest.find(s.node)) {
-		s.terminate()
-		_ = s.record(chaos.KindFailed, "Terminated the command, because another node has failed")
+	s.suspend(s.hadHazard && s.failure == nil && s.mayStillDisrupt())
+	return err
+}
+
+// mayStillDisrupt reports whether the command is running and has not begun to take the target down. From then on, the
+// command must keep running, because it may have to uncordon the node.
+func (s *step) mayStillDisrupt() bool {
+	return s.exited != nil && s.isUndisrupted(s.latest.find(s.node))
+}
+
+func (s *step) suspend(isSuspended bool) {
+	if isSuspended != s.isSuspended {
+		s.isSuspended = isSuspended
+		s.Env.SuspendCommand(isSuspended)
 	}
 }
 

@@ -52,6 +52,9 @@ func (s *step) finish(unmet *condition) {
 	if n != nil && analysis.TalosAPIResponds(n) {
 		s.caveats = s.describeSideEffects(n)
 	}
+	if s.lostQuorum {
+		s.caveats = append(s.caveats, "etcd lost quorum while this node was in progress.")
+	}
 	if unmet != nil && unmet.isOutage {
 		s.end(chaos.NotRecovered, chaos.ResultNotRecovered, s.failure)
 		return

@@ -47,6 +47,8 @@ type Env struct {
 	Collect func(context.Context) (chaos.State, error)
 	// StartCommand starts the command for a node, and terminates the command when ctx is done.
 	StartCommand func(ctx context.Context, node cluster.Node) (exited <-chan error, err error)
+	// SuspendCommand pauses or resumes the running command.
+	SuspendCommand func(isSuspended bool)
 	// Save stores the progress for --continue.
 	Save func(runstate.Progress) error
 	// OnOutcome receives the outcome for each node after Progress was updated. caveats state what a pass does not cover.
@@ -57,6 +59,8 @@ type Env struct {
 
 const (
 	pollInterval = time.Second
+	// queryMargin is how much longer than usual a query may take before another node is suspected to be down.
+	queryMargin = time.Second
 	// stablePeriod is how long a node must meet every condition. It covers a service that Talos has yet to restart.
 	stablePeriod = 5 * time.Second
 	// statusDelay is how long the status of a service or pod can lag behind. Talos checks etcd every 20s.
@@ -112,9 +116,11 @@ func (r *Roll) save() error {
 
 // refresh queries the cluster, and updates r.latest unless the query fails.
 func (r *Roll) refresh(ctx context.Context) error {
+	begun := time.Now()
 	now, err := r.Env.Collect(ctx)
 	if err == nil {
 		r.latest = newState(now)
+		r.latest.queryTime = time.Since(begun)
 	}
 	return err
 }

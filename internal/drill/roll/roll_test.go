@@ -351,6 +351,20 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 			setUp: whileCommandRuns(forever, snap.PoweredOff(3)), command: reboot, effect: rebootsInto(noChange),
 			want: chaos.ResultNotRecovered, wantErr: "cp-3",
 		},
+		"power loss 4s before the reboot": {
+			setUp: func(c *simulation) {
+				c.commandTime, c.queryTimeout = 30*time.Second, 5*time.Second
+				c.during(27*time.Second, forever, snap.PoweredOff(3))
+			},
+			command: reboot, effect: rebootsInto(noChange),
+			want: chaos.ResultNotRecovered, wantErr: "cp-3",
+		},
+		"power loss during the reboot": {
+			setUp: func(c *simulation) {
+				c.during(10*time.Second, forever, together(snap.PoweredOff(3), snap.Leaderless(1)))
+			},
+			want: chaos.ResultNotRecovered, wantActed: "cp-2", wantErr: "cp-3", wantCaveat: "etcd lost quorum",
+		},
 		"etcd restarts": {
 			setUp: whileCommandRuns(10*time.Second, snap.EtcdStopped(3)), command: reboot, effect: rebootsInto(noChange),
 			want: chaos.ResultStopped, wantErr: "cp-3",

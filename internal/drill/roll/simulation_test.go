@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,12 +37,16 @@ type simulation struct {
 	// offline and unrenewable are the periods in which queries and Lease renewals fail, relative to the start.
 	offline, unrenewable [2]time.Duration
 
-	mu       sync.Mutex // serializes the command with the queries
-	acted    []string   // the nodes for which a reboot or the command took effect
-	saved    []byte
-	progress []string
-	outcomes []chaos.Outcome
-	caveats  []string
+	// queryTimeout is how long a query takes while a node is unreachable.
+	queryTimeout time.Duration
+
+	isSuspended atomic.Bool
+	mu          sync.Mutex // serializes the command with the queries
+	acted       []string   // the nodes for which a reboot or the command took effect
+	saved       []byte
+	progress    []string
+	outcomes    []chaos.Outcome
+	caveats     []string
 }
 
 // effect is a change that applies for a period.
@@ -178,6 +184,10 @@ func (c *simulation) startCommand(ctx context.Context, n cluster.Node) (<-chan e
 	exited := make(chan error, 1)
 	go func() {
 		err := pause.For(ctx, c.commandTime)
+		for err == nil && c.isSuspended.Load() {
+			err = pause.For(ctx, 100*time.Millisecond)
+		}
+		err = cmp.Or(err, ctx.Err())
 		if err == nil {
 			c.mu.Lock()
 			c.acted = append(c.acted, snap.NodeName(numberOf(n)))
@@ -222,12 +232,16 @@ func (c *simulation) env() Env {
 				return chaos.State{}, errors.New("network is unreachable")
 			}
 			a := checks.Assess(c.snapshot())
+			if slices.ContainsFunc(a.Snapshot.Nodes, func(n cluster.Node) bool { return !n.Reachable.Known() }) {
+				time.Sleep(c.queryTimeout)
+			}
 			if len(a.VIPs[0].Owners) > 1 {
 				return chaos.State{}, chaos.ErrSplitBrain
 			}
 			return chaos.State{Snapshot: a.Snapshot, Owner: a.VIPs[0].Owner}, ctx.Err()
 		},
-		StartCommand: c.startCommand,
+		StartCommand:   c.startCommand,
+		SuspendCommand: c.isSuspended.Store,
 		Save: func(p runstate.Progress) (err error) {
 			c.saved, err = json.Marshal(p)
 			return err

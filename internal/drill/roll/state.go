@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules"
@@ -17,9 +18,10 @@ import (
 // state is the cluster at one point in time, with its analysis.
 type state struct {
 	chaos.State
-	nodes  *analysis.Nodes
-	etcd   *analysis.Etcd
-	policy *safety.Policy
+	nodes     *analysis.Nodes
+	etcd      *analysis.Etcd
+	policy    *safety.Policy
+	queryTime time.Duration
 }
 
 func newState(now chaos.State) *state {

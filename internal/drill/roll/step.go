@@ -25,14 +25,16 @@ type step struct {
 	node   *cluster.Node // the target in before
 	known  checks.Scope  // the problems in before
 
-	probes     chaos.Observation
-	exited     <-chan error // receives the command's result; nil unless the command is running
-	exitedAt   time.Time
-	terminate  func()
-	hadHazard  bool              // the previous query showed a failure of another node
-	failure    error             // why the node cannot pass, even if the cluster recovers
-	stages     map[string]period // by progress message
-	wasOverdue bool              // the roll has shown why it is still waiting
+	probes      chaos.Observation
+	exited      <-chan error // receives the command's result; nil unless the command is running
+	exitedAt    time.Time
+	terminate   func()
+	hadHazard   bool // the previous query showed a failure of another node
+	isSuspended bool // the command is paused
+	lostQuorum  bool
+	failure     error             // why the node cannot pass, even if the cluster recovers
+	stages      map[string]period // by progress message
+	wasOverdue  bool              // the roll has shown why it is still waiting
 }
 
 // period is when a stage was first and last observed.
@@ -199,12 +201,10 @@ func (s *step) recordExit(err error) {
 // poll queries the cluster, and returns the first condition that is not met.
 func (s *step) poll(ctx context.Context) *condition {
 	s.probes.Compact(s.out, s.Limits, s.elapsed())
-	if err := s.refresh(ctx); err != nil {
+	if err := s.watchOtherNodes(ctx); err != nil {
 		s.out.SplitBrain = s.out.SplitBrain || errors.Is(err, chaos.ErrSplitBrain)
-		s.hadHazard = false
 		return &condition{stage: "Waiting for the cluster to recover", err: err, isOutage: true}
 	}
-	s.watchOtherNodes()
 	unmet := s.evaluate()
 	if unmet != nil && s.failure != nil && s.isUndisrupted(s.latest.find(s.node)) {
 		unmet.limit = restartLimit // the roll has failed, and no reboot is in progress

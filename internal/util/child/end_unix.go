@@ -9,5 +9,14 @@ import (
 
 func setProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
+// Suspend pauses or resumes the process group of a started command.
+func Suspend(cmd *exec.Cmd, isSuspended bool) {
+	signal := syscall.SIGCONT
+	if isSuspended {
+		signal = syscall.SIGSTOP
+	}
+	_ = syscall.Kill(-cmd.Process.Pid, signal) // the command may have exited
+}
+
 // KillProcessGroup kills the process group of a started command, which includes its child processes.
 func KillProcessGroup(cmd *exec.Cmd) error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

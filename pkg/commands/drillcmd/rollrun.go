@@ -72,14 +72,15 @@ func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []strin
 		command.Lock = d.Lock.Host
 	}
 	o.Env = roll.Env{
-		World:        d.newWorld(),
-		VIPs:         d.AllVIPs(),
-		Roles:        d.Talosconfig.Roles(),
-		Collect:      d.CollectState,
-		StartCommand: command.Start,
-		Save:         func(p runstate.Progress) error { return d.run.KeepRoll(p) },
-		OnOutcome:    func(out chaos.Outcome, caveats []string) { o.recordNode(d, out, caveats) },
-		Abandon:      d.abandon,
+		World:          d.newWorld(),
+		VIPs:           d.AllVIPs(),
+		Roles:          d.Talosconfig.Roles(),
+		Collect:        d.CollectState,
+		StartCommand:   command.Start,
+		SuspendCommand: command.Suspend,
+		Save:           func(p runstate.Progress) error { return d.run.KeepRoll(p) },
+		OnOutcome:      func(out chaos.Outcome, caveats []string) { o.recordNode(d, out, caveats) },
+		Abandon:        d.abandon,
 	}
 	if len(o.Command) == 0 || o.RunsOnlyTalosctl() {
 		return nil
