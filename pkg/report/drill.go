@@ -19,7 +19,7 @@ type DrillReport struct {
 	DryRun bool `json:"dryRun"`
 	// Result is the most severe result of the drills.
 	Result     chaos.Result `json:"result" jsonschema:"enum=pass,enum=objectiveMissed,enum=notWhole,enum=splitBrain,enum=inconclusive,enum=interrupted,enum=refused,enum=stopped"`
-	VIP        string       `json:"vip"`
+	VIP        string       `json:"vip"` // "" for a roll of a cluster without a VIP
 	StartedAt  time.Time    `json:"startedAt"`
 	FinishedAt time.Time    `json:"finishedAt"`
 	// RunID identifies the run. Directory contains its journal and samples.

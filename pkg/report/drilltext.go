@@ -51,7 +51,7 @@ func (r *DrillReport) Grids(wide bool) []Grid {
 	var grids []Grid
 	results := r.resultGrid()
 	results.Footer = r.closingLines()
-	if wide {
+	if wide && r.VIP != "" { // nothing is measured without a VIP
 		for i, d := range r.Drills {
 			grids = append(grids, d.detailGrids(r.drillHeading(i))...)
 		}
@@ -187,7 +187,7 @@ func (d Drill) describeFailover() string {
 		return "No node was disrupted."
 	}
 	move := ""
-	if d.NewOwner == d.OldOwner {
+	if d.NewOwner == d.OldOwner && d.OldOwner != "" {
 		move = "The VIP stayed on " + d.OldOwner + ". "
 	} else if d.NewOwner != "" {
 		move = "The VIP moved from " + d.OldOwner + " to " + d.NewOwner + ". "

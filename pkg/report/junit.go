@@ -90,7 +90,7 @@ func (d *DoctorReport) testcase(r checks.Result) junit.Testcase {
 // brain, or a run that was stopped or did not recover. Other results that do not pass, such as inconclusive,
 // are errors.
 func (r *DrillReport) Suites() []junit.Testsuite {
-	suite := junit.Testsuite{Name: "failover of " + r.VIP}
+	suite := junit.Testsuite{Name: "failover of " + cmp.Or(r.VIP, "the control plane")}
 	class := "vipctl.failover-test"
 	if r.Roll != nil {
 		class = "vipctl.roll"

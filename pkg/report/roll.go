@@ -50,6 +50,9 @@ func (r *DrillReport) Back() string {
 	if back := last.formatRecoveryTime(); back != "" {
 		node = last.Target + " was reachable again after " + back + "."
 	}
+	if r.VIP == "" {
+		return node
+	}
 	vip := fmt.Sprintf("%s stayed on %s.", r.VIP, owner)
 	if !last.isUndisrupted() {
 		vip = fmt.Sprintf("%s is on %s. Downtime: %s.", r.VIP, owner, last.formatDowntime())
@@ -121,6 +124,9 @@ func (r *DrillReport) rollResultGrid() Grid {
 		} else if d.Result != chaos.ResultPass {
 			g.addRow(d.Target, "-", "-", "-", "-", result)
 		}
+	}
+	if r.VIP == "" {
+		return g.withoutColumns("BACK AFTER", "VIP OWNER")
 	}
 	return g
 }

@@ -36,6 +36,7 @@ type Env struct {
 	*observer.Observer
 	Options
 
+	// VIP is invalid if a roll has found no VIP.
 	VIP netip.Addr
 	// OtherVIPs are the cluster's remaining VIPs, which a roll also measures.
 	OtherVIPs []netip.Addr
@@ -62,7 +63,7 @@ func New(o *observer.Observer, namedNodes []string) *Env {
 	return &Env{Observer: o, Clock: clock, namedNodes: namedNodes, powerControllers: map[string]*chaos.TrackedSwitch{}}
 }
 
-// SelectVIPs queries the cluster and sets VIP and OtherVIPs. Unless allVIPs is true, the cluster must have a single VIP,
+// SelectVIPs queries the cluster and sets VIP and OtherVIPs. Unless allVIPs is true, the cluster must have exactly one VIP,
 // or --vip must select one.
 func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
 	assessment, err := e.Collect(ctx)
@@ -75,6 +76,9 @@ func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
 			vips = append(vips, v.Addr)
 		}
 	}
+	if len(vips) == 0 && allVIPs {
+		return nil
+	}
 	if len(vips) == 0 {
 		return usererr.WithCommandHint(usererr.Refusef("no node has a VIP configured"), "to check the configuration, run", "vipctl doctor")
 	}
@@ -85,8 +89,13 @@ func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
 	return nil
 }
 
-// AllVIPs returns VIP and OtherVIPs.
-func (e *Env) AllVIPs() []netip.Addr { return append([]netip.Addr{e.VIP}, e.OtherVIPs...) }
+// AllVIPs returns VIP and OtherVIPs, or nil if there is no VIP.
+func (e *Env) AllVIPs() []netip.Addr {
+	if !e.VIP.IsValid() {
+		return nil
+	}
+	return append([]netip.Addr{e.VIP}, e.OtherVIPs...)
+}
 
 // LockCluster acquires the cluster lock, or in a dry run only checks that it is available. leaseFailure is the reason
 // why runs on other hosts are not excluded, or "".

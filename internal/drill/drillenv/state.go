@@ -25,6 +25,9 @@ func (e *Env) CollectState(ctx context.Context) (chaos.State, error) {
 
 // stateFromAssessment is like CollectState, but uses an existing assessment.
 func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
+	if !e.VIP.IsValid() {
+		return chaos.State{Snapshot: now.Snapshot, Leader: now.Etcd().Leader}, nil
+	}
 	v, err := FindVIP(now, e.VIP)
 	if err != nil {
 		return chaos.State{}, err

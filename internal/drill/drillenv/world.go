@@ -45,6 +45,9 @@ func (e *Env) World(r Recorder) chaos.World {
 			return e.armFaultRecovery(ctx, r.Run, drill.Mode, before.Snapshot, target.Name)
 		},
 		Observe: func(ctx context.Context, before chaos.State, target string) chaos.Observation {
+			if !e.VIP.IsValid() {
+				return chaos.Observation{Moments: func() []chaos.Moment { return nil }}
+			}
 			return (&watcher{Env: e, nodes: before.Snapshot.Nodes, target: target, onSample: r.OnSample}).start(ctx)
 		},
 		Journal: func(event chaos.Event) error {

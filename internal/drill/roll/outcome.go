@@ -19,7 +19,8 @@ import (
 func (s *step) describeCluster() {
 	reboot, _ := chaos.ModeNamed("graceful")
 	s.out.SetInitialState(s.latest.State)
-	if !s.NoReboot || s.out.Target != s.out.Owner { // the downtime of a reconfigured owner depends on the change
+	isPredictable := !s.NoReboot || s.out.Target != s.out.Owner // the downtime of a reconfigured owner depends on the change
+	if isPredictable && len(s.Env.VIPs) > 0 {
 		s.out.Predicted = chaos.Predict(chaos.Drill{Mode: reboot, Target: s.out.Target}, s.latest.State)
 	}
 }
@@ -80,8 +81,13 @@ func (s *step) end(phase chaos.Phase, result chaos.Result, err error) {
 func (s *step) measure() {
 	s.probes.Measure(&s.out, s.Limits)
 	isUpBefore := func(sample outage.Sample) bool { return sample.Result == outage.OK && sample.Sent < s.out.FaultAt }
-	if len(s.out.Probes) > 0 && !slices.ContainsFunc(s.out.Probes[0].Samples, isUpBefore) {
-		s.out.Probes[0].Measurement = outage.Measurement{}
+	if len(s.out.Probes) == 0 || slices.ContainsFunc(s.out.Probes[0].Samples, isUpBefore) {
+		return
+	}
+	for i, p := range s.out.Probes {
+		if p.Target == s.out.Probes[0].Target {
+			s.out.Probes[i].Measurement = outage.Measurement{}
+		}
 	}
 }
 

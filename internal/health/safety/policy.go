@@ -47,7 +47,8 @@ func (p *Policy) Blockers(r Request) []Blocker {
 	var blockers []Blocker
 	for _, b := range found {
 		b.Overridable = p.isOverridable(r, b.ID)
-		mayBeRepaired := len(r.Repairs) > 0 && containsAll(r.Repairs, b.Nodes())
+		concernsImage := b.ID == Upgrade.Name && len(b.Nodes()) == 0
+		mayBeRepaired := len(r.Repairs) > 0 && containsAll(r.Repairs, b.Nodes()) && !concernsImage
 		if !mayBeRepaired && !slices.ContainsFunc(blockers, b.isDuplicateOf) {
 			blockers = append(blockers, b)
 		}

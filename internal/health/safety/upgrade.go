@@ -33,6 +33,11 @@ func ParseImage(reference string) Image {
 	return Image{Version: TalosRelease(tag), Schematic: schematicPattern().FindString(name)}
 }
 
+func isValidImage(reference string) bool {
+	lacksSchematic := strings.HasPrefix(reference, "factory.talos.dev/") && ParseImage(reference).Schematic == ""
+	return referencePattern().MatchString(reference) && !lacksSchematic
+}
+
 // TalosRelease returns the release in a version or image tag, such as v1.14.1, or "" if there is none.
 func TalosRelease(version string) string {
 	found := releasePattern().FindStringSubmatch(version)
@@ -45,7 +50,7 @@ func TalosRelease(version string) string {
 // UpgradeWarning returns why the policy cannot verify that Talos supports an upgrade to an image, or "".
 func UpgradeWarning(image string) string {
 	version := ParseImage(image).Version
-	if image == "" || knownRelease(version) != nil {
+	if !isValidImage(image) || knownRelease(version) != nil {
 		return ""
 	}
 	if version == "" {
@@ -69,13 +74,11 @@ func (p *Policy) checkUpgrade(action Action, node string) (blockers []Blocker) {
 		b := certainBlocker(Upgrade.Name, "an upgrade requires the os:admin role (current roles: %s)", action.Roles)
 		blockers = append(blockers, b.WithFix("pass a talosconfig with that role to --talosconfig"))
 	}
-	image := ParseImage(action.Image)
-	lacksSchematic := strings.HasPrefix(action.Image, "factory.talos.dev/") && image.Schematic == ""
-	if action.Image != "" && (lacksSchematic || !referencePattern().MatchString(action.Image)) {
+	if action.Image != "" && !isValidImage(action.Image) {
 		b := certainBlocker(Upgrade.Name, "%q is not a valid installer image", action.Image)
 		return append(blockers, b.WithFix("copy the installer image from https://factory.talos.dev. Its schematic ID has 64 hexadecimal digits"))
 	}
-	target, n := knownRelease(image.Version), p.snapshot.Node(node)
+	target, n := knownRelease(ParseImage(action.Image).Version), p.snapshot.Node(node)
 	if target == nil || n == nil {
 		return blockers
 	}
@@ -89,7 +92,7 @@ func checkCompatibility(n *cluster.Node, target *compatibility.TalosVersion) (bl
 	}
 	block := func(err error, fix string) {
 		if err != nil {
-			blockers = append(blockers, certainBlocker(Upgrade.Name, "%s", err).causedBy(n.Name).WithFix(fix))
+			blockers = append(blockers, certainBlocker(Upgrade.Name, "%s", err).WithFix(fix))
 		}
 	}
 	if current, err := compatibility.ParseTalosVersion(&machineapi.VersionInfo{Tag: n.Version.Value.Tag}); err == nil {

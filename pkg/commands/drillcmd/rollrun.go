@@ -176,6 +176,9 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	if ownsVIP && !several && !o.NoReboot && len(now.Snapshot.Nodes) > 1 {
 		lines = append(lines, now.Owner+" owns the VIP and goes last, so the VIP moves only once.")
 	}
+	if len(o.Env.VIPs) == 0 {
+		lines = append(lines, "No node has a VIP, so the downtime is not measured.")
+	}
 	if o.Continue && len(o.Command) > 0 {
 		lines = append(lines, "The command runs in "+cmp.Or(o.Directory, "the current directory")+".")
 	}

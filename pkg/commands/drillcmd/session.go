@@ -70,7 +70,8 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 		return runstate.WrapSaveError(err)
 	}
 	defer func() { _ = run.Close() }()
-	doc := report.NewDrillReport(env.VIP.String(), run.ID, run.Path, opts.DryRun,
+	vip, _ := env.VIP.MarshalText() // empty if the cluster has no VIP
+	doc := report.NewDrillReport(string(vip), run.ID, run.Path, opts.DryRun,
 		report.Anchor{Wall: env.Clock.Start, MonotonicNanoseconds: env.Clock.Monotonic.Nanoseconds()})
 	doc.Context, doc.Version = env.Talosconfig.Context, f.Version
 	doc.Probing = &report.Probing{IntervalSeconds: opts.Interval.Seconds(), TimeoutSeconds: opts.Timeout.Seconds(), SettleSeconds: opts.Settle.Seconds()}
