@@ -134,7 +134,9 @@ func TestNoFalsePositives(t *testing.T) {
 		row{
 			name: "a single IPv6 address, with a gateway",
 			files: files{
-				"a.yaml": "machine: {type: controlplane, network: {interfaces: [{interface: eth0, addresses: ['fd00::2/128'], routes: [{network: '::/0', gateway: 'fd00::1'}]}, {interface: eth1, dhcp: true, vip: {ip: 10.5.0.50}}]}}\n",
+				"a.yaml": "machine: {type: controlplane, network: {interfaces: [{interface: eth0, addresses: ['fd00::2/128'], " +
+					"routes: [{network: '::/0', gateway: 'fd00::1'}]}, " +
+					"{interface: eth1, dhcp: true, vip: {ip: 10.5.0.50}}]}}\n",
 			},
 			patches: nil,
 		},
@@ -174,7 +176,8 @@ func TestNoFalsePositives(t *testing.T) {
 		row{
 			name: "talhelper: a JSON patch changes what is always there",
 			files: files{"talconfig.yaml": talhelperWith("v1.11.1", "[{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]",
-				"patches: ['[{\"op\": \"replace\", \"path\": \"/machine/install/disk\", \"value\": \"/dev/vda\"}, {\"op\": \"remove\", \"path\": \"/machine/features/rbac\"}]']\n")},
+				"patches: ['[{\"op\": \"replace\", \"path\": \"/machine/install/disk\", \"value\": \"/dev/vda\"}, "+
+					"{\"op\": \"remove\", \"path\": \"/machine/features/rbac\"}]']\n")},
 			patches: nil,
 		},
 		row{

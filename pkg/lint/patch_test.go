@@ -18,7 +18,8 @@ import (
 
 // TestPatchingMatchesTalos compares patch results with the results of the Talos patcher.
 func TestPatchingMatchesTalos(t *testing.T) {
-	const eth0 = "machine: {network: {interfaces: [{interface: eth0, mtu: 1500, addresses: [10.5.0.2/24], vlans: [{vlanId: 5, dhcp: true}]}, {deviceSelector: {driver: igb}, dhcp: true}]}}\n"
+	const eth0 = "machine: {network: {interfaces: [{interface: eth0, mtu: 1500, addresses: [10.5.0.2/24], vlans: [{vlanId: 5, dhcp: true}]}, " +
+		"{deviceSelector: {driver: igb}, dhcp: true}]}}\n"
 	legacy, documents := genConfig(t, 11, talos.TypeControlPlane), genConfig(t, 13, talos.TypeControlPlane)
 	for _, tt := range []struct{ base, patch string }{
 		{legacy, eth0},

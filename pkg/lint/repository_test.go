@@ -400,7 +400,8 @@ func TestServicesOfSeveralClusters(t *testing.T) {
 		return "apiVersion: metallb.io/v1beta1\nkind: IPAddressPool\nmetadata: {name: lan}\nspec: {addresses: [" + addresses + "]}\n"
 	}
 	vip := func(cluster, address string) string {
-		return "machine: {type: controlplane, network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: " + address + "}}]}}\ncluster: {id: " + cluster + "}\n"
+		return "machine: {type: controlplane, network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: " + address + "}}]}}\n" +
+			"cluster: {id: " + cluster + "}\n"
 	}
 	const contains = ":4: warning: vip-taken"
 	for name, tt := range map[string]struct {

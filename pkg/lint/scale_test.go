@@ -57,7 +57,8 @@ var repositories = map[string]func(i int) []File{
 	},
 	"talhelper clusters": func(i int) []File {
 		text := fmt.Sprintf("clusterName: c%[1]d\ntalosVersion: v1.12.0\nendpoint: https://%[2]s.50:6443\nnodes:\n"+
-			"  - {hostname: c%[1]d, ipAddress: %[2]s.2, installDisk: /dev/sda, controlPlane: true, networkInterfaces: [{interface: eth0, dhcp: true, vip: {ip: %[2]s.50}}]}\n", i, subnetOf(i))
+			"  - {hostname: c%[1]d, ipAddress: %[2]s.2, installDisk: /dev/sda, controlPlane: true, networkInterfaces: [{interface: eth0, dhcp: true, vip: {ip: %[2]s.50}}]}\n",
+			i, subnetOf(i))
 		return []File{foundFile(fmt.Sprintf("clusters/%d/talconfig.yaml", i), text)}
 	},
 	"host patches": func(i int) []File {

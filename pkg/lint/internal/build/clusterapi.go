@@ -53,7 +53,14 @@ func (b *Builder) readClusterAPI(s *input.Source) {
 			for _, text := range spec.Get("strategicPatches").Items() {
 				patches = append(patches, b.parseInlinePatch(text))
 			}
-			m := b.addMachine(model.Tool{GeneratorFile: s.Name, Version: version, VersionIsLayoutOnly: b.TargetVersion == "", GeneratesConfig: true, Platform: clusterAPIPlatform(d)}, d, documents, append(patches, b.Patches...))
+			provider := model.Tool{
+				GeneratorFile:       s.Name,
+				Version:             version,
+				VersionIsLayoutOnly: b.TargetVersion == "",
+				GeneratesConfig:     true,
+				Platform:            clusterAPIPlatform(d),
+			}
+			m := b.addMachine(provider, d, documents, append(patches, b.Patches...))
 			m.IsPerNode = false
 		}
 	}

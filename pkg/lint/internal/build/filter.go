@@ -198,7 +198,8 @@ func (f *filter) filterScalar(n *tree.Node, t reflect.Type, path string) *tree.N
 			return n
 		}
 		isNew := slices.Contains(strings.Fields(schema.Latest.Values[schema.DerefType(t).String()]), n.Text()) // valid in a Talos release newer than the loader
-		isKey := t == reflect.TypeFor[[]byte]()                                                                // users often truncate or redact keys and certificates
+		// Users often truncate or redact keys and certificates.
+		isKey := t == reflect.TypeFor[[]byte]()
 		if !isKey && !isNew {
 			return f.rejectAndCorrectScalar(n, t, path, err)
 		}

@@ -53,7 +53,13 @@ func (b *Builder) readOmni(s *input.Source) {
 		}
 		for _, at := range machines {
 			patches := slices.Concat(set, b.readOmniPatches(own[at.Text()]))
-			m := b.addGeneratedMachine(model.Tool{GeneratorFile: s.Name, ClusterName: name, Version: version, KeepsOriginalLayout: schema.ParseMinorVersion(version) >= schema.MultiDocumentRelease}, at.Or(d), kind, nil, patches)
+			omni := model.Tool{
+				GeneratorFile:       s.Name,
+				ClusterName:         name,
+				Version:             version,
+				KeepsOriginalLayout: schema.ParseMinorVersion(version) >= schema.MultiDocumentRelease,
+			}
+			m := b.addGeneratedMachine(omni, at.Or(d), kind, nil, patches)
 			if at != nil {
 				m.IsPerNode = true
 				if m.Name == model.FileStem(s.Name) {

@@ -78,7 +78,8 @@ func (b *Builder) loadPatchFile(at *tree.Node, name string) *Patch {
 	for rest := name; err != nil && absolutePathPattern().MatchString(name) && strings.Contains(rest, "/"); {
 		_, rest, _ = strings.Cut(rest, "/")
 		if other, otherErr := b.Files.OpenReferencedFile(path.Join(dir, rest)); otherErr == nil {
-			b.Log.Report(finding.Invalid, at, finding.Note, rest, "checked %s instead of the patch's absolute path, which is not readable on this host", other.Name)
+			b.Log.Report(finding.Invalid, at, finding.Note, rest,
+				"checked %s instead of the patch's absolute path, which is not readable on this host", other.Name)
 			return b.patchFromSource(other, at)
 		}
 	}
@@ -92,7 +93,8 @@ func (b *Builder) loadPatchFile(at *tree.Node, name string) *Patch {
 	case b.Files.ReadFile != nil && gitignore.IsIgnored(beside, b.Files.ReadFile):
 		b.Log.Report(finding.Invalid, at, finding.Note, "", "skipped missing patch %s, which is listed in .gitignore", name)
 	case b.Files.FindScriptMentioning(at.File, name) != "":
-		b.Log.Report(finding.Invalid, at, finding.Note, "", "skipped missing patch %s, which %s may generate", name, b.Files.FindScriptMentioning(at.File, name))
+		b.Log.Report(finding.Invalid, at, finding.Note, "",
+			"skipped missing patch %s, which %s may generate", name, b.Files.FindScriptMentioning(at.File, name))
 	default:
 		text := err.Error()
 		reason := strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:]) // strip the path from the error message

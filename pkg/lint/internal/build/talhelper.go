@@ -188,11 +188,13 @@ func convertInterfacesToDocuments(m *model.Machine) {
 // pkg/config/config.go in talhelper).
 var (
 	talconfigKeys = strings.Fields(`clusterName talosVersion kubernetesVersion endpoint domain allowSchedulingOnMasters allowSchedulingOnControlPlanes
-		additionalMachineCertSans additionalApiServerCertSans inlineManifests clusterPodNets clusterSvcNets cniConfig patches nodes imageFactory controlPlane worker`)
-	talhelperNodeKeys  = strings.Fields(`hostname ipAddress controlPlane installDisk installDiskSelector ignoreHostname overridePatches overrideExtraManifests overrideMachineCertSANs`)
-	talhelperGroupKeys = strings.Fields(`nodeLabels nodeAnnotations nodeTaints machineDisks machineFiles disableSearchDomain kernelModules nameservers networkInterfaces
-		extraManifests certSANs patches talosImageURL noSchematicValidate schematic imageSchematic machineSpec ingressFirewall extensionServices volumes
-		userVolumes filenameTmpl configPatches inlinePatch`)
+		additionalMachineCertSans additionalApiServerCertSans inlineManifests clusterPodNets clusterSvcNets cniConfig patches nodes imageFactory
+		controlPlane worker`)
+	talhelperNodeKeys = strings.Fields(`hostname ipAddress controlPlane installDisk installDiskSelector ignoreHostname overridePatches
+		overrideExtraManifests overrideMachineCertSANs`)
+	talhelperGroupKeys = strings.Fields(`nodeLabels nodeAnnotations nodeTaints machineDisks machineFiles disableSearchDomain kernelModules nameservers
+		networkInterfaces extraManifests certSANs patches talosImageURL noSchematicValidate schematic imageSchematic machineSpec ingressFirewall
+		extensionServices volumes userVolumes filenameTmpl configPatches inlinePatch`)
 )
 
 // checkTalhelperGroup checks the keys of the settings for all control plane nodes or all workers. A role in these
@@ -230,7 +232,8 @@ func checkTalhelperKeys(log *finding.Log, n *tree.Node, known ...string) {
 
 // talhelperGeneratedPaths matches the JSON pointers that talhelper populates from keys that this package does
 // not read (see pkg/talos/nodeconfig.go in talhelper).
-var talhelperGeneratedPaths = text.LazyRegexp(`^/(machine/(certSANs|disks|files|install|kernel|node\w+|network/(nameservers|disableSearchDomain))|cluster/(allowScheduling\w+|apiServer/certSANs|\w+Manifests|network/cni))\b`)
+var talhelperGeneratedPaths = text.LazyRegexp(
+	`^/(machine/(certSANs|disks|files|install|kernel|node\w+|network/(nameservers|disableSearchDomain))|cluster/(allowScheduling\w+|apiServer/certSANs|\w+Manifests|network/cni))\b`)
 
 // readNodePatches returns the patches of a node or node group, including those under the deprecated
 // configPatches and inlinePatch keys.

@@ -18,8 +18,9 @@ import (
 var (
 	// templateTagPattern matches an expression, statement or comment of Jinja, Go or Terraform templates.
 	templateTagPattern = text.LazyRegexp(`(?s)\{\{.*?\}\}|\{%.*?%\}|\{#.*?#\}|%\{[ ~]*(?:if|else|for|end)[^\n}]*\}|\$\{(?:[^{}\n]|\{[^{}\n]*\})*\}`)
-	blockStartPattern  = text.LazyRegexp(`^(?:\{%|%\{)[-+~\s]*(?:(?:if|for|macro|call|filter|block|raw|with)\b|set [^=]*$)|^\{\{[-\s]*(?:if|range|with|define|block)\s`)
-	blockEndPattern    = text.LazyRegexp(`^(?:\{%|%\{)[-+~\s]*end|^\{\{[-\s]*end[-\s]*\}\}`)
+	blockStartPattern  = text.LazyRegexp(
+		`^(?:\{%|%\{)[-+~\s]*(?:(?:if|for|macro|call|filter|block|raw|with)\b|set [^=]*$)|^\{\{[-\s]*(?:if|range|with|define|block)\s`)
+	blockEndPattern = text.LazyRegexp(`^(?:\{%|%\{)[-+~\s]*end|^\{\{[-\s]*end[-\s]*\}\}`)
 	// silentTagPattern matches the comments and assignments, which produce no text.
 	silentTagPattern = text.LazyRegexp(`^\{#|^\{%[-+\s]*(?:set|import|from)\b|^\{\{[-\s]*(?:/\*|\$\w+ *:?=)`)
 	// structureTagPattern matches the tags that can produce several lines of YAML.

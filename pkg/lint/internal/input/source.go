@@ -35,8 +35,11 @@ func (s *Source) FirstDocument() *tree.Node {
 
 // talosContentPattern matches text in one of the supported formats. It identifies templates and other files
 // that cannot be parsed.
-var talosContentPattern = text.LazyRegexp(`(?m)^(talosVersion|clusterEndpoint|contexts):|^clusterName:(?s:.*)^nodes:|^apiVersion: v1alpha1\s*$|^kind: (ControlPlane|Talos\w+)\s*$|path"?: ["']?/(machine|cluster)/|` +
-	`include "talos|^(data|resource|ephemeral) "talos_machine_configuration|^\s*source\s*= *"[^."\n][^"\n]*/[^"\n]*/talos\b|^ *"(machine|cluster)": *\{|^(machine|cluster):[^\n]*\n([ \t#{-][^\n]*\n|\n)*?[ \t]+(type|network|install|kubelet|features|sysctls|time|files|registries|controlPlane|apiServer|etcd|inlineManifests|allowSchedulingOnControlPlanes):`)
+var talosContentPattern = text.LazyRegexp(`(?m)^(talosVersion|clusterEndpoint|contexts):|^clusterName:(?s:.*)^nodes:|` +
+	`^apiVersion: v1alpha1\s*$|^kind: (ControlPlane|Talos\w+)\s*$|path"?: ["']?/(machine|cluster)/|` +
+	`include "talos|^(data|resource|ephemeral) "talos_machine_configuration|^\s*source\s*= *"[^."\n][^"\n]*/[^"\n]*/talos\b|` +
+	`^ *"(machine|cluster)": *\{|^(machine|cluster):[^\n]*\n([ \t#{-][^\n]*\n|\n)*?[ \t]+` +
+	`(type|network|install|kubelet|features|sysctls|time|files|registries|controlPlane|apiServer|etcd|inlineManifests|allowSchedulingOnControlPlanes):`)
 
 // HasReportableError reports whether the file failed to parse and the failure deserves a finding. A file that was
 // discovered in a directory qualifies only if it resembles a Talos file and is not a template.

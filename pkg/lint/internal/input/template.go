@@ -28,7 +28,10 @@ var templateLanguages = []language{
 	{nil, text.LazyRegexp(`\{\{ *ENV\.`), false, "minijinja-cli FILE | vipctl lint -"},
 	{nil, text.LazyRegexp(`\{\{.*\.(Node|Data|ClusterName|ClusterEndpoint)\b`), true, "topf render && vipctl lint output"},
 	{nil, text.LazyRegexp(`\{\{-? *([.$(]|(if|range|end|define|with|else|block|template|getenv|ds|datasource)\b)`), false, "gomplate -f FILE | vipctl lint -"},
-	{nil, text.LazyRegexp(`\{[{%].*\b(ansible|hostvars|inventory_hostname|groups\[|lookup\()`), true, "ansible localhost -m template -a 'src=FILE dest=out.yaml' && vipctl lint out.yaml"},
+	{
+		nil, text.LazyRegexp(`\{[{%].*\b(ansible|hostvars|inventory_hostname|groups\[|lookup\()`), true,
+		"ansible localhost -m template -a 'src=FILE dest=out.yaml' && vipctl lint out.yaml",
+	},
 	{[]string{".j2", ".jinja", ".jinja2"}, text.LazyRegexp(`\{%|\{\{-? *[a-z_]\w* *(\||\}\}|\[|\.)`), false, "minijinja-cli FILE VARIABLES | vipctl lint -"},
 	{nil, text.LazyRegexp(`\$\{|%\{`), true, "terraform output -raw NAME | vipctl lint -"},
 	{[]string{".tftpl", ".tf"}, text.LazyRegexp(`%\{`), false, "terraform output -raw NAME | vipctl lint -"},

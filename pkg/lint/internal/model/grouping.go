@@ -275,7 +275,8 @@ func (m *Machine) isOtherVersionOfSameConfig(o *Machine) bool {
 	}
 	mine, others := m.Traits.addresses, o.Traits.addresses
 	if len(mine) == 0 || len(others) == 0 {
-		return !similarNames && !m.IsPatch && (m.Location != o.Location || m.hasNumberedFileName() != o.hasNumberedFileName()) // for example, controlplane.yaml and cp-1.yaml
+		// For example, controlplane.yaml and cp-1.yaml.
+		return !similarNames && !m.IsPatch && (m.Location != o.Location || m.hasNumberedFileName() != o.hasNumberedFileName())
 	}
 	return (m.GeneratorFile == "" || m.GeneratorFile != o.GeneratorFile) && HaveCommonAddress(mine, others)
 }

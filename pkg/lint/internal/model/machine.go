@@ -115,8 +115,10 @@ const (
 
 // DocumentCategories maps each kind of network document to its category.
 var DocumentCategories = map[string]string{
-	"LinkConfig": LinkCategory, "BondConfig": LinkCategory, "BridgeConfig": LinkCategory, "VLANConfig": LinkCategory, "DummyLinkConfig": LinkCategory, "WireguardConfig": LinkCategory,
-	"VRFConfig": LinkCategory, "VethConfig": LinkCategory, "DHCPv4Config": DHCPCategory, "DHCPv6Config": DHCPCategory, "Layer2VIPConfig": vipCategory, "HCloudVIPConfig": vipCategory,
+	"LinkConfig": LinkCategory, "BondConfig": LinkCategory, "BridgeConfig": LinkCategory, "VLANConfig": LinkCategory,
+	"DummyLinkConfig": LinkCategory, "WireguardConfig": LinkCategory, "VRFConfig": LinkCategory, "VethConfig": LinkCategory,
+	"DHCPv4Config": DHCPCategory, "DHCPv6Config": DHCPCategory,
+	"Layer2VIPConfig": vipCategory, "HCloudVIPConfig": vipCategory,
 }
 
 // FileStem returns the name of a file without its directory and its last extension.
@@ -225,7 +227,8 @@ func (m *Machine) readSettings() {
 	case schema.Worker, "join":
 		m.Role = schema.Worker
 	}
-	m.clusterID = m.Document("DiscoveryIdentityConfig").Get("clusterID").Or(cluster.Get("id")).KnownText() // ignore an ID that SOPS has encrypted, because the ciphertext differs per file
+	// Ignore an ID that SOPS has encrypted, because the ciphertext differs per file.
+	m.clusterID = m.Document("DiscoveryIdentityConfig").Get("clusterID").Or(cluster.Get("id")).KnownText()
 	m.ClusterName = m.Document("KubeClusterConfig").Get("clusterName").Or(cluster.Get("clusterName")).KnownText()
 	m.Hostname = m.Document("HostnameConfig").Get("hostname").Or(machine.Get("network", "hostname"))
 	m.Endpoint = m.Document("KubeClusterConfig").Get("endpoint").Or(cluster.Get("controlPlane", "endpoint"))

@@ -54,7 +54,8 @@ func checkVIPLink(m *model.Machine, v *model.VIP, report reportFunc) {
 
 // reportWrongLink reports that the VIP belongs on another link, whose subnet contains the VIP.
 func reportWrongLink(v *model.VIP, correctLink *model.Link, report reportFunc) {
-	report(v.LinkReference, finding.Error, suggestMoveTo(v, correctLink), "VIP %s is configured on %s, but its subnet %s is on %s", v.Addr, v.Link, correctLink.SubnetContaining(v.Addr), correctLink)
+	report(v.LinkReference, finding.Error, suggestMoveTo(v, correctLink),
+		"VIP %s is configured on %s, but its subnet %s is on %s", v.Addr, v.Link, correctLink.SubnetContaining(v.Addr), correctLink)
 }
 
 // suggestMoveTo returns the fix that moves the VIP to another link.
@@ -180,7 +181,8 @@ func checkCrossClusterConflicts(inv *model.Inventory, report reportFunc) {
 					continue
 				}
 				if len(with) > 0 && o.MachinesByVIP[addr] != nil {
-					report(with[0].FindVIP(addr).At, finding.Warning, "", "VIP %s is also used by cluster %s and will conflict if the clusters share a network", addr, other)
+					report(with[0].FindVIP(addr).At, finding.Warning, "",
+						"VIP %s is also used by cluster %s and will conflict if the clusters share a network", addr, other)
 				}
 			}
 		}
@@ -202,7 +204,8 @@ func checkPrefixLength(_ *model.Cluster, m *model.Machine, report reportFunc) {
 			needsSubnet = needsSubnet || (r.Gateway.Is4() && l.BareAddress != nil && !isOnLink(l, r.Gateway))
 		}
 		if needsSubnet {
-			report(at, finding.Error, model.SuggestPrefixLength(at.Text()), "Talos treats %s as a single-address subnet that excludes the VIP and the gateway", at.Text())
+			report(at, finding.Error, model.SuggestPrefixLength(at.Text()),
+				"Talos treats %s as a single-address subnet that excludes the VIP and the gateway", at.Text())
 		}
 	}
 }
@@ -298,7 +301,8 @@ func checkMachineKubernetesSubnets(c *model.Cluster, m *model.Machine, reported 
 			if slices.Contains(primary, l) {
 				check(a.Addr(), a.At, "node address %s is inside the %s %s, so etcd and the kubelet will not use it")
 			} else if subnetName == "pod subnet" {
-				report(a.At, finding.Warning, "Choose a pod subnet that does not overlap the node's networks.", "node address %s is inside the pod subnet %s, so traffic can be misrouted", a.Addr(), subnet)
+				report(a.At, finding.Warning, "Choose a pod subnet that does not overlap the node's networks.",
+					"node address %s is inside the pod subnet %s, so traffic can be misrouted", a.Addr(), subnet)
 			}
 		}
 	}

@@ -180,10 +180,12 @@ func checkStaticAddresses(m *model.Machine, report reportFunc) {
 			switch {
 			case l.IsInternal():
 			case isReservedIn(a.Prefix, a.Addr()):
-				report(a.At, finding.Warning, suggestUnusedAddress(a.Masked().String()), "node address %s is the network or broadcast address of its subnet", a.Prefix)
+				report(a.At, finding.Warning, suggestUnusedAddress(a.Masked().String()),
+					"node address %s is the network or broadcast address of its subnet", a.Prefix)
 			case isExpectedElsewhere && a.Contains(m.ToolAddresses[0].Addr()):
 				expected := m.ToolAddresses[0]
-				report(a.At, finding.Warning, "Use the same address in both places.", "%s gets address %s, but commands for this node connect to %s (line %d)", m.Name, a.Addr(), expected.Addr(), expected.At.Line)
+				report(a.At, finding.Warning, "Use the same address in both places.",
+					"%s gets address %s, but commands for this node connect to %s (line %d)", m.Name, a.Addr(), expected.Addr(), expected.At.Line)
 			}
 		}
 	}
@@ -204,7 +206,8 @@ func checkBondMembers(m *model.Machine, l *model.Link, report reportFunc) {
 	for _, selector := range selectors {
 		at := selector.Get("hardwareAddr")
 		if mac := at.KnownText(); canMatchMAC(mac) && !strings.Contains(mac, "*") {
-			report(at, finding.Note, "Replace hardwareAddr with permanentAddr.", "a bond gives its members one MAC address, so hardwareAddr can stop matching a member")
+			report(at, finding.Note, "Replace hardwareAddr with permanentAddr.",
+				"a bond gives its members one MAC address, so hardwareAddr can stop matching a member")
 			return
 		}
 	}

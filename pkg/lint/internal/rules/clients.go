@@ -23,14 +23,16 @@ func checkTalosconfigs(inv *model.Inventory, report reportFunc) {
 			case isVIP && hasOther:
 				report(at, finding.Note, "", "the VIP is unnecessary as a talosconfig endpoint because other endpoints are listed")
 			case isVIP:
-				report(at, finding.Error, renderEndpointList(c), "the talosconfig uses the VIP as its endpoint, so talosctl cannot connect while the VIP is down")
+				report(at, finding.Error, renderEndpointList(c),
+					"the talosconfig uses the VIP as its endpoint, so talosctl cannot connect while the VIP is down")
 			case node != nil && node.Role == schema.Worker:
 				report(at, finding.Warning, renderEndpointList(c), "talosconfig endpoint %s is a worker and cannot proxy requests to other nodes", node.Name)
 			}
 		}
 		for _, at := range context.Get("nodes").Items() {
 			if c, isVIP, _ := inv.FindClusterByHost(at.Text()); isVIP {
-				report(at, finding.Warning, renderEndpointList(c), "the talosconfig lists the VIP under nodes, so talosctl targets a different node after each failover")
+				report(at, finding.Warning, renderEndpointList(c),
+					"the talosconfig lists the VIP under nodes, so talosctl targets a different node after each failover")
 			}
 		}
 	}
@@ -52,7 +54,8 @@ func checkKubeconfigs(inv *model.Inventory, report reportFunc) {
 		at := entry.Get("cluster", "server")
 		c, isVIP, node := inv.FindClusterByHost(at.Text())
 		if !isVIP && node != nil && len(c.VIPs) > 0 {
-			report(at, finding.Warning, replaceHostWithVIP(c, at.Text()), "the kubeconfig points to %s instead of the VIP, so kubectl fails when that node is down", node.Name)
+			report(at, finding.Warning, replaceHostWithVIP(c, at.Text()),
+				"the kubeconfig points to %s instead of the VIP, so kubectl fails when that node is down", node.Name)
 		}
 	}
 }

@@ -19,12 +19,14 @@ import (
 func partitionByVIP(c *model.Cluster, addr netip.Addr) (with, without []*model.Machine) {
 	for _, m := range c.ControlPlanes {
 		elsewhere := func(o *model.Machine) bool {
-			return o.FindVIP(addr) != nil && m.MayBeSameNode(o) && (o.IsPerNode || !m.Complete) && findDivergentVIP(m, addr, c.Index.Lookup(m.Traits.ClusterKeys...)) == nil
+			return o.FindVIP(addr) != nil && m.MayBeSameNode(o) && (o.IsPerNode || !m.Complete) &&
+				findDivergentVIP(m, addr, c.Index.Lookup(m.Traits.ClusterKeys...)) == nil
 		}
+		hasUnknownVIP := slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return !v.Addr.IsValid() })
 		switch {
 		case m.FindVIP(addr) != nil:
 			with = append(with, m)
-		case !m.HasUnreadParts && !slices.ContainsFunc(c.Peers[m], elsewhere) && !slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return !v.Addr.IsValid() }):
+		case !m.HasUnreadParts && !slices.ContainsFunc(c.Peers[m], elsewhere) && !hasUnknownVIP:
 			without = append(without, m)
 		}
 	}
@@ -61,7 +63,8 @@ func checkVIPsMatch(c *model.Cluster, report reportFunc) {
 				// In a tie, the VIP of the first control plane node is assumed to be correct.
 				isMinority := alike < len(with) || (alike == len(with) && m != c.ControlPlanes[0])
 				if isMinority {
-					report(own.At, finding.Error, addr.String(), "%s uses VIP %s, but %s %s %s", m.Name, own.Addr, text.List(others), text.SingularOrPlural(others, "uses", "use"), addr)
+					report(own.At, finding.Error, addr.String(),
+						"%s uses VIP %s, but %s %s %s", m.Name, own.Addr, text.List(others), text.SingularOrPlural(others, "uses", "use"), addr)
 				}
 				continue
 			}
@@ -197,9 +200,11 @@ func checkVIPOnWorker(c *model.Cluster, m *model.Machine, report reportFunc) {
 		switch {
 		case m.Role != schema.Worker || (v.IsDocument && isForAll):
 		case m.IsPatch: // the machine type is inferred from a name
-			report(v.At, finding.Warning, removeVIP, "the name of %s suggests a worker, which cannot own VIP %s (ignore this if the patch is for a control plane node)", m.Name, v.Text)
+			report(v.At, finding.Warning, removeVIP,
+				"the name of %s suggests a worker, which cannot own VIP %s (ignore this if the patch is for a control plane node)", m.Name, v.Text)
 		case isForAll:
-			report(v.At, finding.Error, "Move the VIP to a patch that applies only to control plane nodes.", "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.Name, v.Text)
+			report(v.At, finding.Error, "Move the VIP to a patch that applies only to control plane nodes.",
+				"%s is a worker, and Talos allows VIP %s only on control plane nodes", m.Name, v.Text)
 		case v.IsDocument:
 			report(v.At, finding.Warning, removeVIP, "worker %s cannot own VIP %s because workers do not run etcd", m.Name, v.Text)
 		default:
@@ -225,7 +230,8 @@ func checkControlPlaneCount(c *model.Cluster, report reportFunc) {
 		m := c.ControlPlanes[0]
 		report(m.At, finding.Note, "", "%s is the only control plane node in these files, so the VIP cannot fail over", m.Name)
 	case 2:
-		report(c.ControlPlanes[len(c.ControlPlanes)-1].At, finding.Warning, "", "with only two control plane nodes, etcd loses quorum and the VIP goes down if either node fails")
+		report(c.ControlPlanes[len(c.ControlPlanes)-1].At, finding.Warning, "",
+			"with only two control plane nodes, etcd loses quorum and the VIP goes down if either node fails")
 	}
 }
 

@@ -68,7 +68,8 @@ func checkEndpointsMatch(c *model.Cluster, report reportFunc) {
 	for _, m := range c.Machines {
 		text := m.Endpoint.KnownText()
 		host := m.EndpointHost()
-		differs := m.Role == schema.Worker && text != "" && text != commonEndpoint && commonEndpoint != "" && len(c.VIPs) == 0 // with a VIP, checkEndpointTarget gives a more specific finding
+		// With a VIP, checkEndpointTarget gives a more specific finding.
+		differs := m.Role == schema.Worker && text != "" && text != commonEndpoint && commonEndpoint != "" && len(c.VIPs) == 0
 		if differs && (host == model.ExtractHost(commonEndpoint) || c.LookupNodeName(host) == "") {
 			report(m.Endpoint, finding.Warning, commonEndpoint, "%s has a different cluster endpoint than the control plane nodes", m.Name)
 		}
@@ -95,11 +96,13 @@ func checkEndpointTarget(c *model.Cluster, report reportFunc) {
 			continue
 		}
 		if hasVIP(c, host) && port != apiPort {
-			report(m.Endpoint, finding.Error, model.HTTPSURL(host, apiPort), "the cluster endpoint uses port %s, but the API server listens on port %s", port, apiPort)
+			report(m.Endpoint, finding.Error, model.HTTPSURL(host, apiPort),
+				"the cluster endpoint uses port %s, but the API server listens on port %s", port, apiPort)
 		}
 		other, known := findVIPInFamily(c, host), hasVIP(c, host) || c.LookupNodeName(host) != "" || c.ServiceAddresses[addr]
 		if other != "" && !known && !hasUnreadParts {
-			report(m.Endpoint, finding.Warning, model.HTTPSURL(other, apiPort), "cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
+			report(m.Endpoint, finding.Warning, model.HTTPSURL(other, apiPort),
+				"cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
 		}
 	}
 }
@@ -176,7 +179,8 @@ func checkSingleNodeEndpoint(c *model.Cluster, report reportFunc) {
 	}
 	for _, m := range c.Machines {
 		if m.Endpoint.Text() == commonEndpoint {
-			report(m.Endpoint, finding.Note, replaceHostWithVIP(c, commonEndpoint), "the cluster endpoint points to %s instead of the VIP, so clients fail when that node is down", name)
+			report(m.Endpoint, finding.Note, replaceHostWithVIP(c, commonEndpoint),
+				"the cluster endpoint points to %s instead of the VIP, so clients fail when that node is down", name)
 		}
 	}
 }

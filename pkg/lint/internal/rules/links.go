@@ -10,7 +10,10 @@ import (
 )
 
 // linkReferenceKeys maps a document kind to the key that references a link defined elsewhere.
-var linkReferenceKeys = map[string]string{"LinkConfig": "name", "DHCPv4Config": "name", "DHCPv6Config": "name", "VLANConfig": "parent", "Layer2VIPConfig": "link", "HCloudVIPConfig": "link"}
+var linkReferenceKeys = map[string]string{
+	"LinkConfig": "name", "DHCPv4Config": "name", "DHCPv6Config": "name", "VLANConfig": "parent",
+	"Layer2VIPConfig": "link", "HCloudVIPConfig": "link",
+}
 
 // listDefinedLinks returns the names of the links that the machines define.
 func listDefinedLinks(machines []*model.Machine) (names []string) {

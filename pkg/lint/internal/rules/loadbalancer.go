@@ -41,7 +41,8 @@ func checkServiceConflicts(inv *model.Inventory, report reportFunc) {
 					report(a.At, finding.Warning, "", "VIP %s is also assigned to a Kubernetes Service", vip)
 				case c.ServiceAddresses[vip]: // the Service is the cause
 				case isReservedForServices(c, a) && !hasCloserPool(c, a.At, pools):
-					report(a.At, finding.Warning, "Exclude "+vip.String()+" from the pool.", "%s contains VIP %s, so the VIP could be assigned to a Service", a.Pool, vip)
+					report(a.At, finding.Warning, "Exclude "+vip.String()+" from the pool.",
+						"%s contains VIP %s, so the VIP could be assigned to a Service", a.Pool, vip)
 				}
 			}
 		}

@@ -82,7 +82,8 @@ func checkEtcdTimeouts(_ *model.Cluster, m *model.Machine, report reportFunc) {
 	}
 	configured, byDefault := formatCrashDowntime(election, heartbeat), formatCrashDowntime(vip.ElectionTimeout, vip.Heartbeat)
 	if configured != byDefault {
-		report(at, finding.Note, "", "these etcd timeouts change the failover time from %[2]s to %[1]s when the crashed VIP owner was also the etcd leader", configured, byDefault)
+		report(at, finding.Note, "",
+			"these etcd timeouts change the failover time from %[2]s to %[1]s when the crashed VIP owner was also the etcd leader", configured, byDefault)
 	}
 }
 
@@ -119,7 +120,8 @@ func checkEtcdFlags(_ *model.Cluster, m *model.Machine, report reportFunc) {
 	for key, value := range m.EtcdArgs.Pairs() {
 		for _, at := range value.AsList() {
 			if !at.HasPlaceholder() && !etcdflags.IsValidValue(key.Value, at.RawText()) {
-				report(at, finding.Error, "", "etcd will not start because the value of %s is invalid: %s", key.Value, etcdflags.DescribeExpectedValue(key.Value))
+				report(at, finding.Error, "",
+					"etcd will not start because the value of %s is invalid: %s", key.Value, etcdflags.DescribeExpectedValue(key.Value))
 			}
 		}
 		unsupported, ok := etcdflags.FindUnsupported(strings.TrimLeft(key.Value, "-"))
@@ -161,7 +163,8 @@ func checkIPv6Announcement(m *model.Machine, v *model.VIP, report reportFunc) {
 	if m.Release >= schema.KubeDocumentsRelease {
 		fix = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  " + ndiscNotifySysctl + ": \"1\""
 	}
-	report(v.At, finding.Note, fix, "Talos does not announce IPv6 VIP %s after a failover. Neighbors may send traffic to the previous owner for up to 50s", v.Addr)
+	report(v.At, finding.Note, fix,
+		"Talos does not announce IPv6 VIP %s after a failover. Neighbors may send traffic to the previous owner for up to 50s", v.Addr)
 }
 
 func checkMachineType(_ *model.Cluster, m *model.Machine, report reportFunc) {

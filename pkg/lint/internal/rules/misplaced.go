@@ -32,7 +32,8 @@ func redirectIfAddressMisplaced(m *model.Machine, l *model.Link, outside netip.A
 		return report
 	}
 	return func(_ *tree.Node, severity finding.Severity, _, _ string, _ ...any) {
-		report(own.At, severity, "Correct the address or its prefix length.", "node address %s is not in the same subnet as %s", own.Prefix, text.List(evidence))
+		report(own.At, severity, "Correct the address or its prefix length.",
+			"node address %s is not in the same subnet as %s", own.Prefix, text.List(evidence))
 	}
 }
 

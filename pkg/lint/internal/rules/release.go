@@ -50,7 +50,8 @@ func checkDocumentKinds(m *model.Machine, report reportFunc) {
 				report(kind, finding.Error, "", "%s requires Talos 1.%d or later, but the configuration is for Talos 1.%d", kind.Text(), since, release)
 			}
 		case (m.IsPatch || m.IsLayered) && kind.File == image.File:
-			report(kind, finding.Warning, "", "%s requires Talos 1.%d or later, but this patch installs Talos 1.%d%s", kind.Text(), since, release, finding.UnlessUpgraded)
+			report(kind, finding.Warning, "",
+				"%s requires Talos 1.%d or later, but this patch installs Talos 1.%d%s", kind.Text(), since, release, finding.UnlessUpgraded)
 		}
 	}
 }

@@ -18,7 +18,8 @@ func checkDefaultRouteTarget(m *model.Machine, l *model.Link, r model.Route, rep
 	subnet := l.SubnetContaining(r.Gateway)
 	switch {
 	case r.Network.Addr() == netip.IPv4Unspecified() && r.Network.Bits() >= narrowestSplit && r.Gateway.Is4():
-		report(r.At, finding.Error, "Change the destination of the route to 0.0.0.0/0.", "the route to %s is not a default route, so gateway %s is never used", r.Network, r.Gateway)
+		report(r.At, finding.Error, "Change the destination of the route to 0.0.0.0/0.",
+			"the route to %s is not a default route, so gateway %s is never used", r.Network, r.Gateway)
 	case !isDefaultRoute(r) || m.FindVIP(r.Gateway) != nil: // checkVIPConflicts reports the VIP
 	case isOwn:
 		report(r.At, finding.Error, "Use the address of the router.", "default gateway %s is the node's own address", r.Gateway)

@@ -62,11 +62,15 @@ var All = []Rule{
 	{"release", "the Talos version supports all documents and keys", forEachMachine(CheckTalosVersionSupport)},
 	{"vip-address", "the VIP is a valid host address", forEachVIP(checkVIPAddress)},
 	{"vip-subnet", "the VIP is in a subnet of its interface", forEachVIP(checkVIPSubnet)},
-	{"vip-link", "the VIP is configured on the interface that is connected to the VIP's subnet", combineChecks(forEachVIP(checkVIPLink), forEachCluster(checkSharedVIPLink))},
+	{"vip-link", "the VIP is configured on the interface that is connected to the VIP's subnet", combineChecks(
+		forEachVIP(checkVIPLink), forEachCluster(checkSharedVIPLink),
+	)},
 	{"link-missing", "every referenced interface is defined", forEachCluster(checkLinkReferences)},
 	{"vip-link-unaddressed", "the VIP's interface has a static address or uses DHCP", forEachVIP(checkVIPLinkHasAddress)},
 	{"machine-unaddressed", "every machine gets an address", forEachCluster(checkMachinesHaveAddresses)},
-	{"vip-taken", "the VIP does not conflict with another address", combineChecks(forEachCluster(checkVIPConflicts), checkServiceConflicts, checkCrossClusterConflicts)},
+	{"vip-taken", "the VIP does not conflict with another address", combineChecks(
+		forEachCluster(checkVIPConflicts), checkServiceConflicts, checkCrossClusterConflicts,
+	)},
 	{"vip-cluster-network", "the VIP and node addresses are outside the pod and service subnets", forEachCluster(checkKubernetesSubnets)},
 	{"address-prefix", "every address has a prefix length", forEachMachine(checkPrefixLength)},
 	{"gateway-unreachable", "every gateway is reachable from its interface", forEachMachine(checkGateways)},
@@ -76,7 +80,9 @@ var All = []Rule{
 	{"vlans-alike", "each VLAN has the same subnet on all nodes", forEachCluster(checkVLANSubnets)},
 	{"vip-on-worker", "the VIP is configured only on control plane nodes", forEachMachine(checkVIPOnWorker)},
 	{"machine-type", "the machine type is valid", forEachMachine(checkMachineType)},
-	{"machines-apart", "IP addresses, MAC addresses and hostnames are unique", combineChecks(forEachCluster(checkDuplicateHostnamesAndAddresses), forEachMachine(checkRepeatedAddress))},
+	{"machines-apart", "IP addresses, MAC addresses and hostnames are unique", combineChecks(
+		forEachCluster(checkDuplicateHostnamesAndAddresses), forEachMachine(checkRepeatedAddress),
+	)},
 	{"tokens-alike", "workers have the same join tokens as the control plane", forEachCluster(checkJoinTokens)},
 	{"control-planes", "the control plane tolerates the failure of one node", forEachCluster(checkControlPlaneCount)},
 

@@ -16,7 +16,8 @@ var knownKeyPaths = strings.Fields(`
 	machine.install.image machine.features.kubePrism machine.network machine.network.hostname machine.network.nameservers machine.network.interfaces
 	machine.network.interfaces[].interface machine.network.interfaces[].deviceSelector machine.network.interfaces[].dhcp
 	machine.network.interfaces[].addresses machine.network.interfaces[].routes machine.network.interfaces[].routes[].network
-	machine.network.interfaces[].routes[].gateway machine.network.interfaces[].vlans machine.network.interfaces[].vlans[].vlanId machine.network.interfaces[].vlans[].vip
+	machine.network.interfaces[].routes[].gateway machine.network.interfaces[].vlans machine.network.interfaces[].vlans[].vlanId
+	machine.network.interfaces[].vlans[].vip
 	machine.network.interfaces[].vip machine.network.interfaces[].vip.ip machine.network.interfaces[].mtu machine.network.interfaces[].bond
 	cluster.controlPlane.endpoint cluster.clusterName cluster.network.podSubnets cluster.network.serviceSubnets cluster.network.cni
 	cluster.apiServer.certSANs cluster.allowSchedulingOnControlPlanes cluster.etcd.advertisedSubnets cluster.etcd.extraArgs machine.kubelet.extraArgs

@@ -22,8 +22,10 @@ func WithoutDeletes(d *Node) *Node { return Merge("", nil, d, func(*Node) {}) }
 // pkg/machinery/config/types). For a list in mergeKeysByList, a patch item modifies the existing item that
 // has the same value for one of the keys. A list in replacedLists is replaced. Other lists are appended to.
 var (
-	mergeKeysByList = map[string][]string{"interfaces": {"interface", "deviceSelector"}, "vlans": {"vlanId"}, "admissionControl": {"name"}, "configFiles": {"mountPath"}}
-	replacedLists   = []string{"podSubnets", "serviceSubnets", "auditPolicy"}
+	mergeKeysByList = map[string][]string{
+		"interfaces": {"interface", "deviceSelector"}, "vlans": {"vlanId"}, "admissionControl": {"name"}, "configFiles": {"mountPath"},
+	}
+	replacedLists = []string{"podSubnets", "serviceSubnets", "auditPolicy"}
 )
 
 // Merge returns the result of applying the strategic merge patch b to a, which may be nil. key is the mapping key of both

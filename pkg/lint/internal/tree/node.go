@@ -266,7 +266,8 @@ func (n *Node) CheckDecodesAs(t reflect.Type) error {
 // placeholderPattern matches text that a tool or a user replaces before Talos reads the value: variables,
 // template expressions, names such as REPLACE_WITH_MAC, SOPS ciphertext, secret store references, and
 // asterisks that mask a secret.
-var placeholderPattern = text.LazyRegexp(`\$\{[^\s"']*\}|\$\([^\s"']*\)|\$\w+|(?:\{\{|\$\{|#\{)[^\n]*?\}+|<[^<>=\s][^<>\n]*>|ENC\[[^\n]*?\]|%\w+%|@\w+@|__\w+__|!!\w+!!|\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b|(?:op://|azkv://|ref\+|vault:)[^\s"']+|\*{3,}\w*\**`)
+var placeholderPattern = text.LazyRegexp(`\$\{[^\s"']*\}|\$\([^\s"']*\)|\$\w+|(?:\{\{|\$\{|#\{)[^\n]*?\}+|<[^<>=\s][^<>\n]*>|ENC\[[^\n]*?\]|` +
+	`%\w+%|@\w+@|__\w+__|!!\w+!!|\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b|(?:op://|azkv://|ref\+|vault:)[^\s"']+|\*{3,}\w*\**`)
 
 // placeholderMarkers lists strings of which every match of placeholderPattern contains one. Searching for them is much
 // faster than running the pattern.

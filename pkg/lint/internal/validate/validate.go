@@ -319,4 +319,5 @@ func isGenerated(m *model.Machine, n *tree.Node) bool {
 }
 
 // missingPattern matches the Talos errors that an additional setting resolves.
-var missingPattern = text.LazyRegexp(`required|(must|should) be (set|specified|defined|provided)|at least one|no .* provided|(can't|cannot|not) be empty|doesn't have`)
+var missingPattern = text.LazyRegexp(
+	`required|(must|should) be (set|specified|defined|provided)|at least one|no .* provided|(can't|cannot|not) be empty|doesn't have`)
