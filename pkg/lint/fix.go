@@ -46,6 +46,8 @@ func (f Finding) Fix() Fix {
 		return Fix{Advice: "move the key to this location:", YAML: f.Instead}
 	case strings.Contains(f.Instead, "\n") || strings.HasPrefix(f.Instead, "- "):
 		return Fix{Advice: "use the following:", YAML: f.Instead}
+	case strings.Contains(f.What, ", not a string"): // quoting the correction would repeat the mistake
+		return Fix{Advice: "write " + f.Instead + " without quotation marks."}
 	default:
 		return Fix{Advice: `use "` + f.Instead + `".`}
 	}

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v4"
 
@@ -135,8 +136,19 @@ func (f *filter) reject(at *tree.Node, path, fix, message string, values ...any)
 }
 
 // rejectType records that a value has the wrong type. The message omits the value, which may be a secret.
-func (f *filter) rejectType(at *tree.Node, path, fix string, err error) {
-	f.reject(at, path, fix, "%s", strings.TrimPrefix(path+": "+notyaml.DescribeTypeMismatch(err), ": "))
+func (f *filter) rejectType(at *tree.Node, t reflect.Type, path, fix string, err error) {
+	message := notyaml.DescribeTypeMismatch(err)
+	if schema.DerefType(t) == reflect.TypeFor[time.Duration]() {
+		message = "must be a duration with a unit, such as 30s"
+	} else if isNumberOrBool(t) { // DescribeTypeMismatch takes every named type for a mapping
+		message = strings.Replace(message, "must be a mapping", "must be a number", 1)
+	}
+	f.reject(at, path, fix, "%s", strings.TrimPrefix(path+": "+message, ": "))
+}
+
+func isNumberOrBool(t reflect.Type) bool {
+	kind := schema.DerefType(t).Kind()
+	return reflect.Bool <= kind && kind <= reflect.Float64
 }
 
 // filterValue returns the part of n that Talos accepts as a value of type t, or nil.
@@ -151,7 +163,7 @@ func (f *filter) filterValue(n *tree.Node, t reflect.Type, path string) *tree.No
 		return n
 	}
 	if err := n.EmptyCopy().CheckDecodesAs(t); err != nil {
-		f.rejectType(n, path, "", err)
+		f.rejectType(n, t, path, "", err)
 		return nil
 	}
 	kept := n.EmptyCopy()
@@ -174,7 +186,7 @@ func (f *filter) filterValue(n *tree.Node, t reflect.Type, path string) *tree.No
 		f.log.MarkTrimmed(kept)
 	}
 	if err := tree.WithoutDeletes(kept).CheckDecodesAs(t); err != nil { // the fields are valid individually but not in combination
-		f.rejectType(n, path, "", err)
+		f.rejectType(n, t, path, "", err)
 		return nil
 	}
 	return kept
@@ -223,13 +235,13 @@ func (f *filter) filterScalar(n *tree.Node, t reflect.Type, path string) *tree.N
 // returns that value so that the rules can still check it. Otherwise it returns nil.
 func (f *filter) rejectAndCorrectScalar(n *tree.Node, t reflect.Type, path string, err error) *tree.Node {
 	_, noAddress := netip.ParseAddr(n.Text())
-	unquoted, kind := *n, schema.DerefType(t).Kind()
+	unquoted := *n
 	unquoted.Tag, unquoted.Style = "", 0
 	key, value, isPair := strings.Cut(n.Text(), ":")
-	isPair = isPair && kind == reflect.Struct && schema.LookupKeyType(t, key) != nil
+	isPair = isPair && schema.DerefType(t).Kind() == reflect.Struct && schema.LookupKeyType(t, key) != nil
 	switch {
-	case reflect.Bool <= kind && kind <= reflect.Float64 && unquoted.CheckDecodesAs(t) == nil:
-		f.rejectType(n, path, n.Value, err)
+	case isNumberOrBool(t) && unquoted.CheckDecodesAs(t) == nil:
+		f.rejectType(n, t, path, n.Value, err)
 		return &unquoted
 	case isPair && !schema.SecretKeyPattern().MatchString(key):
 		f.reject(n, path, key+": "+value, "missing space after the colon")
@@ -244,7 +256,7 @@ func (f *filter) rejectAndCorrectScalar(n *tree.Node, t reflect.Type, path strin
 		f.reject(n, path, right, "the endpoint must be a URL of the form https://HOST:PORT")
 		return tree.Scalar(n, right)
 	default:
-		f.rejectType(n, path, "", err)
+		f.rejectType(n, t, path, "", err)
 	}
 	return nil
 }

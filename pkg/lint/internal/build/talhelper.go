@@ -3,6 +3,7 @@ package build
 import (
 	"cmp"
 	"path"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -33,7 +34,8 @@ func (b *Builder) readTalconfig(s *input.Source) {
 	for _, n := range d.Get("nodes").Items() {
 		checkTalhelperKeys(b.Log, n, slices.Concat(talhelperNodeKeys, talhelperGroupKeys)...)
 		kind, section := "worker", "worker"
-		if n.Get("controlPlane").EqualsBool(true) {
+		isControlPlane := (&filter{log: b.Log}).filterValue(n.Get("controlPlane").Or(tree.Null), reflect.TypeFor[bool](), "controlPlane")
+		if isControlPlane.EqualsBool(true) {
 			kind, section = "controlplane", "controlPlane"
 		}
 		interfaces, hostname := n.Get("networkInterfaces").Or(d.Get(section, "networkInterfaces")), n.Get("hostname")

@@ -1,0 +1,41 @@
+package lint
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+)
+
+// expectCorrection fails the test unless the directory has exactly one finding, whose message contains the given
+// text. fix is the YAML of the expected fix, or else its advice.
+func expectCorrection(t *testing.T, all files, want, message, fix string) {
+	t.Helper()
+	result := expectDirectory(t, all, want)
+	if len(result.Findings) == 0 {
+		return
+	}
+	got := result.Findings[0]
+	gotFix := cmp.Or(got.Fix().YAML, got.Fix().Advice)
+	if gotFix != fix || !strings.Contains(got.What, message) {
+		t.Errorf("got %q with the fix %q, want %q with the fix %q", got.What, gotFix, message, fix)
+	}
+}
+
+func TestCorrectsQuotedNumbersAndBooleans(t *testing.T) {
+	for _, tt := range []struct{ setting, message, fix string }{
+		{`features: {kubePrism: {port: "7446"}}`, "must be a number", "write 7446 without quotation marks."},
+		{`features: {kubePrism: {enabled: 'True'}}`, "must be true or false", "write True without quotation marks."},
+		{`files: [{path: /var/a, op: create, content: a, permissions: "0o600"}]`, "must be a number", "write 0o600 without quotation marks."},
+		{`time: {bootTimeout: "90"}`, "must be a duration", ""},
+		{`time: {bootTimeout: 90}`, "must be a duration", ""},
+	} {
+		t.Run(tt.setting, func(t *testing.T) {
+			expectCorrection(t, files{"a.yaml": "machine: {" + tt.setting + "}"}, "a.yaml:1: error: invalid", tt.message, tt.fix)
+		})
+	}
+	t.Run("talhelper role", func(t *testing.T) {
+		config := replaceText(talconfigFor("v1.11.6", "v1.34.3", ""), "controlPlane: true", `controlPlane: "true"`)
+		expectCorrection(t, files{"talconfig.yaml": config}, "talconfig.yaml:6: error: invalid",
+			"must be true or false", "write true without quotation marks.")
+	})
+}
