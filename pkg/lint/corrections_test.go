@@ -39,3 +39,28 @@ func TestCorrectsQuotedNumbersAndBooleans(t *testing.T) {
 			"must be true or false", "write true without quotation marks.")
 	})
 }
+
+func TestCorrectsValueThatNeedsQuotationMarks(t *testing.T) {
+	const (
+		selector = "machine:\n  install:\n    diskSelector:\n      "
+		quote    = "enclose the value in quotation marks."
+	)
+	for _, tt := range []struct{ line, id, message, fix string }{
+		{"size: >= 240GB", Syntax, "starts with >", `size: ">= 240GB"`},
+		{"size: >1.5TiB # not the USB drive", Syntax, "starts with >", `size: ">1.5TiB"`},
+		{"size: > 240GB\r", Syntax, "starts with >", `size: "> 240GB"`},
+		{"{type: ssd, size: >=2TB}", Syntax, "starts with >", `size: ">=2TB"`},
+		{"serial: >maybe-a-secret", Syntax, "starts with >", quote},
+		{"model: | Example", Syntax, "starts with |", quote},
+		{"model: *NVMe*", Syntax, "starts with *", quote},
+		{"model: @example", Syntax, "starts with @", quote},
+		{"model: *undefined", Syntax, "unknown anchor", ""},
+		{"model: !example", Invalid, "starts with !", quote},
+	} {
+		t.Run(tt.line, func(t *testing.T) {
+			expectCorrection(t, files{"a.yaml": selector + tt.line + "\n"}, "a.yaml:4: error: "+tt.id, tt.message, tt.fix)
+		})
+	}
+	const subnets = "machine:\n  kubelet:\n    nodeIP:\n      validSubnets:\n        - !10.5.0.50/32\n"
+	expectCorrection(t, files{"a.yaml": subnets}, "a.yaml:5: error: invalid", "starts with !", quote)
+}

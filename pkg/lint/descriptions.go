@@ -6,8 +6,9 @@ func Describe(id string) string { return descriptions[id] }
 
 // descriptions holds the documentation of each rule, from which docs/lint.md is generated.
 var descriptions = map[string]string{
-	Syntax: "The file must be valid YAML. lint identifies tabs, non-standard spaces, Markdown and template " +
-		"syntax. For other errors, it reports where parsing stopped, which can be one line after the mistake.",
+	Syntax: "The file must be valid YAML. lint identifies tabs, non-standard spaces, Markdown, template syntax, " +
+		"and values that need quotation marks, such as `>= 100GB`. For other errors, it reports where parsing " +
+		"stopped, which can be one line after the mistake.",
 
 	Invalid: "The configuration and its patches must pass Talos's own validation, which rejects unknown keys. lint " +
 		"applies the patches, runs the validation of Talos 1.13, and reports each error that the unpatched " +

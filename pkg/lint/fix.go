@@ -44,7 +44,7 @@ func (f Finding) Fix() Fix {
 		return Fix{Advice: "lint the rendered configuration instead:", Command: f.Instead}
 	case strings.HasSuffix(f.Instead, ":"): // the path to a misplaced key
 		return Fix{Advice: "move the key to this location:", YAML: f.Instead}
-	case strings.Contains(f.Instead, "\n") || strings.HasPrefix(f.Instead, "- "):
+	case strings.ContainsAny(f.Instead, "\n\"") || strings.HasPrefix(f.Instead, "- "):
 		return Fix{Advice: "use the following:", YAML: f.Instead}
 	case strings.Contains(f.What, ", not a string"): // quoting the correction would repeat the mistake
 		return Fix{Advice: "write " + f.Instead + " without quotation marks."}

@@ -201,9 +201,16 @@ const (
 // standIns are tried in order as replacements for a variable if Talos rejects placeholderAddress.
 var standIns = []string{"true", "1", "AAAA", placeholderAddress, placeholderAddress + "/24", PlaceholderEndpoint, "1s", "02:00:00:00:00:01"}
 
+// localTagPattern matches the tag that YAML makes of an unquoted negation, such as !10.0.0.0/8.
+var localTagPattern = text.LazyRegexp(`^![^!]`)
+
 // filterScalar returns a scalar that Talos accepts as type t, or nil. It substitutes a stand-in for an
 // unknown value and tries to repair an invalid value.
 func (f *filter) filterScalar(n *tree.Node, t reflect.Type, path string) *tree.Node {
+	if n.Value == "" && localTagPattern().MatchString(n.Tag) {
+		f.reject(n, path, finding.QuoteValue, finding.UnquotedValue, "!")
+		return nil
+	}
 	if !n.HasPlaceholder() {
 		err := n.CheckDecodesAs(t)
 		if err == nil {

@@ -48,3 +48,9 @@ const (
 	Syntax  = "syntax"
 	Invalid = "invalid"
 )
+
+// The message format and the fix for a value that starts with a YAML indicator, such as > or !.
+const (
+	UnquotedValue = "a value that starts with %s must be quoted"
+	QuoteValue    = "Enclose the value in quotation marks."
+)

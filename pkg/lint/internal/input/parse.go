@@ -12,6 +12,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/notyaml"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
@@ -68,7 +69,7 @@ func Parse(name string, data []byte) (documents []*tree.Node, err *SyntaxError) 
 			if template := detectTemplate(name, data); template != nil {
 				return documents, template
 			}
-			return documents, &SyntaxError{Problem: notyaml.Explain(err, data)}
+			return documents, p.explain(notyaml.Explain(err, data))
 		}
 		p.anchors = make(map[*yaml.Node]*tree.Node)
 		for _, y := range document.Content {
@@ -95,6 +96,27 @@ type parser struct {
 	anchors map[*yaml.Node]*tree.Node // anchored nodes converted so far
 	// values and textSize measure the file so far, with aliases expanded.
 	values, textSize int
+}
+
+var (
+	// unquotedValuePattern matches a line with a value that starts with a YAML indicator, but is neither the header of a
+	// block scalar nor an alias. The matching group is the indicator.
+	unquotedValuePattern = text.LazyRegexp(`^[^"'#]*[:-] +(?:([>|])(?:[-+\d]* *[^-+#\s\d]| +\d)|([@%])|(\*)[\w-]*[*.:])`)
+	// sizeComparisonPattern matches a setting such as size: >= 100GB, which is known not to be a secret.
+	sizeComparisonPattern = text.LazyRegexp(`size: +(>=? *[\d.]+ ?[a-zA-Z]*)`)
+)
+
+// explain names the cause of a problem on a line whose value needs quotation marks.
+func (p *parser) explain(problem notyaml.Problem) *SyntaxError {
+	line := p.lines[problem.Line-1]
+	if groups := unquotedValuePattern().FindSubmatch(line); groups != nil && problem.Instead == "" {
+		problem.Reason = fmt.Sprintf(finding.UnquotedValue, bytes.Join(groups[1:], nil))
+		problem.Instead = finding.QuoteValue
+		if size := sizeComparisonPattern().FindSubmatch(line); size != nil {
+			problem.Instead = fmt.Sprintf("size: %q", size[1])
+		}
+	}
+	return &SyntaxError{Problem: problem}
 }
 
 // countValue adds a value to the size of the file, and fails if the file exceeds a limit.
