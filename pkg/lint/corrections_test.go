@@ -64,3 +64,18 @@ func TestCorrectsValueThatNeedsQuotationMarks(t *testing.T) {
 	const subnets = "machine:\n  kubelet:\n    nodeIP:\n      validSubnets:\n        - !10.5.0.50/32\n"
 	expectCorrection(t, files{"a.yaml": subnets}, "a.yaml:5: error: invalid", "starts with !", quote)
 }
+
+func TestCorrectsMalformedJSONPointer(t *testing.T) {
+	const fix = `use "/machine/certSANs/0".`
+	for name, patch := range map[string]string{
+		"relative.yaml": "- {op: add, path: machine/certSANs/0, value: a}",
+		"dotted.yaml":   "- {op: add, path: '.machine.certSANs[0]', value: a}",
+		"from.yaml":     "[{op: add, path: /machine/certSANs, value: [a]}, {op: copy, from: machine/certSANs/0, path: /machine/certSANs/-}]",
+		"relative.json": `[{"op": "add", "path": "machine/certSANs/0", "value": "a"}]`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			expectCorrection(t, files{name: patch}, name+":1: error: invalid", "must start with a slash", fix)
+		})
+	}
+	expectDirectory(t, files{"kustomize.yaml": "- {op: add, path: spec/replicas, value: 1}"})
+}

@@ -258,7 +258,7 @@ func TestFindingsPointToPatchOrBase(t *testing.T) {
 		{
 			name:  "a path without a slash",
 			patch: `[{"op":"add","path":"machine/certSANs","value":[]}]`,
-			want:  []string{gateway, "patch-0.yaml:1:2: error: invalid"},
+			want:  []string{gateway, "patch-0.yaml:1:21: error: invalid"},
 		},
 		{
 			name:  "a document with the apiVersion of Kubernetes",

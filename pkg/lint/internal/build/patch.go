@@ -211,21 +211,20 @@ func applyJSONPatch(log *finding.Log, documents []*tree.Node, p *Patch, isComple
 // applyOperation applies one operation of a JSON patch to a configuration.
 func applyOperation(log *finding.Log, root, op *tree.Node, isComplete bool) *tree.Node {
 	name, path, value := resolveOperationName(log, op), op.Get("path"), op.Get("value")
-	keys, from := tree.SplitPointer(path.Text()), tree.SplitPointer(op.Get("from").Text())
-	isPointer := strings.HasPrefix(path.Text(), "/") || path.HasPlaceholder()
-	isAllowed := isPointer && root.CanApply(name, keys)
+	keys, from := readPointer(log, path), readPointer(log, op.Get("from"))
+	isAllowed := root.CanApply(name, keys)
 	switch name {
 	case "move", "copy":
 		value = root.ResolvePointer(from)
 		size := finding.EstimateSize(root, value) // each copy can double the configuration
 		finding.EnforceMachineSizeLimit(op, size)
 		log.ReserveMemory(op, size)
-		isAllowed = isPointer && value != nil && root.CanApply("add", keys)
+		isAllowed = value != nil && root.CanApply("add", keys)
 	case "test":
 		isAllowed = isAllowed && root.ResolvePointer(keys).Equal(value)
 	}
 	switch {
-	case !isPointer || (isComplete && !isAllowed):
+	case path.Text() == "" || (isComplete && !isAllowed):
 		log.RecordRejection(op, "", "cannot apply the JSON patch because path %s does not exist", path.Text())
 		return root
 	case name == "remove":
@@ -236,6 +235,20 @@ func applyOperation(log *finding.Log, root, op *tree.Node, isComplete bool) *tre
 		root = root.WithValueAt(from, path, nil, true)
 	}
 	return root.WithValueAt(keys, path, value, name == "replace")
+}
+
+// readPointer returns the keys of a JSON pointer. It reports a path in another notation, and returns the keys of the
+// likely correction.
+func readPointer(log *finding.Log, at *tree.Node) []string {
+	pointer := at.Text()
+	if at.KnownText() != "" && pointer[0] != '/' {
+		if !strings.Contains(pointer, "/") {
+			pointer = strings.NewReplacer(".", "/", "[", "/", "]", "").Replace(pointer)
+		}
+		pointer = "/" + strings.TrimLeft(pointer, "./")
+		log.RecordRejection(at, pointer, "a JSON patch path must start with a slash")
+	}
+	return tree.SplitPointer(pointer)
 }
 
 // resolveOperationName returns the name of a JSON patch operation. It reports a misspelled name and returns

@@ -13,6 +13,9 @@ import (
 // manifestPattern matches the apiVersion line of a Kubernetes manifest.
 var manifestPattern = text.LazyRegexp(`(?m)^apiVersion: *["']?(?:v1\b|[\w.-]+/)`)
 
+// jsonPatchPathPattern matches the path of a JSON patch for a machine configuration in JSON text.
+var jsonPatchPathPattern = text.LazyRegexp(`"path"\s*:\s*"[/.]?(machine|cluster[/.])`)
+
 // talosKeywords lists words of which every supported format contains at least one.
 var talosKeywords = []string{"machine", "Machine", "cluster", "kind", "contexts", "nodes", "talos", "v1alpha1"}
 
@@ -21,7 +24,7 @@ var talosKeywords = []string{"machine", "Machine", "cluster", "kind", "contexts"
 func isUnrelatedFile(file File) bool {
 	has := func(word string) bool { return bytes.Contains(file.Data, []byte(word)) }
 	if path.Ext(file.Name) == ".json" {
-		isJSONPatch := (has(`/machine`) || has(`/cluster/`)) && has(`"op"`) && (has(`"/machine`) || has(`"/cluster/`))
+		isJSONPatch := has(`"op"`) && jsonPatchPathPattern().Match(file.Data)
 		return !isJSONPatch && !hasTopLevelString(file.Data, `"machine"`)
 	}
 	if slices.ContainsFunc(services.Keywords, has) {
