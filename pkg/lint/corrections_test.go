@@ -79,3 +79,25 @@ func TestCorrectsMalformedJSONPointer(t *testing.T) {
 	}
 	expectDirectory(t, files{"kustomize.yaml": "- {op: add, path: spec/replicas, value: 1}"})
 }
+
+func TestSuggestsDocumentKindThatFitsTheKeys(t *testing.T) {
+	const vip = "name: 10.5.0.50\nlink: eth0"
+	for _, tt := range []struct{ kind, keys, want string }{
+		{"VIPConfig", vip, "Layer2VIPConfig"},
+		{"L2VIPConfig", vip, "Layer2VIPConfig"},
+		{"VirtualIPConfig", vip, "Layer2VIPConfig"},
+		{"Layer2VIP", vip, "Layer2VIPConfig"},
+		{"VIPConfig", "name: 10.5.0.50\ninterface: eth0", "Layer2VIPConfig"},
+		{"VIPConfig", vip + "\napiToken: abc", "HCloudVIPConfig"},
+		{"DHCPConfig", "name: eth0", "DHCPv4Config"},
+		{"VRConfig", "name: blue\nlinks: [eth1]\ntable: 10", "VRFConfig"},
+		{"SysfConfig", "params: {}", "SysfsConfig"},
+	} {
+		t.Run(tt.kind, func(t *testing.T) {
+			all := files{"a.yaml": "apiVersion: v1alpha1\nkind: " + tt.kind + "\n" + tt.keys}
+			expectCorrection(t, all, "a.yaml:2: error: invalid", tt.kind, `use "kind: `+tt.want+`".`)
+		})
+	}
+	const newer = "machine: {type: worker}\n---\napiVersion: v1alpha1\nkind: BGPVIPConfig\npeers: [router]\n" + vip
+	expectDirectory(t, files{"a.yaml": newer}, "a.yaml:4: note: invalid")
+}

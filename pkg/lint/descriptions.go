@@ -40,8 +40,9 @@ var descriptions = map[string]string{
 		"* An entry of `machine.files` or of talhelper's `machineFiles` has `op: create` and a path outside " +
 		"`/var`. Talos exempts only the files in `/etc/kubernetes/manifests`, and " +
 		"`/etc/cri/conf.d/20-customization.part`.\n\n" +
-		"Unknown document kinds are notes. So is a missing patch that `.gitignore` lists, or that an adjacent " +
-		"script or task file mentions. lint warns about a variable that the `talenv` files define only with " +
+		"An unknown document kind is an error if its name and keys resemble a known kind, and otherwise a note. " +
+		"A missing patch is a note if `.gitignore` lists it, or if an adjacent " +
+		"script or task file mentions it. lint warns about a variable that the `talenv` files define only with " +
 		"other capitalization. A missing patch directory is one error, or a warning if the patches are next " +
 		"to another copy of the same file. talhelper silently ignores unknown keys, so lint reports them, as " +
 		"errors if they affect the VIP.",

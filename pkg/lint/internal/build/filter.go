@@ -14,6 +14,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
+	"github.com/vipctl/vipctl/pkg/lint/internal/input"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
@@ -46,7 +47,7 @@ func filterDocuments(log *finding.Log, documents []*tree.Node, lenient bool) (li
 			checkKeyPaths(log, d, "", strings.Fields(schema.Latest.Keys[kind.Text()]))
 			list = append(list, d)
 		case documentType == nil:
-			reportUnknownKind(log, kind)
+			reportUnknownKind(log, kind, input.SuggestKind(d))
 			list = append(list, d)
 			lost = true
 		default:
@@ -90,9 +91,9 @@ func withoutValue(key string) string {
 	return name
 }
 
-func reportUnknownKind(log *finding.Log, kind *tree.Node) {
-	if known := typo.Closest(kind.Text(), schema.KnownKinds); known != "" {
-		log.RecordRejection(kind, "kind: "+known, "unknown Talos document kind %s", kind.Text())
+func reportUnknownKind(log *finding.Log, kind *tree.Node, suggestion string) {
+	if suggestion != "" {
+		log.RecordRejection(kind, "kind: "+suggestion, "unknown Talos document kind %s", kind.Text())
 		return
 	}
 	log.Report(finding.Invalid, kind, finding.Note, "", "document kind %s is either misspelled or newer than this version of vipctl", kind.Text())

@@ -92,9 +92,11 @@ func isTalosDocument(d *tree.Node, discovered bool) bool { //nolint:gocyclo // o
 		return slices.ContainsFunc(d.Items(), func(op *tree.Node) bool { return talosPointerPattern().MatchString(op.Get("path").Text()) })
 	}
 	if kind := d.Get("kind"); kind.Exists() {
-		isKind := slices.Contains(schema.KnownKinds, kind.Text()) || kind.HasPlaceholder() || typo.Closest(kind.Text(), schema.KnownKinds) != ""
 		version := d.Get("apiVersion").Text()
-		return (isKind && slices.Contains([]string{"", "v1alpha1"}, version)) || (!discovered && version == "v1alpha1")
+		if version != "" && version != "v1alpha1" {
+			return false
+		}
+		return kind.HasPlaceholder() || SuggestKind(d) != "" || (!discovered && version != "")
 	}
 	notIndented := d.Get("machine") != nil && schema.IsMachineType(d.Get("type").Text())
 	if notIndented || schema.IsMachineType(d.Get("machine", "type").Text()) || d.Get("machine", "network", "interfaces").Exists() {
