@@ -101,3 +101,22 @@ func TestSuggestsDocumentKindThatFitsTheKeys(t *testing.T) {
 	const newer = "machine: {type: worker}\n---\napiVersion: v1alpha1\nkind: BGPVIPConfig\npeers: [router]\n" + vip
 	expectDirectory(t, files{"a.yaml": newer}, "a.yaml:4: note: invalid")
 }
+
+func TestReportsDocumentThatReleaseDoesNotSupport(t *testing.T) {
+	const (
+		config = "machine: {type: controlplane, install: {image: 'ghcr.io/siderolabs/installer:v1.11.2'}}\n"
+		vip    = "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.5.0.50, link: eth1}"
+		legacy = "machine:\n  network:\n    interfaces:\n      - interface: eth1\n" +
+			"        dhcp: true # omit if the interface has static addresses\n        vip:\n          ip: 10.5.0.50"
+		omni = "kind: Cluster\ntalos: {version: v1.11.2}\n---\nkind: ControlPlane\nmachineClass: {name: small, size: 3}\npatches:\n  - inline: "
+	)
+	expectCorrection(t, files{"a.yaml": config + "---\n" + vip}, "a.yaml:3: warning: release", "requires Talos 1.12", legacy)
+	expectCorrection(t, files{"a.yaml": omni + vip}, "a.yaml:7: error: release", "requires Talos 1.12", legacy)
+	expectCorrection(t, files{"a.yaml": omni + "{apiVersion: v1alpha1, kind: DHCPv4Config, name: eth1}"}, "a.yaml:7: error: release",
+		"requires Talos 1.12", "upgrade Talos first, or remove the document.")
+	expectFindings(t, "patch", files{"a.yaml": config}, []string{vip}, "patch-0.yaml:1:30: warning: release")
+
+	// A running node has accepted its configuration.
+	const fetched = "metadata: {type: MachineConfigs.config.talos.dev}\nspec: |\n  " + config + "  ---\n  " + vip
+	expectDirectory(t, files{"a.yaml": fetched})
+}

@@ -54,7 +54,8 @@ var descriptions = map[string]string{
 		"error in `talconfig.yaml`, `topf.yaml` and Omni templates. In a machine configuration, lint compares " +
 		"the Kubernetes image tags with the installer image. That mismatch is a warning unless you pass " +
 		"`--talos`, because `talosctl upgrade` does not update the installer image in the configuration. A " +
-		"document that is newer than the installer image in the same patch is a warning for the same reason.\n\n" +
+		"document that is newer than the installer image is a warning for the same reason, except in the output of " +
+		"`talosctl get machineconfig`.\n\n" +
 		"lint takes the release from `--talos`, the tool's file or the installer image, in that order. A " +
 		"validation rule that only a later release has is a note. If the files name no release, a rule that " +
 		"only some releases have is a warning. " +

@@ -22,3 +22,6 @@ type Tool struct {
 	// Converted holds the settings that the tool turns into documents which lint does not reproduce, or is nil.
 	Converted *tree.Node
 }
+
+// IsFromRunningNode reports whether the configuration is the output of talosctl get machineconfig.
+func (t Tool) IsFromRunningNode() bool { return t.GeneratesConfig && t.GeneratorFile == "" }

@@ -1,7 +1,7 @@
 package rules
 
 import (
-	"cmp"
+	"net/netip"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -31,27 +31,28 @@ func CheckTalosVersionSupport(_ *model.Cluster, m *model.Machine, report reportF
 	}
 }
 
-// checkDocumentKinds reports documents that are newer than the stated release, or else than the installer image in the
-// same patch. The image of a whole configuration is ignored, because it often dates from the first installation.
+// checkDocumentKinds reports documents that are newer than the stated release, or else than the installer image. The
+// image justifies only a warning, because it often dates from the first installation.
 func checkDocumentKinds(m *model.Machine, report reportFunc) {
-	image := m.InstallerImage()
-	_, installed, _ := strings.Cut(image.KnownText(), ":v")
-	version := cmp.Or(m.Version, installed)
+	version, severity, source, unless := m.Version, finding.Error, "configuration", ""
+	if version == "" && !m.IsFromRunningNode() {
+		_, version, _ = strings.Cut(m.InstallerImage().KnownText(), ":v")
+		severity, source, unless = finding.Warning, "installer image", finding.UnlessUpgraded
+	}
 	release := schema.ParseMinorVersion(version)
-	if release == 0 || strings.Contains(version, "-") {
+	if release == 0 || strings.Contains(version, "-") || m.VersionIsLayoutOnly {
 		return
 	}
 	for _, d := range m.Documents {
 		kind := d.Get("kind")
-		switch since := schema.Latest.Kinds[kind.Text()]; {
-		case since <= max(release, schema.OldestAssumedRelease):
-		case m.Version != "":
-			if m.IsPerNode || m.GeneratorFile == "" {
-				report(kind, finding.Error, "", "%s requires Talos 1.%d or later, but the configuration is for Talos 1.%d", kind.Text(), since, release)
-			}
-		case (m.IsPatch || m.IsLayered) && kind.File == image.File:
-			report(kind, finding.Warning, "",
-				"%s requires Talos 1.%d or later, but this patch installs Talos 1.%d%s", kind.Text(), since, release, finding.UnlessUpgraded)
+		since := schema.Latest.Kinds[kind.Text()]
+		if since <= max(release, schema.OldestAssumedRelease) {
+			continue
 		}
+		fix := "Upgrade Talos first, or remove the document."
+		if addr, err := netip.ParseAddr(d.Get("name").Text()); err == nil && kind.Text() == "Layer2VIPConfig" {
+			fix = "Replace the document with an interface entry:\n" + strings.TrimSpace(RenderLegacyVIP(addr, d.Get("link").Text()))
+		}
+		report(kind, severity, fix, "%s requires Talos 1.%d or later, but the %s is for Talos 1.%d%s", kind.Text(), since, source, release, unless)
 	}
 }
