@@ -120,3 +120,15 @@ func TestReportsDocumentThatReleaseDoesNotSupport(t *testing.T) {
 	const fetched = "metadata: {type: MachineConfigs.config.talos.dev}\nspec: |\n  " + config + "  ---\n  " + vip
 	expectDirectory(t, files{"a.yaml": fetched})
 }
+
+func TestVariableFileIsNotConfiguration(t *testing.T) {
+	for name, variables := range map[string]string{
+		"talenv.yaml":      "clusterName: home\nsite: attic\nnodes: [{hostname: a, ipAddress: 10.5.0.2, rack: 1}]",
+		"talenv.sops.yml":  "clusterEndpoint: https://10.5.0.50:6443\nnodes: [{host: a, role: master}]",
+		"prod.talenv.yaml": "cluster: {clusterName: home, network: lan}",
+	} {
+		if result := expectDirectory(t, files{name: variables}); len(result.Judged) > 0 {
+			t.Errorf("checked %q, want no file", result.Judged)
+		}
+	}
+}

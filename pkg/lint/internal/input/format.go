@@ -39,6 +39,8 @@ func detectFormat(s *Source) Format {
 	switch {
 	case s.Err != nil || s.SkipReason != "":
 		return UnknownFormat
+	case strings.Contains(path.Base(s.Name), "talenv"): // talhelper's variables can have any name
+		return UnknownFormat
 	case isTopfConfig(s):
 		return Topf
 	case isTalconfig(s):
