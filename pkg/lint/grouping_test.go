@@ -66,3 +66,22 @@ func TestDraftInAnotherDirectoryIsNotAClusterMember(t *testing.T) {
 		}
 	}
 }
+
+func TestPatchJoinsClosestClusterInAnyFileOrder(t *testing.T) {
+	const (
+		retired = "machine: {type: controlplane, network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.9.0.50}}]}}\n" +
+			"cluster: {controlPlane: {endpoint: 'https://10.9.0.50:6443'}}"
+		vip      = "machine: {network: {interfaces: [{interface: eth1, vip: {ip: 10.5.0.50}}]}}"
+		endpoint = "cluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}"
+	)
+	for _, address := range []string{"dhcp: true", "addresses: [10.5.0.2/24]"} {
+		patch := "machine: {network: {interfaces: [{interface: eth1, " + address + "}]}}"
+		for _, name := range []string{"talos/a.yaml", "talos/z.yaml", "talos/common/a.yaml"} {
+			expectDirectory(t, files{"archive/cp.yaml": retired, name: patch, "talos/vip.yaml": vip, "talos/endpoint.yaml": endpoint})
+		}
+		// The cluster starts in a directory that is farther from the patches than the other cluster.
+		expectDirectory(t, files{"patches/old/cp.yaml": retired, "patches/a.yaml": patch, "patches/vip.yaml": vip, "base/endpoint.yaml": endpoint})
+		expectDirectory(t, files{"archive/cp.yaml": retired, "archive/a.yaml": patch, "talos/vip.yaml": vip},
+			"talos/vip.yaml:1: warning: vip-link-unaddressed")
+	}
+}

@@ -176,13 +176,13 @@ func (c *Cluster) inferRolesFromSiblings() {
 // a name, an address or a directory.
 func (c *Cluster) recordSameNodeCandidates() {
 	var shared, unnamed []*Machine
-	byDirectory := make(machineIndex)
+	byDirectory := make(machineIndex)              // unlike c.Index, prefers files with links
 	for _, hasLinks := range []bool{true, false} { // files with links matter most
 		for _, m := range c.Machines {
 			if (len(m.Links) > 0) != hasLinks {
 				continue
 			}
-			byDirectory.add(m, IndexKey{Value: m.Location})
+			byDirectory.add(m, m.directoryKey())
 			if !m.IsPerNode {
 				shared = append(shared, m)
 			} else if m.Traits.hostname == "" {
@@ -195,7 +195,7 @@ func (c *Cluster) recordSameNodeCandidates() {
 	for _, m := range c.Machines {
 		candidates := c.Machines
 		if !slices.Contains(general, m) {
-			candidates = slices.Concat(general, c.Index.Lookup(m.Traits.nodeKeys...), byDirectory[IndexKey{Value: m.Location}])
+			candidates = slices.Concat(general, c.Index.Lookup(m.Traits.nodeKeys...), byDirectory[m.directoryKey()])
 		}
 		peers := []*Machine{m}
 		for _, o := range candidates {

@@ -33,17 +33,10 @@ type Inventory struct {
 // unreadableFiles lists the files that may define further machines.
 func (inv *Inventory) GroupIntoClusters(log *finding.Log, unreadableFiles []string) {
 	inv.log = log
-	// Assign machines with a VIP first. If two files describe one machine, the file without the VIP is assumed to be older.
-	var first, later []*Machine
-	for _, m := range withoutUnusedWorkers(inv.Machines) {
-		if m.IsSharedPatch() || len(m.VIPs) == 0 {
-			later = append(later, m)
-		} else {
-			first = append(first, m)
-		}
-	}
+	machines := withoutUnusedWorkers(inv.Machines)
+	slices.SortStableFunc(machines, func(a, b *Machine) int { return a.groupingRank() - b.groupingRank() })
 	inv.ClusterIndex = make(clusterIndex)
-	for i, m := range append(first, later...) {
+	for i, m := range machines {
 		m.cacheTraits(i)
 		for _, c := range inv.findOrCreateClusters(m) {
 			inv.addToCluster(c, m)
@@ -77,6 +70,20 @@ func (inv *Inventory) GroupIntoClusters(log *finding.Log, unreadableFiles []stri
 	}
 }
 
+// groupingRank orders the machines by how well they identify a cluster, so that all clusters exist before a patch has to
+// choose the closest. If two files describe one machine, the file without the VIP is assumed to be older.
+func (m *Machine) groupingRank() int {
+	switch {
+	case len(m.VIPs) > 0 && !m.IsSharedPatch():
+		return 0
+	case !m.IsPatch || m.Endpoint.Exists():
+		return 1
+	case len(m.VIPs) > 0:
+		return 2
+	}
+	return 3
+}
+
 // withoutUnusedWorkers omits each worker.yaml that has the same addresses and hostname as the controlplane.yaml in its
 // directory. talosctl gen config writes both files with the same patches, even for a cluster of one machine.
 func withoutUnusedWorkers(machines []*Machine) []*Machine {
@@ -102,7 +109,7 @@ func withoutUnusedWorkers(machines []*Machine) []*Machine {
 // addToCluster adds a machine to a cluster and to the indexes.
 func (inv *Inventory) addToCluster(c *Cluster, m *Machine) {
 	c.Machines = append(c.Machines, m)
-	keys := slices.Concat([]IndexKey{{}}, m.Traits.ClusterKeys, m.Traits.nodeKeys)
+	keys := slices.Concat([]IndexKey{{}, m.directoryKey()}, m.Traits.ClusterKeys, m.Traits.nodeKeys)
 	inv.log.ReserveMemory(m.At, len(keys)*finding.ValueSize)
 	for _, key := range keys {
 		if c.Index[key] == nil {
@@ -125,12 +132,13 @@ func (m *Machine) hasSameClusterSettings(o *Machine) bool {
 }
 
 // findOrCreateClusters returns the clusters that a machine belongs to. It prefers a cluster with the same ID,
-// endpoint or VIP, and then the cluster in the closest directory. It creates a cluster if none fits. Only a
-// shared patch can belong to several clusters.
+// endpoint or VIP, then a cluster with a file in the same directory, and then the cluster in the closest directory. It
+// creates a cluster if none fits. Only a shared patch can belong to several clusters.
 func (inv *Inventory) findOrCreateClusters(m *Machine) []*Cluster {
 	best := inv.findClosestClusters(m, m.Traits.ClusterKeys, sameCluster)
 	if best == nil {
-		best = inv.findClosestClusters(m, []IndexKey{{}}, unknownRelation)
+		adjacent := inv.findClosestClusters(m, []IndexKey{m.directoryKey()}, unknownRelation)
+		best = Unique(append(adjacent, inv.findClosestClusters(m, []IndexKey{{}}, unknownRelation)...))
 	}
 	if best == nil {
 		best = []*Cluster{{Index: make(machineIndex)}}

@@ -24,6 +24,8 @@ func hostKey(host string) IndexKey { return IndexKey{Kind: "host", Value: host} 
 // identifierKey returns the key for a hostname or a node address.
 func identifierKey(value any) IndexKey { return IndexKey{Kind: "identifier", Value: value} }
 
+func (m *Machine) directoryKey() IndexKey { return IndexKey{Kind: "directory", Value: m.Location} }
+
 // traits caches the values by which a machine is compared with other machines.
 type traits struct {
 	order                  int // the position in which the machine was assigned to a cluster
