@@ -107,3 +107,27 @@ func TestReportsYAMLErrorInTemplate(t *testing.T) {
 	expectDirectory(t, files{"cp.yaml.j2": start + "  kubelet: {{ anchor }}\n\n    image: kubelet\n"})
 	expectDirectory(t, files{"cp.yaml.j2": start + "{% include 'separator' %}\nmachine: {}\n"})
 }
+
+func TestMaskedTextIsNotMissing(t *testing.T) {
+	const (
+		service = "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: ups\nconfigFiles:\n"
+		content = service + "  - mountPath: /etc/ups.conf\n    content: "
+		alias   = "apiVersion: v1alpha1\nkind: LinkAliasConfig\nname: net0\nselector:\n  match: "
+	)
+	for _, template := range []string{
+		content + "|\n      ${trimspace(settings)}\n",
+		content + "|\n      ${indent(6, settings)}\n",
+		content + ">-\n      {{ settings | trim }}\n",
+		content + "|\n{{ .Settings | nindent 6 }}\n",
+		content + "|\n{% for line in lines %}\n      {{ line }}\n{% endfor %}\n",
+		content + "${jsonencode(settings)}\n",
+		service + "{% for file in files %}\n  - {{ file }}\n{% endfor %}\n",
+		alias + "|\n    link.driver == 'igc' &&\n    ${lower(condition)}\n",
+		alias + "|\n    link.driver == 'igc' &&\n    ${indent(4, condition)}\n",
+		"machine:\n  network:\n    interfaces:\n      - interface: eth0\n        dhcp: true\n        vip:\n          ip: >-\n            ${lower(vip)}\n",
+	} {
+		t.Run(template, func(t *testing.T) { expectDirectory(t, files{"a.yaml.tpl": template}) })
+	}
+	const invalid = "\n---\n" + alias + "|\n    link.driver ==\n"
+	expectDirectory(t, files{"a.yaml.tpl": content + "|\n      ${trimspace(settings)}" + invalid}, "a.yaml.tpl:14: error: invalid")
+}

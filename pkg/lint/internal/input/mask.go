@@ -124,7 +124,7 @@ func maskTags(template string) (marked string, isBalanced bool) {
 		case silentTagPattern().MatchString(tag):
 			write(newlines)
 		case depth == 0 && (newlines != "" || structureTagPattern().MatchString(tag)):
-			write(conditionalMark + strings.ReplaceAll(newlines, "\n", "\n"+conditionalMark))
+			write(conditionalMark + valueMark + strings.ReplaceAll(newlines, "\n", "\n"+conditionalMark))
 		case strings.HasPrefix(tag, "{%"), strings.HasPrefix(tag, "%{"), strings.Trim(tag, "{}- ") == "else":
 			write(newlines)
 		default:
@@ -135,7 +135,7 @@ func maskTags(template string) (marked string, isBalanced bool) {
 	return out.String(), depth == 0
 }
 
-// omitConditionalLines blanks the marked lines and all lines whose parent may be a marked line. It reports whether
+// omitConditionalLines omits the marked lines and all lines whose parent may be a marked line. It reports whether
 // there were any.
 func omitConditionalLines(marked string) (masked string, isPartial bool) {
 	const noParent = -1
@@ -161,13 +161,23 @@ func omitConditionalLines(marked string) (masked string, isPartial bool) {
 			if hasContent && !isChild {
 				parent = level
 			}
-			isPartial, line = true, ""
+			isPartial, line = true, omitLine(line, hasContent || strings.Contains(lines[i], valueMark))
 		case hasContent:
 			parent = noParent
 		}
 		lines[i] = line
 	}
 	return strings.Join(lines, "\n"), isPartial
+}
+
+// omitLine returns the replacement for a line whose content is unknown. The replacement is a comment, except in a block
+// scalar, where it is a placeholder that makes the whole text unknown.
+func omitLine(line string, producesText bool) string {
+	indentation := line[:len(line)-len(strings.TrimLeft(line, " "))]
+	if !producesText || indentation == "" {
+		return ""
+	}
+	return indentation + "# $(omitted)"
 }
 
 // hasUnknownKey reports whether an expression produces the key of a line, or the whole line.

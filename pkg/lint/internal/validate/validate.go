@@ -83,6 +83,8 @@ func (v *validator) validatePatch(own []*tree.Node) {
 		switch {
 		case v.m.HasOmittedBlocks && d.valueMentionIndex(d.message) < 0 && (d.document == nil || isLegacyDocument(d.document)):
 			// The error may depend on a setting in an omitted block.
+		case v.m.HasOmittedBlocks && missingPattern().MatchString(d.message):
+			// The missing setting may be in an omitted block, even if the message names the document.
 		case !d.isMissing:
 			v.report(d, finding.Error, "")
 		case v.m.HasUnreadParts || v.m.HasJSONPatch:
@@ -320,4 +322,4 @@ func isGenerated(m *model.Machine, n *tree.Node) bool {
 
 // missingPattern matches the Talos errors that an additional setting resolves.
 var missingPattern = text.LazyRegexp(
-	`required|(must|should) be (set|specified|defined|provided)|at least one|no .* provided|(can't|cannot|not) be empty|doesn't have`)
+	`required|(must|should) be (set|specified|defined|provided)|at least one|no .* (provided|found)|(can't|cannot|not) be empty|doesn't have`)
