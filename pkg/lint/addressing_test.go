@@ -158,3 +158,55 @@ func TestReportsUnusableAddressesRoutesAndBonds(t *testing.T) {
 		}
 	}
 }
+
+func TestExplicitlyDisabledDHCPIsWarning(t *testing.T) {
+	for entry, want := range map[string]string{
+		"{interface: eth0, dhcp: false, vip: {ip: 10.5.0.50}}":                                   "warning: vip-link-unaddressed",
+		"{deviceSelector: {physical: true}, dhcp: no}":                                           "warning: machine-unaddressed",
+		"{interface: eth0, dhcp: false, vip: {ip: 10.5.0.50}, vlans: [{vlanId: 5, dhcp: true}]}": "error: vip-link-unaddressed",
+	} {
+		result := expectInDirectory(t, entry, files{"talconfig.yaml": oneNodeTalconfig("v1.11.3", entry)}, "talconfig.yaml:9: "+want)
+		if got := result.Findings[0]; strings.Contains(got.What, "default") || got.Instead == "dhcp: true" {
+			t.Errorf("%s: got %+v, want a finding that respects the setting", entry, got)
+		}
+	}
+}
+
+func TestOtherFileShowsSourceOfAddress(t *testing.T) {
+	const image = "image = \"talos-nocloud-amd64.raw\"\n"
+	talconfig := oneNodeTalconfig("v1.11.3", "{interface: eth0, vip: {ip: 10.5.0.50}}")
+	for _, tt := range []struct{ name, text, severity string }{
+		{"infra/image.tf", image, "warning"},
+		{"infra/vm.tf", "resource \"proxmox_vm_qemu\" \"talos\" {\n  ipconfig0 = local.network\n}\n", "warning"},
+		{"talos/schematic.yaml", "customization:\n  extraKernelArgs: ['ip=10.5.0.2::10.5.0.1:255.255.255.0::eth0:off']\n", "warning"},
+		{"infra/comment.tf", "# " + image, "error"},
+		{"infra/ubuntu.tf", "resource \"proxmox_vm_qemu\" \"nas\" {\n  ipconfig0 = local.network\n}\n", "error"},
+	} {
+		all := files{"talos/talconfig.yaml": talconfig, tt.name: tt.text}
+		result := expectInDirectory(t, tt.name, all, "talos/talconfig.yaml:9: "+tt.severity+": vip-link-unaddressed")
+		isSource := tt.severity == "warning"
+		if strings.Contains(result.Findings[0].What, tt.name) != isSource || slices.Contains(result.Judged, tt.name) != isSource {
+			t.Errorf("%s: got %+v in %q", tt.name, result.Findings[0], result.Judged)
+		}
+	}
+	expectInDirectory(t, "two clusters", files{"dev/talos/talconfig.yaml": talconfig, "dev/infra/image.tf": image, "prod/talconfig.yaml": talconfig},
+		"dev/talos/talconfig.yaml:9: warning: vip-link-unaddressed", "prod/talconfig.yaml:9: error: vip-link-unaddressed")
+}
+
+func TestOtherSettingShowsSourceOfAddress(t *testing.T) {
+	const (
+		vip   = "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.50}}]}}"
+		image = "factory.talos.dev/nocloud-installer/abc:v1.14.1"
+		omni  = "kind: Cluster\n---\nkind: ControlPlane\nkernelArgs: [ip=dhcp]\npatches: [{inline: {" + vip + "}}]"
+	)
+	for name, all := range map[string]files{
+		"another patch":     {"vip.yaml": vip, "install.yaml": "machine: {install: {image: '" + image + "'}}"},
+		"platform argument": {"vip.yaml": vip, "install.yaml": "machine: {install: {extraKernelArgs: [talos.platform=nocloud]}}"},
+		"install document":  {"vip.yaml": vip + "\n---\n{apiVersion: v1alpha1, kind: UnattendedInstallConfig, installer: {image: '" + image + "'}}"},
+		"Omni":              {"cluster.yaml": omni},
+	} {
+		expectInDirectory(t, name, all)
+	}
+	const fetched = "metadata: {type: MachineConfigs.config.talos.dev}\nspec: {" + vip + "}"
+	expectInDirectory(t, "running node", files{"a.yaml": fetched}, "a.yaml:2: warning: vip-link-unaddressed")
+}

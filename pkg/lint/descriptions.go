@@ -83,8 +83,10 @@ var descriptions = map[string]string{
 		"sets the VIP. Any document that configures an interface or DHCP disables default DHCP on all " +
 		"interfaces. A `Layer2VIPConfig` alone does not.\n\n" +
 		"The rule does not apply if a platform such as `nocloud`, a Cluster API provider other than Sidero " +
-		"Metal, or an `ip=` kernel argument can assign the address. Skip the rule if the files do not show " +
-		"that, for example because the kernel argument is in a boot image.",
+		"Metal, or an `ip=` kernel argument can assign the address. The finding is only a warning in these cases:\n\n" +
+		"* A nearby file, such as a Terraform module or an image schematic, shows such a platform or kernel argument.\n" +
+		"* The machine has no address at all, and either sets `dhcp: false` or is the output of `talosctl get machineconfig`.\n\n" +
+		"Skip the rule if the files do not show the source of the address, for example because the kernel argument is in a boot image.",
 
 	"machine-unaddressed": "Every machine must get an address, with or without a VIP. lint reports these causes.\n\n" +
 		"**No interface has an address or DHCP.** A document such as a `LinkConfig` for `lo` disables default " +

@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/input"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
+	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
 	"github.com/vipctl/vipctl/pkg/lint/internal/services"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
@@ -38,6 +39,7 @@ func (b *Builder) ReadAll() {
 		}
 	}
 	b.readServices()
+	b.readProvisioningFiles()
 }
 
 // Read adds the machines or client configurations of a file that has a known format.
@@ -124,6 +126,26 @@ func (b *Builder) readServices() {
 			list := services.Find(d)
 			b.Inventory.Services = append(b.Inventory.Services, list...)
 			s.Consumed = s.Consumed || len(list) > 0
+		}
+	}
+}
+
+// readProvisioningFiles attributes each file that may assign addresses to the closest configurations, and to the patches
+// that are at least as close.
+func (b *Builder) readProvisioningFiles() {
+	sources := slices.DeleteFunc(slices.Clone(b.Files.Sources), func(s *input.Source) bool { return !s.AssignsAddresses || s.Referenced })
+	for _, s := range model.LimitCandidates(sources) {
+		closest := 0
+		for _, m := range b.Inventory.Machines {
+			if !m.IsPatch {
+				closest = max(closest, schema.CountCommonSegments(s.Name, m.Location, "/"))
+			}
+		}
+		for _, m := range b.Inventory.Machines {
+			if schema.CountCommonSegments(s.Name, m.Location, "/") >= closest {
+				m.ProvisioningFile = s.Name
+				s.Consumed = s.Consumed || (s.ExplainSkip() == "" && !s.HasReportableError())
+			}
 		}
 	}
 }

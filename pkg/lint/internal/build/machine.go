@@ -65,6 +65,7 @@ func (b *Builder) addMachine(t model.Tool, at *tree.Node, documents []*tree.Node
 	m.HasOmittedBlocks = isPartial || slices.ContainsFunc(patches, func(p *Patch) bool { return p.missing && len(p.documents) > 0 })
 	m.Location = cmp.Or(t.GeneratorFile, path.Dir(path.Clean(at.File)))
 	m.Cloud = m.Cloud || (t.Platform != "" && t.Platform != model.BareMetal)
+	m.HasExternalAddress = m.HasExternalAddress || m.Cloud || model.SuggestsExternalAddress(t.BootSettings...)
 	if t.Version != "" {
 		m.Release = schema.ParseMinorVersion(t.Version)
 	}

@@ -24,6 +24,7 @@ func (b *Builder) readOmni(s *input.Source) {
 	defer b.reportUnreadablePatches(s)
 	var version, name string
 	var clusterPatches []*Patch
+	var kernelArgs *tree.Node
 	own := map[string]*tree.Node{}
 	for _, d := range s.Documents {
 		if kind := d.Get("kind"); kind.Exists() && !slices.Contains(input.OmniKinds, kind.Text()) {
@@ -34,7 +35,7 @@ func (b *Builder) readOmni(s *input.Source) {
 		switch d.Get("kind").Text() {
 		case "Cluster":
 			version, name = cmp.Or(b.TargetVersion, d.Get("talos", "version").Text()), d.Get("name").KnownText()
-			clusterPatches = b.readOmniPatches(d)
+			clusterPatches, kernelArgs = b.readOmniPatches(d), d.Get("kernelArgs")
 			b.checkVersions(d.Get("talos", "version"), d.Get("kubernetes", "version"))
 		case "Machine":
 			own[d.Get("name").Text()] = d
@@ -57,6 +58,7 @@ func (b *Builder) readOmni(s *input.Source) {
 				GeneratorFile:       s.Name,
 				ClusterName:         name,
 				Version:             version,
+				BootSettings:        []*tree.Node{kernelArgs, d.Get("kernelArgs"), own[at.Text()].Get("kernelArgs")},
 				KeepsOriginalLayout: schema.ParseMinorVersion(version) >= schema.MultiDocumentRelease,
 			}
 			m := b.addGeneratedMachine(omni, at.Or(d), kind, nil, patches)

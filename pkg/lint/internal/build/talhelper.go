@@ -56,15 +56,13 @@ func (b *Builder) readTalconfig(s *input.Source) {
 			Version:            version,
 			Platform:           cmp.Or(setting("machineSpec").Get("mode").Text(), model.BareMetal),
 			ConvertsInterfaces: true,
+			BootSettings:       []*tree.Node{setting("schematic"), setting("talosImageURL")},
 			ExtraFiles:         setting("machineFiles"),
 			Converted:          listConvertedSettings(n, setting, schema.ParseMinorVersion(version)),
 		}
 		m := b.addGeneratedMachine(talhelper, n, kind, d.Get("endpoint"), slices.Concat(patches, b.readNodePatches(n), clusterPatches))
 		m.IsPerNode, m.Name = true, cmp.Or(n.Get("hostname").Text(), m.Name)
 		m.AddConnectionAddresses(n.Get("ipAddress"))
-		for _, key := range []string{"schematic", "talosImageURL"} {
-			m.HasExternalAddress = m.HasExternalAddress || model.SuggestsExternalAddress(n.Get(key), d.Get(section, key))
-		}
 	}
 }
 

@@ -175,6 +175,7 @@ func (files *Files) addSource(file File) {
 		return
 	}
 	s := LoadSource(file)
+	s.AssignsAddresses = s.Format == UnknownFormat && assignsAddresses(file)
 	if s.isRelevant() {
 		files.ReserveMemoryForSource(s)
 	} else {

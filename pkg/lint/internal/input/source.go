@@ -21,6 +21,8 @@ type Source struct {
 	Referenced bool   // a generator file uses the file as a patch
 	SkipReason string // why the file is skipped, in the form of Skipped.Why
 	IsMasked   bool   // the file is a template, and Documents holds what remains after masking
+	// AssignsAddresses is true if the file of another tool selects a platform or kernel argument that assigns addresses.
+	AssignsAddresses bool
 	// PartialReason is why parts of the file are skipped, in the form of Skipped.Why.
 	PartialReason string
 }

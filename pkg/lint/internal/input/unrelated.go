@@ -68,6 +68,17 @@ func hasTopLevelString(data []byte, quoted string) bool {
 	return false
 }
 
+// addressSourcePattern matches a platform, a cloud-init setting or a kernel argument that assigns addresses, unless the
+// text is in a comment.
+var addressSourcePattern = text.LazyRegexp(`(?m)^[^#\n]*\b(nocloud|openstack|hcloud_server|ip_?config\d?\b|guestinfo\.metadata|ip=[\d$]\S*:)`)
+
+// assignsAddresses reports whether a file, such as a Terraform module or an image schematic, may give Talos nodes their
+// addresses.
+func assignsAddresses(file File) bool {
+	isForTalos := bytes.Contains(file.Data, []byte("talos")) || bytes.Contains(file.Data, []byte("extraKernelArgs"))
+	return isForTalos && addressSourcePattern().Match(file.Data)
+}
+
 // isRelevant reports whether a format, a rule or a message needs the content of the file.
 func (s *Source) isRelevant() bool {
 	if s.Format != UnknownFormat || s.HasReportableError() || s.ExplainSkip() != "" {

@@ -208,13 +208,14 @@ func (c *Cluster) recordSameNodeCandidates() {
 }
 
 // recordEquivalentLinks records, for each link, the other entries that may describe the same interface on the
-// same node. A generated configuration is complete, so entries in other files are not associated with it.
+// same node, and sets MayGetExternalAddress. A generated configuration is complete, so other files do not count for it.
 func (inv *Inventory) recordEquivalentLinks(c *Cluster) {
 	for _, m := range c.Machines {
 		for _, o := range c.Peers[m] {
 			if m != o && m.GeneratesConfig {
 				continue
 			}
+			m.MayGetExternalAddress = m.MayGetExternalAddress || o.HasExternalAddress
 			inv.log.ReserveMemory(m.At, finding.PointerSize*len(m.Links)*len(o.Links))
 			for _, l := range m.Links {
 				for _, other := range o.Links {

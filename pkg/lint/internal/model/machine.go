@@ -21,15 +21,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// SuggestsExternalAddress reports whether the settings include an ip= kernel argument, or the installer image of a
-// platform that assigns addresses.
+// SuggestsExternalAddress reports whether the settings include an ip= kernel argument, or a kernel argument or installer
+// image that selects a platform that assigns addresses.
 func SuggestsExternalAddress(settings ...*tree.Node) bool {
 	for _, n := range settings {
 		if n == nil {
 			continue
 		}
 		for _, value := range n.Scalars() {
-			platform, _ := ParseInstallerImage(value.Value)
+			platform, isArgument := strings.CutPrefix(value.Value, "talos.platform=")
+			if !isArgument {
+				platform, _ = ParseInstallerImage(value.Value)
+			}
 			if strings.HasPrefix(value.Value, "ip=") || (platform != "" && platform != BareMetal) {
 				return true
 			}
@@ -76,8 +79,12 @@ type Machine struct {
 	clusterID        string // "" if unknown
 	Release          int    // minimum Talos 1.x minor version; 0 if unknown
 	Cloud            bool   // the cloud platform may assign additional addresses
-	// HasExternalAddress is true if the kernel command line or the image's platform may assign an address.
+	// HasExternalAddress is true if the kernel command line or the platform may assign an address.
 	HasExternalAddress bool
+	// MayGetExternalAddress is true if HasExternalAddress holds for any configuration that may apply to the node.
+	MayGetExternalAddress bool
+	// ProvisioningFile is a nearby file of another tool, such as Terraform, that may assign the address, or "".
+	ProvisioningFile string
 	// DefaultDHCPOffAt is the first document that disables default DHCP on all links, or nil.
 	DefaultDHCPOffAt *tree.Node
 
@@ -243,7 +250,7 @@ func (m *Machine) readSettings() {
 	}
 	m.Sysctls = m.Document("SysctlConfig").Get("params").Or(machine.Get("sysctls"))
 	m.APIPort = m.Document("KubeAPIServerConfig").Get("apiPort").Or(cluster.Get("controlPlane", "localAPIServerPort"))
-	platform, _ := ParseInstallerImage(machine.Get("install", "image").Text())
+	platform, _ := ParseInstallerImage(m.InstallerImage().Text())
 	m.Cloud = !slices.Contains([]string{"", BareMetal}, platform)
 	m.HasExternalAddress = SuggestsExternalAddress(machine.Get("install", "extraKernelArgs"))
 	for _, d := range m.Documents {

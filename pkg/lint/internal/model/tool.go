@@ -17,6 +17,8 @@ type Tool struct {
 	// patches. LayerRole is the machine type of the node.
 	IsLayered bool
 	LayerRole string
+	// BootSettings select the boot image and its kernel arguments. An entry may be nil.
+	BootSettings []*tree.Node
 	// ExtraFiles is a list that the tool adds to machine.files, or nil.
 	ExtraFiles *tree.Node
 	// Converted holds the settings that the tool turns into documents which lint does not reproduce, or is nil.

@@ -13,7 +13,7 @@ import (
 
 // mayHaveUnlistedAddress reports whether the platform, a kernel argument or an unread part may assign an address.
 func mayHaveUnlistedAddress(m *model.Machine) bool {
-	return m.Cloud || m.HasExternalAddress || m.HasUnreadParts
+	return m.MayGetExternalAddress || m.HasUnreadParts
 }
 
 // hasAddressedExternalLink reports whether a link that can reach a network has an address of either family.
@@ -61,11 +61,36 @@ func checkVIPLinkHasAddress(m *model.Machine, v *model.VIP, report reportFunc) {
 	if !v.InInterface {
 		fix = "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: " + v.Link.Name
 	}
+	isDisabled := v.Link.Definition.Get("dhcp").EqualsBool(false)
+	if isDisabled {
+		cause, fix = disabledDHCP, addAddressOrDHCP
+	}
 	if other := model.Find(m.Links, func(l *model.Link) bool { return l.HasUnknownAddress }); other != nil {
 		cause += " (the node's address is on " + other.String() + ")"
 		fix = suggestMoveTo(v, other)
 	}
-	reportMissingSetting(m, report, v.LinkReference, fix, fmt.Sprintf("%s has a VIP but no IPv4 address, because %s", v.Link, cause))
+	mayBeIntended := (isDisabled || m.IsFromRunningNode()) && !hasAddressedExternalLink(m)
+	reportMissingAddress(m, mayBeIntended, report, v.LinkReference, fix, fmt.Sprintf("%s has a VIP but no IPv4 address, because %s", v.Link, cause))
+}
+
+// The cause and the fix for an interface that has dhcp: false and no address.
+const (
+	disabledDHCP     = "DHCP is turned off and no static address is set"
+	addAddressOrDHCP = "Add a static address or enable DHCP, unless the node gets its address elsewhere."
+)
+
+// reportMissingAddress is like reportMissingSetting, but only warns if the address may come from outside the machine
+// configuration.
+func reportMissingAddress(m *model.Machine, mayBeIntended bool, report reportFunc, at *tree.Node, fix, message string) {
+	switch {
+	case m.ProvisioningFile != "":
+		report(at, finding.Warning, addAddressOrDHCP,
+			"%s (ignore this if the platform or a kernel argument assigns the address, as %s suggests)", message, m.ProvisioningFile)
+	case mayBeIntended:
+		report(at, finding.Warning, fix, "%s (ignore this if the platform, the console or another file assigns the address)", message)
+	default:
+		reportMissingSetting(m, report, at, fix, message)
+	}
 }
 
 // checkMachinesHaveAddresses reports the machines that do not get an address, either because Talos cannot find the
@@ -73,7 +98,7 @@ func checkVIPLinkHasAddress(m *model.Machine, v *model.VIP, report reportFunc) {
 func checkMachinesHaveAddresses(c *model.Cluster, report reportFunc) {
 	var hasAddressInPatch, hasAddressInAnyFile bool
 	for _, m := range c.Machines {
-		isAddressed := hasAddressedExternalLink(m) || m.Cloud || m.HasExternalAddress
+		isAddressed := hasAddressedExternalLink(m) || m.HasExternalAddress
 		hasAddressInAnyFile = hasAddressInAnyFile || isAddressed
 		hasAddressInPatch = hasAddressInPatch || (isAddressed && m.IsPatch)
 	}
@@ -100,13 +125,13 @@ func checkAnyLinkHasAddress(m *model.Machine, report reportFunc) {
 		cause = "this " + kind + " document disables default DHCP on all interfaces"
 		fix = "Add a static address, or enable DHCP on the node's interface:\napiVersion: v1alpha1\nkind: DHCPv4Config\nname: INTERFACE"
 	}
-	message := "no network interface has an address or uses DHCP, because " + cause
-	// Omni templates and topf files rarely name the platform, and their machines often get an address from it.
-	if m.GeneratorFile != "" && m.Platform == "" && !m.ConvertsInterfaces {
-		report(at, finding.Warning, fix, "%s (ignore this if the platform assigns the address)", message)
-		return
+	isDisabled := at.Get("dhcp").EqualsBool(false)
+	if isDisabled {
+		cause, fix = disabledDHCP, addAddressOrDHCP
 	}
-	reportMissingSetting(m, report, at, fix, message)
+	// Omni templates, topf files and running nodes rarely name the platform, which often assigns the address.
+	isPlatformUnknown := m.GeneratesConfig && m.Platform == ""
+	reportMissingAddress(m, isDisabled || isPlatformUnknown, report, at, fix, "no network interface has an address or uses DHCP, because "+cause)
 }
 
 // checkLinksCanMatch reports selectors and interface names that no NIC can match. Talos skips the settings of such a

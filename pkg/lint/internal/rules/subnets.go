@@ -36,7 +36,7 @@ func combineNetworks(c *model.Cluster, machines ...*model.Machine) (n nodeNetwor
 		mayHaveUnmergedLayer := m.IsLayered || (c.HasUnreadableFile && !m.Complete)
 		hasOnlyListedLinks := m.DefaultDHCPOffAt != nil && hasAddressedExternalLink(m) && !mayHaveUnmergedLayer
 		n.hasStaticUplink = n.hasStaticUplink || hasOnlyListedLinks || model.HaveCommonAddress(m.StaticAddresses(), m.PrimaryAddresses())
-		n.hasExternalAddress = n.hasExternalAddress || m.Cloud || m.HasExternalAddress
+		n.hasExternalAddress = n.hasExternalAddress || m.HasExternalAddress
 		n.hasUnknownAddress = n.hasUnknownAddress || m.HasUnknownAddress() || m.HasOmittedBlocks
 		n.addDHCPLinks(m)
 	}
