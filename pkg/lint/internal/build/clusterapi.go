@@ -5,6 +5,7 @@ import (
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/input"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
+	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
@@ -46,7 +47,7 @@ func (b *Builder) readClusterAPI(s *input.Source) {
 			if len(documents) == 0 {
 				continue
 			}
-			patches := []*Patch{newSubnetsPatch(d, version, network.Get("pods", "cidrBlocks"), network.Get("services", "cidrBlocks"))}
+			patches := []*Patch{newSubnetsPatch(d, schema.ParseMinorVersion(version), network.Get("pods", "cidrBlocks"), network.Get("services", "cidrBlocks"))}
 			if json := spec.Get("configPatches"); json.Exists() {
 				patches = append(patches, NewPatch(json, json))
 			}

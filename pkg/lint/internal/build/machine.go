@@ -63,8 +63,8 @@ func (b *Builder) addMachine(t model.Tool, at *tree.Node, documents []*tree.Node
 	t.ClusterName = cmp.Or(t.ClusterName, m.ClusterName)
 	m.Tool, m.HasUnreadParts, m.Complete = t, hasUnread || lost, (m.Complete || t.GeneratesConfig) && !t.IsLayered
 	m.HasOmittedBlocks = isPartial || slices.ContainsFunc(patches, func(p *Patch) bool { return p.missing && len(p.documents) > 0 })
-	m.Location = cmp.Or(t.GeneratorFile, path.Dir(path.Clean(at.File)))
-	m.Cloud = m.Cloud || (t.Platform != "" && t.Platform != model.BareMetal)
+	m.Location = cmp.Or(t.GeneratorFile, path.Dir(at.File))
+	m.Cloud = m.Cloud || model.IsCloudPlatform(t.Platform)
 	m.HasExternalAddress = m.HasExternalAddress || m.Cloud || model.SuggestsExternalAddress(t.BootSettings...)
 	if t.Version != "" {
 		m.Release = schema.ParseMinorVersion(t.Version)
@@ -111,17 +111,17 @@ func (b *Builder) addGeneratedMachine(t model.Tool, at *tree.Node, kind string, 
 }
 
 // newSubnetsPatch returns a patch that sets the pod and service subnets. A nil value is omitted.
-func newSubnetsPatch(at *tree.Node, version string, pods, services *tree.Node) *Patch {
+func newSubnetsPatch(at *tree.Node, release int, pods, services *tree.Node) *Patch {
 	subnets := []any{"podSubnets", pods, "serviceSubnets", services}
-	if schema.ParseMinorVersion(version) >= schema.KubeDocumentsRelease {
+	if release >= schema.KubeDocumentsRelease {
 		return NewPatch(at, newDocument(at, "KubeNetworkConfig", subnets...))
 	}
 	return NewPatch(at, tree.Mapping(at, "cluster", tree.Mapping(at, "network", tree.Mapping(at, subnets...))))
 }
 
 // newHostnamePatch returns a patch that sets the hostname. A nil name is omitted.
-func newHostnamePatch(at *tree.Node, version string, name *tree.Node) *Patch {
-	if schema.ParseMinorVersion(version) >= schema.MultiDocumentRelease && name.Exists() {
+func newHostnamePatch(at *tree.Node, release int, name *tree.Node) *Patch {
+	if release >= schema.MultiDocumentRelease && name.Exists() {
 		return NewPatch(at, newDocument(at, "HostnameConfig", "hostname", name, "auto", tree.Scalar(at, "off")))
 	}
 	return NewPatch(at, tree.Mapping(at, "machine", tree.Mapping(at, "network", tree.Mapping(at, "hostname", name))))

@@ -42,10 +42,7 @@ func NewPatch(at *tree.Node, documents ...*tree.Node) *Patch {
 // parseInlinePatch parses a patch that is embedded in a file as a string. Node positions refer to the
 // enclosing file.
 func (b *Builder) parseInlinePatch(at *tree.Node) *Patch {
-	documents, err := input.Parse(at.File, []byte(at.Value))
-	if err != nil && at.HasPlaceholder() {
-		documents, err = input.Parse(at.File, input.SanitizePlaceholders([]byte(at.Value)))
-	}
+	documents, err := input.ParseWithPlaceholders(at.File, []byte(at.Value))
 	if err != nil {
 		input.ReportSyntaxError(b.Log, at, err)
 		return &Patch{at: at, missing: true}

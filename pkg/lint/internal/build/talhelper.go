@@ -22,13 +22,16 @@ import (
 // machine configuration that the rules need.
 func (b *Builder) readTalconfig(s *input.Source) {
 	defer b.reportUnreadablePatches(s)
-	b.expandVariables(s)
-	b.checkVariableNames(s)
+	if envs := b.openTalenvFiles(s); envs != nil {
+		b.expandVariables(s, envs[0])
+		b.checkVariableNames(s, envs)
+	}
 	d := s.Documents[0]
 	checkTalhelperKeys(b.Log, d, talconfigKeys...)
 	checkTalhelperGroup(b.Log, d, "controlPlane")
 	checkTalhelperGroup(b.Log, d, "worker")
 	version := cmp.Or(b.TargetVersion, d.Get("talosVersion").Text())
+	release := schema.ParseMinorVersion(version)
 	b.checkVersions(d.Get("talosVersion"), d.Get("kubernetesVersion"))
 	clusterPatches := b.readTalhelperPatches(d.Get("patches").Items())
 	for _, n := range d.Get("nodes").Items() {
@@ -42,11 +45,11 @@ func (b *Builder) readTalconfig(s *input.Source) {
 		if n.Get("ignoreHostname").EqualsBool(true) {
 			hostname = nil
 		}
-		subnets := newSubnetsPatch(n, version, d.Get("clusterPodNets"), d.Get("clusterSvcNets"))
+		subnets := newSubnetsPatch(n, release, d.Get("clusterPodNets"), d.Get("clusterSvcNets"))
 		own := tree.Mapping(n, "machine", tree.Mapping(n, "network", tree.Mapping(n, "interfaces", interfaces)))
-		patches := []*Patch{newHostnamePatch(n, version, hostname), {at: n, documents: []*tree.Node{own}, lenient: true}, subnets}
+		patches := []*Patch{newHostnamePatch(n, release, hostname), {at: n, documents: []*tree.Node{own}, lenient: true}, subnets}
 		setting := func(key string) *tree.Node { return n.Get(key).Or(d.Get(section, key)) }
-		patches = append(patches, translateTalhelperSettings(d, n, setting, schema.ParseMinorVersion(version)))
+		patches = append(patches, translateTalhelperSettings(d, n, setting, release))
 		if !n.Get("overridePatches").EqualsBool(true) {
 			patches = append(patches, b.readNodePatches(d.Get(section))...)
 		}
@@ -58,7 +61,7 @@ func (b *Builder) readTalconfig(s *input.Source) {
 			ConvertsInterfaces: true,
 			BootSettings:       []*tree.Node{setting("schematic"), setting("talosImageURL")},
 			ExtraFiles:         setting("machineFiles"),
-			Converted:          listConvertedSettings(n, setting, schema.ParseMinorVersion(version)),
+			Converted:          listConvertedSettings(n, setting, release),
 		}
 		m := b.addGeneratedMachine(talhelper, n, kind, d.Get("endpoint"), slices.Concat(patches, b.readNodePatches(n), clusterPatches))
 		m.IsPerNode, m.Name = true, cmp.Or(n.Get("hostname").Text(), m.Name)
@@ -111,18 +114,23 @@ func listConvertedSettings(node *tree.Node, setting func(string) *tree.Node, rel
 	return list
 }
 
-// talenvFiles lists the files from which talhelper loads variables.
-var talenvFiles = []string{"talenv.yaml", "talenv.yml", "talenv.sops.yaml", "talenv.sops.yml"}
+// openTalenvFiles returns the files from which talhelper loads variables.
+func (b *Builder) openTalenvFiles(s *input.Source) (list []*input.Source) {
+	for _, name := range []string{"talenv.yaml", "talenv.yml", "talenv.sops.yaml", "talenv.sops.yml"} {
+		if env, err := b.Files.OpenReferencedFile(path.Join(path.Dir(s.Name), name)); err == nil {
+			list = append(list, env)
+		}
+	}
+	return list
+}
 
 // checkVariableNames reports variables that the talenv files define only with other capitalization. SOPS does not
 // encrypt the names. The finding is a warning, because the environment could define the variable.
-func (b *Builder) checkVariableNames(s *input.Source) {
+func (b *Builder) checkVariableNames(s *input.Source, envs []*input.Source) {
 	isDone, byLowerCase := make(map[string]bool), make(map[string]string)
-	for _, file := range talenvFiles {
-		if env, err := b.Files.OpenReferencedFile(path.Join(path.Dir(s.Name), file)); err == nil {
-			for _, key := range env.FirstDocument().Or(tree.Null).Keys {
-				isDone[key.Value], byLowerCase[strings.ToLower(key.Value)] = true, key.Value
-			}
+	for _, env := range envs {
+		for _, key := range env.FirstDocument().Or(tree.Null).Keys {
+			isDone[key.Value], byLowerCase[strings.ToLower(key.Value)] = true, key.Value
 		}
 	}
 	s.Documents[0].Walk(func(n *tree.Node) {
@@ -137,34 +145,26 @@ func (b *Builder) checkVariableNames(s *input.Source) {
 	})
 }
 
-// expandVariables parses the file again after substituting the variables from the talenv file in the same
-// directory.
-func (b *Builder) expandVariables(s *input.Source) {
-	for _, name := range talenvFiles {
-		env, err := b.Files.OpenReferencedFile(path.Join(path.Dir(s.Name), name))
-		if err != nil {
-			continue
+// expandVariables parses the file again after substituting the variables from a talenv file.
+func (b *Builder) expandVariables(s, env *input.Source) {
+	env.Consumed = true
+	size, values := len(s.Data), make(map[string]*tree.Node)
+	for key, value := range env.FirstDocument().Pairs() {
+		if key != nil && value.Text() != "" && !value.HasPlaceholder() {
+			values[key.Value] = value
 		}
-		env.Consumed = true
-		size, values := len(s.Data), make(map[string]*tree.Node)
-		for key, value := range env.FirstDocument().Or(tree.Null).Pairs() {
-			if key != nil && value.Text() != "" && !value.HasPlaceholder() {
-				values[key.Value] = value
-			}
+	}
+	text := input.VariablePattern().ReplaceAllFunc(s.Data, func(name []byte) []byte {
+		if value := values[string(name[2:len(name)-1])]; value != nil {
+			size += len(value.Value)
+			finding.EnforceMachineSizeLimit(s.Documents[0], size)
+			return []byte(value.RawText())
 		}
-		text := input.VariablePattern().ReplaceAllFunc(s.Data, func(name []byte) []byte {
-			if value := values[string(name[2:len(name)-1])]; value != nil {
-				size += len(value.Value)
-				finding.EnforceMachineSizeLimit(s.Documents[0], size)
-				return []byte(value.RawText())
-			}
-			return name
-		})
-		if filled := input.LoadSource(input.File{Name: s.Name, Data: text}); filled.Format == input.Talconfig {
-			s.Documents = filled.Documents
-			b.Files.ReserveMemoryForSource(filled)
-		}
-		return
+		return name
+	})
+	if filled := input.LoadSource(input.File{Name: s.Name, Data: text}); filled.Format == input.Talconfig {
+		s.Documents = filled.Documents
+		b.Files.ReserveMemoryForSource(filled)
 	}
 }
 

@@ -28,8 +28,8 @@ func (b *Builder) readTopf(s *input.Source) {
 		case at.Exists() && at.Text() != schema.Worker && !at.HasPlaceholder():
 			b.Log.RecordRejection(at, "", "unknown topf role %s (must be control-plane or worker)", at.Text())
 		}
-		version := cmp.Or(b.TargetVersion, n.Get("talosVersion").Or(d.Get("talosVersion")).Text())
-		b.checkVersions(n.Get("talosVersion").Or(d.Get("talosVersion")), d.Get("kubernetesVersion"))
+		version := n.Get("talosVersion").Or(d.Get("talosVersion"))
+		b.checkVersions(version, d.Get("kubernetesVersion"))
 		var patches []*Patch
 		for _, folder := range []string{"all", role, "node/" + n.Get("host").Text()} {
 			for _, p := range b.Files.ListPatchFiles(path.Join(patchesDir, folder)) { // sorted by file name
@@ -39,7 +39,7 @@ func (b *Builder) readTopf(s *input.Source) {
 		topf := model.Tool{
 			GeneratorFile: d.File,
 			ClusterName:   d.Get("clusterName").KnownText(),
-			Version:       version,
+			Version:       cmp.Or(b.TargetVersion, version.Text()),
 			Platform:      n.Get("platform").Or(d.Get("platform")).Text(),
 		}
 		m := b.addGeneratedMachine(topf, n, kind, d.Get("clusterEndpoint"), patches)

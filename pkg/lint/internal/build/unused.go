@@ -31,7 +31,7 @@ func (b *Builder) indexConfigurations() (generators map[string]string, configura
 	generators, configurations = make(map[string]string), make(map[string]bool)
 	for _, m := range b.Inventory.Machines {
 		if m.GeneratorFile != "" && m.At.Get("apiVersion") == nil { // Cluster API manifests reference no files
-			generators[path.Dir(path.Clean(m.GeneratorFile))] = m.GeneratorFile
+			generators[path.Dir(m.GeneratorFile)] = m.GeneratorFile
 		}
 	}
 	for _, m := range b.Inventory.Machines {
@@ -40,13 +40,13 @@ func (b *Builder) indexConfigurations() (generators map[string]string, configura
 		}
 		if m.GeneratorFile == "" && !m.IsPatch {
 			configurations[m.At.File] = true
-			generators[path.Dir(path.Clean(m.At.File))] = ""
+			generators[path.Dir(m.At.File)] = ""
 		}
 	}
 	for _, s := range b.Files.Sources {
 		isUnread := !s.Consumed && s.ExplainSkip() != ""
 		if (isUnread || s.IsMasked) && !s.Referenced {
-			generators[path.Dir(path.Clean(s.Name))] = ""
+			generators[path.Dir(s.Name)] = ""
 		}
 	}
 	return generators, configurations

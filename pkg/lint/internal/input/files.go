@@ -255,7 +255,7 @@ func (files *Files) reloadSource(s *Source) error {
 
 // LookupClosest returns the value for the closest directory that contains the file, or "".
 func LookupClosest(byDirectory map[string]string, file string) string {
-	for dir := path.Dir(path.Clean(file)); ; dir = path.Dir(dir) {
+	for dir := path.Dir(file); ; dir = path.Dir(dir) {
 		if value, ok := byDirectory[dir]; ok || dir == path.Dir(dir) {
 			return value
 		}

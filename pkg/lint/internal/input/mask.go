@@ -245,7 +245,7 @@ func (files *Files) dropRenderedTemplates() {
 	generators := make(map[string]string)
 	for _, s := range files.Sources {
 		if strings.HasPrefix(path.Base(s.Name), "talconfig") && hasResult(s) && strings.Contains("/"+s.Name, "/templates/") {
-			generators[path.Dir(path.Clean(s.Name))] = s.Name
+			generators[path.Dir(s.Name)] = s.Name
 		}
 	}
 	files.Sources = slices.DeleteFunc(files.Sources, func(s *Source) bool {

@@ -69,10 +69,16 @@ var VariablePattern = text.LazyRegexp(`\$\{([^{}]*)\}`)
 
 var unsafePlaceholderPattern = text.LazyRegexp(`\$\{([^{}]*)\}|(\*{3,}\w*\**)`)
 
-// SanitizePlaceholders rewrites ${X} and ***X*** placeholders in the form $(X), because braces and asterisks
-// can make the surrounding YAML invalid.
-func SanitizePlaceholders(data []byte) []byte {
-	return unsafePlaceholderPattern().ReplaceAll(data, []byte("$$($1$2)"))
+// ParseWithPlaceholders is like Parse. After an error, it retries with ${X} and ***X*** placeholders in the form $(X),
+// because braces and asterisks can make the surrounding YAML invalid.
+func ParseWithPlaceholders(name string, data []byte) ([]*tree.Node, *SyntaxError) {
+	documents, err := Parse(name, data)
+	if err != nil && unsafePlaceholderPattern().Match(data) {
+		if sanitized, err := Parse(name, unsafePlaceholderPattern().ReplaceAll(data, []byte("$$($1$2)"))); err == nil {
+			return sanitized, nil
+		}
+	}
+	return documents, err
 }
 
 // skipReasonByPrefix maps the leading bytes of an encrypted file or a Git LFS pointer to the reason for
@@ -124,12 +130,7 @@ func ParseSource(file File) *Source {
 	if file.Found && isUnrelatedFile(file) {
 		return s
 	}
-	s.Documents, s.Err = Parse(file.Name, file.Data)
-	if s.Err != nil && (bytes.Contains(file.Data, []byte("${")) || bytes.Contains(file.Data, []byte("***"))) {
-		if documents, err := Parse(file.Name, SanitizePlaceholders(file.Data)); err == nil {
-			s.Documents, s.Err = documents, nil
-		}
-	}
+	s.Documents, s.Err = ParseWithPlaceholders(file.Name, file.Data)
 	s.stripSOPSMetadata()
 	if len(s.Documents) == 0 && TalmModelinePattern().Match(file.Data) {
 		s.SkipReason = "talm has not generated this node's configuration yet: talm template -f " + text.ShellQuote(file.Name) + " | vipctl lint -"

@@ -128,7 +128,7 @@ func (m *Machine) hasSameClusterSettings(o *Machine) bool {
 	if m.GeneratorFile != o.GeneratorFile || m.clusterID != o.clusterID || m.ClusterName != o.ClusterName {
 		return false
 	}
-	return m.Traits.hasPlaceholderID == o.Traits.hasPlaceholderID && len(m.VIPs) == len(o.VIPs) && slices.Equal(m.Traits.hosts, o.Traits.hosts)
+	return m.hasPlaceholderID == o.hasPlaceholderID && len(m.VIPs) == len(o.VIPs) && slices.Equal(m.Traits.hosts, o.Traits.hosts)
 }
 
 // findOrCreateClusters returns the clusters that a machine belongs to. It prefers a cluster with the same ID,
@@ -238,7 +238,7 @@ func (m *Machine) classifyClusterRelation(o *Machine) relation {
 // isDraftOf reports whether m is a template or an early attempt rather than a member of o's cluster. Such a file is in
 // another directory, has another endpoint, and still has a placeholder where o has the cluster ID.
 func (m *Machine) isDraftOf(o *Machine) bool {
-	if !m.Traits.hasPlaceholderID || o.clusterID == "" || m.IsPatch {
+	if !m.hasPlaceholderID || o.clusterID == "" || m.IsPatch {
 		return false
 	}
 	return m.Location != o.Location && m.Traits.host != o.Traits.host
@@ -254,7 +254,7 @@ func (m *Machine) sharesEndpointOrVIP(o *Machine) bool {
 func listEnclosingDirectories(files []string) map[string]bool {
 	directories := make(map[string]bool)
 	for _, file := range files {
-		for directory := range EnclosingPaths(path.Dir(path.Clean(file))) {
+		for directory := range EnclosingPaths(path.Dir(file)) {
 			directories[directory] = true
 		}
 	}

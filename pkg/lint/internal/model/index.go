@@ -35,7 +35,6 @@ type traits struct {
 	hostname               string
 	stem                   string
 	nameSeries, stemSeries string // the name and the file stem without digits
-	hasPlaceholderID       bool
 	// ClusterKeys are shared with machines that may be in the same cluster, and nodeKeys with configurations that may
 	// describe the same node.
 	ClusterKeys, nodeKeys []IndexKey
@@ -43,16 +42,14 @@ type traits struct {
 
 func (m *Machine) cacheTraits(order int) {
 	m.Identifiers = m.hostnameAndAddresses()
-	id := m.Document("DiscoveryIdentityConfig").Get("clusterID").Or(m.Document("").Get("cluster", "id"))
 	t := traits{
-		order:            order,
-		host:             m.EndpointHost(),
-		addresses:        m.KnownAddresses(),
-		hostname:         m.Hostname.KnownText(),
-		stem:             FileStem(m.At.File),
-		nameSeries:       DigitStripper.Replace(m.Name),
-		stemSeries:       DigitStripper.Replace(FileStem(m.At.File)),
-		hasPlaceholderID: id.HasPlaceholder() && !strings.HasPrefix(id.Text(), "ENC["),
+		order:      order,
+		host:       m.EndpointHost(),
+		addresses:  m.KnownAddresses(),
+		hostname:   m.Hostname.KnownText(),
+		stem:       FileStem(m.At.File),
+		nameSeries: DigitStripper.Replace(m.Name),
+		stemSeries: DigitStripper.Replace(FileStem(m.At.File)),
 	}
 	if m.clusterID != "" {
 		t.ClusterKeys = append(t.ClusterKeys, IndexKey{Kind: "ID", Value: m.clusterID})

@@ -186,11 +186,8 @@ var NICNamePattern = text.LazyRegexp(`^(eth\d|en[a-z]|em\d|p\d)`)
 // selectorsConflict reports whether two device selectors require different values for the same key, so that
 // no interface can match both.
 func selectorsConflict(a, b *tree.Node) bool {
-	if a == nil {
-		return false
-	}
-	for _, key := range a.Keys {
-		mine, others := a.Get(key.Value).Text(), b.Get(key.Value).Text()
+	for key, value := range a.Pairs() {
+		mine, others := value.Text(), b.Get(key.Text()).Text()
 		if others != "" && !strings.EqualFold(mine, others) && !strings.Contains(mine+others, "*") && !tree.ContainsPlaceholder(mine+others) {
 			return true
 		}

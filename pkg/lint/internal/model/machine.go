@@ -24,22 +24,17 @@ import (
 // SuggestsExternalAddress reports whether the settings include an ip= kernel argument, or a kernel argument or installer
 // image that selects a platform that assigns addresses.
 func SuggestsExternalAddress(settings ...*tree.Node) bool {
-	for _, n := range settings {
-		if n == nil {
-			continue
+	return slices.ContainsFunc(tree.AllScalars(settings), func(value *tree.Node) bool {
+		platform, isArgument := strings.CutPrefix(value.Value, "talos.platform=")
+		if !isArgument {
+			platform, _ = ParseInstallerImage(value.Value)
 		}
-		for _, value := range n.Scalars() {
-			platform, isArgument := strings.CutPrefix(value.Value, "talos.platform=")
-			if !isArgument {
-				platform, _ = ParseInstallerImage(value.Value)
-			}
-			if strings.HasPrefix(value.Value, "ip=") || (platform != "" && platform != BareMetal) {
-				return true
-			}
-		}
-	}
-	return false
+		return strings.HasPrefix(value.Value, "ip=") || IsCloudPlatform(platform)
+	})
 }
+
+// IsCloudPlatform reports whether a platform is known and assigns addresses.
+func IsCloudPlatform(platform string) bool { return platform != "" && platform != BareMetal }
 
 // PrimaryAddresses returns the addresses at which other hosts reach the machine.
 func (m *Machine) PrimaryAddresses() []Address {
@@ -77,8 +72,9 @@ type Machine struct {
 	HasOmittedBlocks bool   // the unread parts include conditional blocks of a template
 	IsPerNode        bool   // the configuration applies to one specific node
 	clusterID        string // "" if unknown
-	Release          int    // minimum Talos 1.x minor version; 0 if unknown
-	Cloud            bool   // the cloud platform may assign additional addresses
+	hasPlaceholderID bool
+	Release          int  // minimum Talos 1.x minor version; 0 if unknown
+	Cloud            bool // the cloud platform may assign additional addresses
 	// HasExternalAddress is true if the kernel command line or the platform may assign an address.
 	HasExternalAddress bool
 	// MayGetExternalAddress is true if HasExternalAddress holds for any configuration that may apply to the node.
@@ -98,6 +94,7 @@ type Machine struct {
 	IsFullyKnown  bool
 	OwnSettings   []*tree.Node
 	Links         []*Link
+	Aliases       []*tree.Node // the LinkAliasConfig documents
 	VIPs          []*VIP
 	ToolAddresses []Address // addresses that a tool connects to; one per node that shares this configuration
 
@@ -146,15 +143,17 @@ func ReadMachine(at *tree.Node, documents []*tree.Node) *Machine {
 			m.findOrAddLink(d.Get("name").Text(), d).DHCP = true
 			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
 		}
+		if d.Get("kind").Text() == "LinkAliasConfig" {
+			m.Aliases = append(m.Aliases, d)
+		}
 	}
 	for _, d := range documents {
 		if DocumentCategories[d.Get("kind").Text()] == vipCategory {
 			m.readVIPDocument(d)
 		}
 	}
-	aliases := slices.DeleteFunc(slices.Clone(documents), func(d *tree.Node) bool { return d.Get("kind").Text() != "LinkAliasConfig" })
 	for _, l := range m.Links {
-		for _, d := range aliases {
+		for _, d := range m.Aliases {
 			if l.MatchesAlias(d.Get("name").Text()) {
 				l.Alias, l.MAC = true, ExtractMAC(d.Get("selector", "match"))
 			}
@@ -235,7 +234,9 @@ func (m *Machine) readSettings() {
 		m.Role = schema.Worker
 	}
 	// Ignore an ID that SOPS has encrypted, because the ciphertext differs per file.
-	m.clusterID = m.Document("DiscoveryIdentityConfig").Get("clusterID").Or(cluster.Get("id")).KnownText()
+	id := m.Document("DiscoveryIdentityConfig").Get("clusterID").Or(cluster.Get("id"))
+	m.clusterID = id.KnownText()
+	m.hasPlaceholderID = id.HasPlaceholder() && !strings.HasPrefix(id.Text(), "ENC[")
 	m.ClusterName = m.Document("KubeClusterConfig").Get("clusterName").Or(cluster.Get("clusterName")).KnownText()
 	m.Hostname = m.Document("HostnameConfig").Get("hostname").Or(machine.Get("network", "hostname"))
 	m.Endpoint = m.Document("KubeClusterConfig").Get("endpoint").Or(cluster.Get("controlPlane", "endpoint"))
@@ -251,7 +252,7 @@ func (m *Machine) readSettings() {
 	m.Sysctls = m.Document("SysctlConfig").Get("params").Or(machine.Get("sysctls"))
 	m.APIPort = m.Document("KubeAPIServerConfig").Get("apiPort").Or(cluster.Get("controlPlane", "localAPIServerPort"))
 	platform, _ := ParseInstallerImage(m.InstallerImage().Text())
-	m.Cloud = !slices.Contains([]string{"", BareMetal}, platform)
+	m.Cloud = IsCloudPlatform(platform)
 	m.HasExternalAddress = SuggestsExternalAddress(machine.Get("install", "extraKernelArgs"))
 	for _, d := range m.Documents {
 		kind := d.Get("kind").Text()
@@ -385,9 +386,7 @@ func (m *Machine) FindUnknownAddress() *tree.Node {
 		values = append(values, v.At)
 	}
 	for _, l := range m.Links {
-		if addresses := l.Definition.Get("addresses"); addresses != nil {
-			values = append(values, addresses.Scalars()...)
-		}
+		values = append(values, l.Definition.Get("addresses").Scalars()...)
 	}
 	return Find(values, (*tree.Node).HasPlaceholder)
 }

@@ -146,10 +146,8 @@ func checkLinksCanMatch(m *model.Machine, report reportFunc) {
 			report(found.at, severity, found.fix, "%s", found.reason)
 		}
 	}
-	for _, d := range m.Documents {
-		if d.Get("kind").Text() == "LinkAliasConfig" {
-			reportMismatch(findExpressionMismatch(d.Get("selector", "match")), dependsOnAlias(m, d.Get("name").Text()))
-		}
+	for _, d := range m.Aliases {
+		reportMismatch(findExpressionMismatch(d.Get("selector", "match")), dependsOnAlias(m, d.Get("name").Text()))
 	}
 	for _, l := range m.Links {
 		isEssential := isEssentialLink(m, l)

@@ -269,8 +269,8 @@ func listIdentifierClaims(c *model.Cluster, m *model.Machine, isUnique map[netip
 			list = append(list, claim{"address " + a.Addr().String(), a.At})
 		}
 	}
-	for _, d := range m.Documents {
-		if at := model.ExtractMAC(d.Get("selector", "match")); d.Get("kind").Text() == "LinkAliasConfig" && at != nil {
+	for _, d := range m.Aliases {
+		if at := model.ExtractMAC(d.Get("selector", "match")); at != nil {
 			list = append(list, claim{"MAC address " + strings.ToLower(at.Text()), at})
 		}
 	}

@@ -147,9 +147,7 @@ var loadBalancerPattern = text.LazyRegexp(`(?i)kube-?vip|haproxy|keepalived`)
 
 // mentionsLoadBalancer reports whether the configuration deploys a load balancer, for example as a static pod.
 func mentionsLoadBalancer(m *model.Machine) bool {
-	return slices.ContainsFunc(m.Documents, func(d *tree.Node) bool {
-		return slices.ContainsFunc(d.Scalars(), func(n *tree.Node) bool { return loadBalancerPattern().MatchString(n.Value) })
-	})
+	return slices.ContainsFunc(tree.AllScalars(m.Documents), func(n *tree.Node) bool { return loadBalancerPattern().MatchString(n.Value) })
 }
 
 // apiPort returns the kube-apiserver port. It searches all machines, because worker configurations do not

@@ -14,7 +14,7 @@ import (
 
 // countSharedDirectories returns the number of leading directories that a node's file shares with the cluster's location.
 func countSharedDirectories(c *model.Cluster, at *tree.Node) int {
-	return schema.CountCommonSegments(path.Dir(path.Clean(at.File)), c.Location(), "/")
+	return schema.CountCommonSegments(path.Dir(at.File), c.Location(), "/")
 }
 
 // checkServiceConflicts reports VIPs that a Service requests or that a load balancer pool is likely to assign.
@@ -23,12 +23,12 @@ func countSharedDirectories(c *model.Cluster, at *tree.Node) int {
 func checkServiceConflicts(inv *model.Inventory, report reportFunc) {
 	pools := make(map[string]bool) // the directories that enclose a pool
 	for _, a := range inv.Services {
-		for directory := range model.EnclosingPaths(path.Dir(path.Clean(a.At.File))) {
+		for directory := range model.EnclosingPaths(path.Dir(a.At.File)) {
 			pools[directory] = pools[directory] || a.Pool != ""
 		}
 	}
 	for _, a := range inv.Services {
-		nearby := inv.ClusterIndex.Lookup(path.Dir(path.Clean(a.At.File)), model.IndexKey{})
+		nearby := inv.ClusterIndex.Lookup(path.Dir(a.At.File), model.IndexKey{})
 		for _, c := range nearby {
 			for _, vip := range c.VIPs {
 				mayBelongTo := func(other *model.Cluster) bool {

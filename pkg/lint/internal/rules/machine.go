@@ -114,9 +114,6 @@ func formatCrashDowntime(election, heartbeat time.Duration) string {
 
 // checkEtcdFlags reports flags that prevent etcd from starting.
 func checkEtcdFlags(_ *model.Cluster, m *model.Machine, report reportFunc) {
-	if m.EtcdArgs == nil {
-		return
-	}
 	for key, value := range m.EtcdArgs.Pairs() {
 		for _, at := range value.AsList() {
 			if !at.HasPlaceholder() && !etcdflags.IsValidValue(key.Value, at.RawText()) {

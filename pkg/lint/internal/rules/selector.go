@@ -3,6 +3,7 @@ package rules
 import (
 	"encoding/hex"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -38,7 +39,7 @@ var (
 	pciIDProperty = nicProperty{
 		name:      "PCI ID",
 		format:    "upper-case hexadecimal text, such as 8086:15B8",
-		canMatch:  func(pattern string) bool { return canMatchShape(pattern, "HHHH:HHHH") },
+		canMatch:  func(pattern string) bool { return canMatchShape(pattern, "hhhh:hhhh", upperHex) },
 		normalize: strings.ToUpper,
 	}
 	busPathProperty = nicProperty{
@@ -87,12 +88,10 @@ func (p nicProperty) findMismatch(at *tree.Node, pattern string) *mismatch {
 }
 
 func canMatchMAC(pattern string) bool {
-	const ethernet, infiniBand = 6, 20 // address lengths in bytes
-	shape := func(length int) string { return "hh" + strings.Repeat(":hh", length-1) }
-	if strings.Contains(pattern, "*") {
-		return canMatchShape(pattern, shape(ethernet))
-	}
-	return canMatchShape(pattern, shape(ethernet)) || canMatchShape(pattern, shape(infiniBand))
+	const ethernet = "hh:hh:hh:hh:hh:hh"
+	const infiniBand = ethernet + ":hh:hh:hh:hh:hh:hh:hh:hh:hh:hh:hh:hh:hh:hh"
+	isInfiniBand := !strings.Contains(pattern, "*") && canMatchShape(pattern, infiniBand, lowerHex)
+	return isInfiniBand || canMatchShape(pattern, ethernet, lowerHex)
 }
 
 func normalizeMAC(pattern string) string {
@@ -126,30 +125,26 @@ func normalizeDriver(pattern string) string {
 	return pattern
 }
 
-// canMatchShape reports whether a glob pattern matches any text of the given shape. In the shape, h is a lower-case
-// and H is an upper-case hexadecimal digit.
-func canMatchShape(pattern, shape string) bool {
-	if len(pattern)-strings.Count(pattern, "*") > len(shape) {
-		return false
-	}
-	matched := make([]bool, len(shape)+1) // matched[i]: the pattern so far can match shape[:i]
-	matched[0] = true
-	for _, r := range pattern {
-		next := make([]bool, len(matched))
-		for i := range next {
-			if r == '*' {
-				next[i] = matched[i] || (i > 0 && next[i-1])
-			} else {
-				next[i] = i > 0 && matched[i-1] && strings.ContainsRune(charClasses[shape[i-1]], r)
-			}
-		}
-		matched = next
-	}
-	return matched[len(shape)]
-}
+// The digits with which Talos formats hexadecimal properties.
+const (
+	lowerHex = "0123456789abcdef"
+	upperHex = "0123456789ABCDEF"
+)
 
-// charClasses lists the characters that each character of a shape stands for.
-var charClasses = map[byte]string{'h': "0123456789abcdef", 'H': "0123456789ABCDEF", ':': ":"}
+// canMatchShape reports whether a glob pattern matches any text of the given shape. In the shape, h is one of the digits.
+func canMatchShape(pattern, shape, digits string) bool {
+	glob := strings.Map(func(r rune) rune {
+		switch {
+		case strings.ContainsRune(digits, r):
+			return 'h'
+		case r == '*', r == ':':
+			return r
+		}
+		return '!' // no shape has this character
+	}, pattern)
+	matches, _ := path.Match(glob, shape)
+	return matches
+}
 
 // findSelectorMismatch returns the reason why a deviceSelector cannot match any NIC, or nil.
 func findSelectorMismatch(selector *tree.Node) *mismatch {
@@ -236,7 +231,7 @@ func findInvalidInterfaceName(at *tree.Node) *mismatch {
 		return &mismatch{at: at, reason: name + " is a MAC address, not an interface name", fix: "enx" + strings.ReplaceAll(normalizeMAC(name), ":", "")}
 	case strings.ContainsAny(name, "*,/ "):
 		return &mismatch{at: at, reason: fmt.Sprintf("no interface can be named %q, because Talos expects one exact name", name)}
-	case macNamePattern().MatchString(name) && !canMatchShape(name[len("enx"):], "hhhhhhhhhhhh"):
+	case macNamePattern().MatchString(name) && !canMatchShape(name[len("enx"):], "hhhhhhhhhhhh", lowerHex):
 		return &mismatch{at: at, reason: "no interface can be named " + name + ", because enx is followed by 12 lower-case hexadecimal digits"}
 	}
 	return nil

@@ -66,7 +66,7 @@ func Sequence(at *Node, items ...*Node) *Node {
 // Pairs yields the keys and values of a mapping, or the items of a sequence with a nil key.
 func (n *Node) Pairs() iter.Seq2[*Node, *Node] {
 	return func(yield func(key, value *Node) bool) {
-		for i, value := range n.Children {
+		for i, value := range n.Or(Null).Children {
 			var key *Node
 			if n.Kind == yaml.MappingNode {
 				key = n.Keys[i]
@@ -199,12 +199,17 @@ func (n *Node) walk(do func(*Node), seen map[*Node]bool) {
 }
 
 // Scalars returns all scalars in n, without keys.
-func (n *Node) Scalars() (list []*Node) {
-	if n.Kind == yaml.ScalarNode {
+func (n *Node) Scalars() []*Node {
+	if n != nil && n.Kind == yaml.ScalarNode {
 		return []*Node{n}
 	}
-	for _, b := range n.Children {
-		list = append(list, b.Scalars()...)
+	return AllScalars(n.Or(Null).Children)
+}
+
+// AllScalars returns the scalars in all the nodes.
+func AllScalars(nodes []*Node) (list []*Node) {
+	for _, n := range nodes {
+		list = append(list, n.Scalars()...)
 	}
 	return list
 }
@@ -269,9 +274,9 @@ func (n *Node) CheckDecodesAs(t reflect.Type) error {
 var placeholderPattern = text.LazyRegexp(`\$\{[^\s"']*\}|\$\([^\s"']*\)|\$\w+|(?:\{\{|\$\{|#\{)[^\n]*?\}+|<[^<>=\s][^<>\n]*>|ENC\[[^\n]*?\]|` +
 	`%\w+%|@\w+@|__\w+__|!!\w+!!|\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b|(?:op://|azkv://|ref\+|vault:)[^\s"']+|\*{3,}\w*\**`)
 
-// placeholderMarkers lists strings of which every match of placeholderPattern contains one. Searching for them is much
+// placeholderMarkers holds characters of which every match of placeholderPattern contains one. Searching for them is much
 // faster than running the pattern.
-var placeholderMarkers = []string{"$", "{", "<", "%", "@", "_", "!!", "***", "ENC[", "op://", "azkv://", "ref+", "vault:"}
+const placeholderMarkers = "${<%@_!*[:+"
 
 // ReplacePlaceholders replaces every placeholder in text.
 func ReplacePlaceholders(text, with string) string {
@@ -280,8 +285,7 @@ func ReplacePlaceholders(text, with string) string {
 
 // ContainsPlaceholder reports whether text contains a placeholder, such as a variable.
 func ContainsPlaceholder(text string) bool {
-	mayMatch := slices.ContainsFunc(placeholderMarkers, func(marker string) bool { return strings.Contains(text, marker) })
-	return mayMatch && placeholderPattern().MatchString(text)
+	return strings.ContainsAny(text, placeholderMarkers) && placeholderPattern().MatchString(text)
 }
 
 // HasPlaceholder reports whether n is a scalar that contains a placeholder, so that its value is unknown.
