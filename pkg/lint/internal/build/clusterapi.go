@@ -9,16 +9,17 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
-// clusterAPIKinds lists the resource kinds of the Talos providers for Cluster API, with the path to each
-// kind's configuration spec.
-var clusterAPIKinds = []struct {
-	kind string
-	path []string
-}{
-	{"TalosControlPlane", []string{"spec", "controlPlaneConfig", "controlplane"}},
-	{"TalosControlPlane", []string{"spec", "controlPlaneConfig", "init"}},
-	{"TalosConfigTemplate", []string{"spec", "template", "spec"}},
-	{"TalosConfig", []string{"spec"}},
+// findConfigSpecs returns the configuration specs in a resource of the Talos providers for Cluster API.
+func findConfigSpecs(d *tree.Node) []*tree.Node {
+	switch spec := d.Get("spec"); d.DocumentKind() {
+	case "TalosControlPlane":
+		return []*tree.Node{spec.Get("controlPlaneConfig", "controlplane"), spec.Get("controlPlaneConfig", "init")}
+	case "TalosConfigTemplate":
+		return []*tree.Node{spec.Get("template", "spec")}
+	case "TalosConfig":
+		return []*tree.Node{spec}
+	}
+	return nil
 }
 
 // readClusterAPI adds one machine for each Talos configuration spec in the Cluster API manifests.
@@ -31,9 +32,8 @@ func (b *Builder) readClusterAPI(s *input.Source) {
 		}
 	}
 	for _, d := range s.Documents {
-		for _, c := range clusterAPIKinds {
-			spec := d.Get(c.path...)
-			if d.Get("kind").Text() != c.kind || !spec.Exists() {
+		for _, spec := range findConfigSpecs(d) {
+			if !spec.Exists() {
 				continue
 			}
 			version, kind := cmp.Or(b.TargetVersion, spec.Get("talosVersion").Text()), spec.Get("generateType").Text()

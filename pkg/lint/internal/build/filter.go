@@ -26,12 +26,12 @@ import (
 func filterDocuments(log *finding.Log, documents []*tree.Node, lenient bool) (list []*tree.Node, lost bool) {
 	for _, d := range documents {
 		kind, version := d.Get("kind"), d.Get("apiVersion")
-		key := []string{"apiVersion"}
+		key, isKnown := []string{"apiVersion"}, schema.Latest.Kinds[kind.Text()] > 0
 		switch {
 		case kind.Exists() && !version.Exists():
 			log.RecordRejection(d, "apiVersion: v1alpha1", "the document has no apiVersion")
 			d = d.WithValueAt(key, d, tree.Scalar(d, "v1alpha1"), true)
-		case slices.Contains(schema.KnownKinds, kind.Text()) && version.Text() != "v1alpha1" && !version.HasPlaceholder():
+		case isKnown && version.Text() != "v1alpha1" && !version.HasPlaceholder():
 			log.RecordRejection(version, "v1alpha1", "unsupported apiVersion for %s", kind.Text())
 			d = d.WithValueAt(key, d, tree.Scalar(version, "v1alpha1"), true)
 		}
@@ -43,7 +43,7 @@ func filterDocuments(log *finding.Log, documents []*tree.Node, lenient bool) (li
 		case kind.Text() == "" && version.Exists():
 			log.RecordRejection(d, "", "the document has no kind")
 			lost = true
-		case documentType == nil && (slices.Contains(schema.KnownKinds, kind.Text()) || kind.HasPlaceholder()):
+		case documentType == nil && (isKnown || kind.HasPlaceholder()):
 			checkKeyPaths(log, d, "", strings.Fields(schema.Latest.Keys[kind.Text()]))
 			list = append(list, d)
 		case documentType == nil:
@@ -117,7 +117,7 @@ const maxRejections = 500
 var linkPathPattern = text.LazyRegexp(`(?i)machine\.network|vip|interface|link`)
 
 func (f *filter) mayAffectLinks(path string) bool {
-	return model.DocumentCategories[f.document.Get("kind").Text()] != "" || linkPathPattern().MatchString(path)
+	return model.DocumentCategories[f.document.DocumentKind()] != "" || linkPathPattern().MatchString(path)
 }
 
 // countAndShouldReport counts an error at a key path and reports whether the caller should record the error.
@@ -299,7 +299,7 @@ func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, pat
 		f.log.Report(finding.Invalid, key, finding.Note, "", "talhelper silently ignores key %s, which is not valid here", withoutValue(key.Value))
 		return
 	}
-	if in.Index(fix) >= 0 && !in.Get(fix).Exists() {
+	if in.Index(fix) >= 0 && !in.Has(fix) {
 		message += " (indent it under " + fix + ")"
 	}
 	f.log.Report(finding.Invalid, key, finding.Error, renderCorrectedKey(fix, value, schema.LookupKeyType(t, fix)), "%s", message)
@@ -362,7 +362,7 @@ func ReportDuplicateDocuments(log *finding.Log, documents []*tree.Node, isPatch 
 		if HasOnlyDeleteDirectives(d) {
 			continue
 		}
-		name := strings.TrimSpace(d.Get("kind").Text() + " " + d.Get("name").Text())
+		name := strings.TrimSpace(d.DocumentKind() + " " + d.DocumentName())
 		if name == "" {
 			name = "without a kind"
 		}

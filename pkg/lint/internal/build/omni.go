@@ -32,7 +32,7 @@ func (b *Builder) readOmni(s *input.Source) {
 			b.Log.RecordRejection(kind, suggestion, "unknown Omni document kind %s", kind.Text())
 			kind.Value = cmp.Or(suggestion, kind.Value)
 		}
-		switch d.Get("kind").Text() {
+		switch d.DocumentKind() {
 		case "Cluster":
 			version, name = cmp.Or(b.TargetVersion, d.Get("talos", "version").Text()), d.Get("name").KnownText()
 			clusterPatches, kernelArgs = b.readOmniPatches(d), d.Get("kernelArgs")
@@ -43,7 +43,7 @@ func (b *Builder) readOmni(s *input.Source) {
 	}
 	checkMachineSets(b.Log, s.Documents)
 	for _, d := range s.Documents {
-		kind := map[string]string{"ControlPlane": "controlplane", "Workers": "worker"}[d.Get("kind").Text()]
+		kind := map[string]string{"ControlPlane": "controlplane", "Workers": "worker"}[d.DocumentKind()]
 		if kind == "" {
 			continue
 		}
@@ -77,7 +77,7 @@ func (b *Builder) readOmni(s *input.Source) {
 func checkMachineSets(log *finding.Log, documents []*tree.Node) {
 	sets, names := map[string]*tree.Node{}, map[string]bool{} // sets maps a machine to the entry that lists it
 	for _, d := range documents {
-		kind, name := d.Get("kind").Text(), d.Get("name").KnownText()
+		kind, name := d.DocumentKind(), d.Get("name").KnownText()
 		if kind != "ControlPlane" && kind != "Workers" {
 			continue
 		}

@@ -80,18 +80,18 @@ func (b *Builder) loadPatchFile(at *tree.Node, name string) *Patch {
 			return b.patchFromSource(other, at)
 		}
 	}
-	switch {
-	case err == nil:
+	if err == nil {
 		if name != written {
 			b.Log.Report(finding.Invalid, at, finding.Note, name, "the path of the patch has backslashes, which work only on Windows")
 		}
 		b.patchReferences = append(b.patchReferences, patchReference{at: at, name: name})
 		return b.patchFromSource(source, at)
+	}
+	switch script := b.Files.FindScriptMentioning(at.File, name); {
 	case b.Files.ReadFile != nil && gitignore.IsIgnored(beside, b.Files.ReadFile):
 		b.Log.Report(finding.Invalid, at, finding.Note, "", "skipped missing patch %s, which is listed in .gitignore", name)
-	case b.Files.FindScriptMentioning(at.File, name) != "":
-		b.Log.Report(finding.Invalid, at, finding.Note, "",
-			"skipped missing patch %s, which %s may generate", name, b.Files.FindScriptMentioning(at.File, name))
+	case script != "":
+		b.Log.Report(finding.Invalid, at, finding.Note, "", "skipped missing patch %s, which %s may generate", name, script)
 	default:
 		text := err.Error()
 		reason := strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:]) // strip the path from the error message
@@ -162,7 +162,7 @@ func mergeDocument(log *finding.Log, t model.Tool, documents []*tree.Node, chang
 	}
 	switch {
 	case at < 0 && deleted:
-		if change.Get("name").Exists() { // Talos allows deleting a nonexistent unnamed document
+		if change.Has("name") { // Talos allows deleting a nonexistent unnamed document
 			missing(change)
 		}
 		return documents
@@ -189,7 +189,7 @@ func applyJSONPatch(log *finding.Log, documents []*tree.Node, p *Patch, isComple
 	}
 	root, others := tree.Mapping(p.at), []*tree.Node(nil)
 	for _, d := range documents {
-		if d.Get("kind").Exists() {
+		if d.Has("kind") {
 			others = append(others, d)
 		} else {
 			root = d

@@ -1,6 +1,7 @@
 package build
 
 import (
+	"cmp"
 	"path"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
@@ -18,7 +19,7 @@ type patchReference struct {
 // reportUnreadablePatches reports the patch files that a generator file references but that cannot be read. If no
 // referenced patch in a directory is readable, the directory is the single cause and gets a single finding.
 func (b *Builder) reportUnreadablePatches(s *input.Source) {
-	var dirs []string
+	var first *patchReference
 	failed, hasReadable, seen := make(map[string][]patchReference), make(map[string]bool), make(map[string]bool)
 	for _, r := range b.patchReferences {
 		dir := path.Dir(r.name)
@@ -27,25 +28,19 @@ func (b *Builder) reportUnreadablePatches(s *input.Source) {
 			hasReadable[dir] = true
 		case !seen[r.name]:
 			seen[r.name] = true
-			if failed[dir] == nil {
-				dirs = append(dirs, dir)
-			}
+			first = cmp.Or(first, &r)
 			failed[dir] = append(failed[dir], r)
 		}
 	}
 	b.patchReferences = nil
-	if len(dirs) == 0 {
-		return
-	}
-	if first := failed[dirs[0]][0]; len(hasReadable) == 0 {
+	if first != nil && len(hasReadable) == 0 {
 		if original := b.Files.FindOriginalGeneratorFile(s, first.name); original != nil {
 			b.Log.Report(finding.Invalid, first.at, finding.Warning, "Delete this file if it is an unused copy.",
-				"the patches in %s/ are not next to this file, but next to %s", dirs[0], original.Name)
+				"the patches in %s/ are not next to this file, but next to %s", path.Dir(first.name), original.Name)
 			return
 		}
 	}
-	for _, dir := range dirs {
-		references := failed[dir]
+	for dir, references := range failed {
 		if first := references[0]; len(references) > 1 && !hasReadable[dir] && dir != "." {
 			b.Log.RecordRejection(first.at, "", "cannot read any of the %d patches in %s/: %s", len(references), dir, first.failure)
 			continue

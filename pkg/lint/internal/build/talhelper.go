@@ -221,7 +221,7 @@ func checkTalhelperKeys(log *finding.Log, n *tree.Node, known ...string) {
 			severity = finding.Error
 		}
 		fix := suggestion
-		if suggestion == "" && key == "networkInterfaces" && !n.Get("controlPlane").Exists() {
+		if suggestion == "" && key == "networkInterfaces" && !n.Has("controlPlane") {
 			fix = "controlPlane:\n  networkInterfaces:"
 			n.Append(tree.Scalar(at, "controlPlane"), tree.Mapping(value, key, value))
 		}

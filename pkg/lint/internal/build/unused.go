@@ -35,11 +35,11 @@ func (b *Builder) indexConfigurations() (generators map[string]string, configura
 		}
 	}
 	for _, m := range b.Inventory.Machines {
-		if m.GeneratorFile != "" {
-			configurations[m.At.File] = true
+		if m.GeneratorFile == "" && m.IsPatch {
+			continue
 		}
-		if m.GeneratorFile == "" && !m.IsPatch {
-			configurations[m.At.File] = true
+		configurations[m.At.File] = true
+		if m.GeneratorFile == "" {
 			generators[path.Dir(m.At.File)] = ""
 		}
 	}

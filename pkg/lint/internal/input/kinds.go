@@ -18,7 +18,7 @@ var vipNamePattern = text.LazyRegexp(`.*(vip|virtualip|sharedip|floatingip).*`)
 // name, it selects the kind that accepts the most keys of the document. Unless the name resembles a typo, the kind must
 // accept all keys, because the document could be from a later Talos release.
 func SuggestKind(d *tree.Node) (best string) {
-	written := d.Get("kind").Text()
+	written := d.DocumentKind()
 	stem := vipNamePattern().ReplaceAllString(strings.TrimSuffix(strings.ToLower(written), "config"), "vip")
 	closest, limit := typo.Closest(written, schema.KnownKinds), 1
 	if closest != "" {

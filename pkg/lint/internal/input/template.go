@@ -30,7 +30,7 @@ var templateLanguages = []language{
 	{nil, text.LazyRegexp(`\{\{-? *([.$(]|(if|range|end|define|with|else|block|template|getenv|ds|datasource)\b)`), false, "gomplate -f FILE | vipctl lint -"},
 	{
 		nil, text.LazyRegexp(`\{[{%].*\b(ansible|hostvars|inventory_hostname|groups\[|lookup\()`), true,
-		"ansible localhost -m template -a 'src=FILE dest=out.yaml' && vipctl lint out.yaml",
+		"ansible localhost -m template -a MODULE_ARGS && vipctl lint out.yaml",
 	},
 	{[]string{".j2", ".jinja", ".jinja2"}, text.LazyRegexp(`\{%|\{\{-? *[a-z_]\w* *(\||\}\}|\[|\.)`), false, "minijinja-cli FILE VARIABLES | vipctl lint -"},
 	{nil, text.LazyRegexp(`\$\{|%\{`), true, "terraform output -raw NAME | vipctl lint -"},
@@ -73,13 +73,8 @@ func detectTemplate(name string, data []byte) *SyntaxError {
 // renderingCommandFor returns the command that renders a file.
 func (t language) renderingCommandFor(file string) string {
 	quoted := text.ShellQuote(file)
-	before, rest, hasQuotedArgument := strings.Cut(t.command, "'")
-	if !hasQuotedArgument {
-		return strings.ReplaceAll(t.command, "FILE", quoted)
-	}
 	// Ansible splits its quoted argument into words again, so the name is quoted twice.
-	argument, after, _ := strings.Cut(rest, "'")
-	return before + text.ShellQuote(strings.ReplaceAll(argument, "FILE", quoted)) + after
+	return strings.NewReplacer("MODULE_ARGS", text.ShellQuote("src="+quoted+" dest=out.yaml"), "FILE", quoted).Replace(t.command)
 }
 
 // IsTemplate reports whether a file name has a template extension.
@@ -88,5 +83,5 @@ func IsTemplate(name string) bool {
 }
 
 func (t language) matchesExtension(name string) bool {
-	return slices.ContainsFunc(t.suffixes, func(suffix string) bool { return strings.HasSuffix(strings.ToLower(name), suffix) })
+	return slices.Contains(t.suffixes, strings.ToLower(path.Ext(name)))
 }

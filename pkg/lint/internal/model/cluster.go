@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
@@ -113,8 +114,10 @@ func (m *Machine) isNumberedSibling(o *Machine) bool {
 	return (m.Name != o.Name && a.nameSeries == b.nameSeries) || (a.stem != b.stem && a.stemSeries == b.stemSeries)
 }
 
-// DigitStripper removes all digits, so that names such as cp-1 and cp-2 become equal.
-var DigitStripper = strings.NewReplacer("0", "", "1", "", "2", "", "3", "", "4", "", "5", "", "6", "", "7", "", "8", "", "9", "")
+// StripDigits removes all digits, so that names such as cp-1 and cp-2 become equal.
+func StripDigits(name string) string {
+	return strings.Join(strings.FieldsFunc(name, unicode.IsDigit), "")
+}
 
 // deriveSettingsFromMachines derives the cluster's VIPs, subnets and control plane nodes from its machines.
 func (c *Cluster) deriveSettingsFromMachines() {

@@ -48,8 +48,8 @@ func (m *Machine) cacheTraits(order int) {
 		addresses:  m.KnownAddresses(),
 		hostname:   m.Hostname.KnownText(),
 		stem:       FileStem(m.At.File),
-		nameSeries: DigitStripper.Replace(m.Name),
-		stemSeries: DigitStripper.Replace(FileStem(m.At.File)),
+		nameSeries: StripDigits(m.Name),
+		stemSeries: StripDigits(FileStem(m.At.File)),
 	}
 	if m.clusterID != "" {
 		t.ClusterKeys = append(t.ClusterKeys, IndexKey{Kind: "ID", Value: m.clusterID})

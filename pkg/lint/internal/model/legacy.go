@@ -38,7 +38,7 @@ func (m *Machine) FindLegacyConflicts() (conflicts []LegacyConflict) {
 func (m *Machine) hasDocument(name string) bool {
 	kind, key, hasKey := strings.Cut(name, ".")
 	d, isGenerated := m.Document(kind), m.GeneratorFile != "" && m.Release >= schema.KubeDocumentsRelease
-	return d != nil && (!hasKey || isGenerated || d.Get(key).Exists())
+	return d != nil && (!hasKey || isGenerated || d.Has(key))
 }
 
 // hasNonZeroValue reports whether n is set to a value other than false, zero or empty.

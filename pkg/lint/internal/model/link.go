@@ -62,18 +62,24 @@ type VIP struct {
 	Cloud         bool       // a cloud provider's API moves the VIP, rather than ARP
 }
 
-func (l *Link) addAddress(at *tree.Node) {
-	text := at.Text()
-	prefix, err := netip.ParsePrefix(text)
-	if addr, addrErr := netip.ParseAddr(text); addrErr == nil {
-		prefix, err = netip.PrefixFrom(addr, addr.BitLen()), nil
-		l.BareAddress = at
+// ParseSubnet parses a prefix, or an address as a single-address subnet. The result is invalid for any other text.
+func ParseSubnet(text string) netip.Prefix {
+	if addr, err := netip.ParseAddr(text); err == nil {
+		return netip.PrefixFrom(addr, addr.BitLen())
 	}
-	switch {
-	case err == nil:
-		l.Addresses = append(l.Addresses, Address{prefix, at})
-	case text != "":
-		l.HasUnknownAddress = true
+	subnet, _ := netip.ParsePrefix(text)
+	return subnet
+}
+
+func (l *Link) addAddress(at *tree.Node) {
+	prefix := ParseSubnet(at.Text())
+	if !prefix.IsValid() {
+		l.HasUnknownAddress = l.HasUnknownAddress || at.Text() != ""
+		return
+	}
+	l.Addresses = append(l.Addresses, Address{prefix, at})
+	if !strings.Contains(at.Text(), "/") {
+		l.BareAddress = at
 	}
 }
 
@@ -106,10 +112,10 @@ func (l *Link) String() string {
 
 // IsInternal reports whether the link cannot connect the machine to a network without the help of another link.
 func (l *Link) IsInternal() bool {
-	if l.Name == "lo" || l.Definition.Get("dummy").EqualsBool(true) || l.Definition.Get("wireguard").Exists() {
+	if l.Name == "lo" || l.Definition.Get("dummy").EqualsBool(true) || l.Definition.Has("wireguard") {
 		return true
 	}
-	return slices.Contains([]string{"DummyLinkConfig", "WireguardConfig", "VethConfig"}, l.Definition.Get("kind").Text())
+	return slices.Contains([]string{"DummyLinkConfig", "WireguardConfig", "VethConfig"}, l.Definition.DocumentKind())
 }
 
 // HasDHCP reports whether any entry that may describe the interface enables DHCP.

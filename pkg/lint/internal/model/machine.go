@@ -133,28 +133,28 @@ func ReadMachine(at *tree.Node, documents []*tree.Node) *Machine {
 	m := &Machine{At: at, Documents: documents, Name: FileStem(at.File)}
 	m.readSettings()
 	for _, d := range documents {
-		switch DocumentCategories[d.Get("kind").Text()] {
+		switch DocumentCategories[d.DocumentKind()] {
 		case LinkCategory:
-			l := m.findOrAddLink(d.Get("name").Text(), d)
+			l := m.findOrAddLink(d.DocumentName(), d)
 			l.VLAN = d.Get("vlanID").Text()
 			m.readLink(l, d)
 			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
 		case DHCPCategory:
-			m.findOrAddLink(d.Get("name").Text(), d).DHCP = true
+			m.findOrAddLink(d.DocumentName(), d).DHCP = true
 			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
 		}
-		if d.Get("kind").Text() == "LinkAliasConfig" {
+		if d.DocumentKind() == "LinkAliasConfig" {
 			m.Aliases = append(m.Aliases, d)
 		}
 	}
 	for _, d := range documents {
-		if DocumentCategories[d.Get("kind").Text()] == vipCategory {
+		if DocumentCategories[d.DocumentKind()] == vipCategory {
 			m.readVIPDocument(d)
 		}
 	}
 	for _, l := range m.Links {
 		for _, d := range m.Aliases {
-			if l.MatchesAlias(d.Get("name").Text()) {
+			if l.MatchesAlias(d.DocumentName()) {
 				l.Alias, l.MAC = true, ExtractMAC(d.Get("selector", "match"))
 			}
 		}
@@ -208,7 +208,7 @@ func ExtractMAC(match *tree.Node) *tree.Node {
 // Document returns the first document of the given kind, or nil. The kind "" selects the legacy v1alpha1
 // document.
 func (m *Machine) Document(kind string) *tree.Node {
-	return Find(m.Documents, func(d *tree.Node) bool { return d.Get("kind").Text() == kind })
+	return Find(m.Documents, func(d *tree.Node) bool { return d.DocumentKind() == kind })
 }
 
 // Find returns the first item that satisfies the predicate, or nil.
@@ -240,7 +240,7 @@ func (m *Machine) readSettings() {
 	m.ClusterName = m.Document("KubeClusterConfig").Get("clusterName").Or(cluster.Get("clusterName")).KnownText()
 	m.Hostname = m.Document("HostnameConfig").Get("hostname").Or(machine.Get("network", "hostname"))
 	m.Endpoint = m.Document("KubeClusterConfig").Get("endpoint").Or(cluster.Get("controlPlane", "endpoint"))
-	m.Complete = m.Role != "" && machine.Get("ca").Exists() && m.Endpoint.Exists() // Talos requires these settings, so a file without them is partial
+	m.Complete = m.Role != "" && machine.Has("ca") && m.Endpoint.Exists() // Talos requires these settings, so a file without them is partial
 	m.Subnets = make(map[string][]*tree.Node)
 	for subnetKind, key := range map[string]string{"pod subnet": "podSubnets", "service subnet": "serviceSubnets"} {
 		m.Subnets[subnetKind] = m.Document("KubeNetworkConfig").Get(key).Or(cluster.Get("network", key)).Items()
@@ -255,7 +255,7 @@ func (m *Machine) readSettings() {
 	m.Cloud = IsCloudPlatform(platform)
 	m.HasExternalAddress = SuggestsExternalAddress(machine.Get("install", "extraKernelArgs"))
 	for _, d := range m.Documents {
-		kind := d.Get("kind").Text()
+		kind := d.DocumentKind()
 		if kind != "" {
 			m.Release = max(m.Release, schema.MultiDocumentRelease)
 		}
@@ -324,7 +324,7 @@ func (m *Machine) readVIPDocument(d *tree.Node) {
 	if len(m.Links) > known {
 		l.DHCP = m.DefaultDHCPOffAt == nil
 	}
-	v := newVIP(d.Get("name").Or(d), l, d.Get("link").Or(d), d.Get("kind").Text() == "HCloudVIPConfig")
+	v := newVIP(d.Get("name").Or(d), l, d.Get("link").Or(d), d.DocumentKind() == "HCloudVIPConfig")
 	v.IsDocument = true
 	m.VIPs = append(m.VIPs, v)
 }

@@ -121,7 +121,7 @@ func checkAnyLinkHasAddress(m *model.Machine, report reportFunc) {
 		return
 	}
 	fix, cause := "dhcp: true", "configuring an interface disables its default DHCP"
-	if kind := at.Get("kind").Text(); kind != "" {
+	if kind := at.DocumentKind(); kind != "" {
 		cause = "this " + kind + " document disables default DHCP on all interfaces"
 		fix = "Add a static address, or enable DHCP on the node's interface:\napiVersion: v1alpha1\nkind: DHCPv4Config\nname: INTERFACE"
 	}
@@ -147,7 +147,7 @@ func checkLinksCanMatch(m *model.Machine, report reportFunc) {
 		}
 	}
 	for _, d := range m.Aliases {
-		reportMismatch(findExpressionMismatch(d.Get("selector", "match")), dependsOnAlias(m, d.Get("name").Text()))
+		reportMismatch(findExpressionMismatch(d.Get("selector", "match")), dependsOnAlias(m, d.DocumentName()))
 	}
 	for _, l := range m.Links {
 		isEssential := isEssentialLink(m, l)

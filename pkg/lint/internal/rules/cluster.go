@@ -125,7 +125,7 @@ func isSiblingOfVIPNodes(m *model.Machine, vip netip.Addr, c *model.Cluster) boo
 
 // isInFileSeries reports whether the paths of two files differ only in digits, such as cp-1/a.yaml and cp-2/a.yaml.
 func isInFileSeries(m, other *model.Machine) bool {
-	return model.DigitStripper.Replace(m.At.File) == model.DigitStripper.Replace(other.At.File)
+	return model.StripDigits(m.At.File) == model.StripDigits(other.At.File)
 }
 
 // findDivergentVIP returns a VIP of m that is in the address family of addr and that none of the other
@@ -161,7 +161,7 @@ func suggestAddingVIP(m *model.Machine, addr netip.Addr, like *model.Machine) (a
 		return at, ""
 	case !has.InInterface:
 		return at, strings.TrimSpace(RenderVIPDocument(addr, name))
-	case m.At.Get("ipAddress").Exists(): // a talhelper node
+	case m.At.Has("ipAddress"): // a talhelper node
 		return at, "networkInterfaces:" + renderInterfaceWithVIP(addr, name, "\n  ")
 	}
 	return at, strings.TrimSpace(RenderLegacyVIP(addr, name))
@@ -202,13 +202,14 @@ func checkVIPOnWorker(c *model.Cluster, m *model.Machine, report reportFunc) {
 		case m.IsPatch: // the machine type is inferred from a name
 			report(v.At, finding.Warning, removeVIP,
 				"the name of %s suggests a worker, which cannot own VIP %s (ignore this if the patch is for a control plane node)", m.Name, v.Text)
-		case isForAll:
-			report(v.At, finding.Error, "Move the VIP to a patch that applies only to control plane nodes.",
-				"%s is a worker, and Talos allows VIP %s only on control plane nodes", m.Name, v.Text)
 		case v.IsDocument:
 			report(v.At, finding.Warning, removeVIP, "worker %s cannot own VIP %s because workers do not run etcd", m.Name, v.Text)
 		default:
-			report(v.At, finding.Error, removeVIP, "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.Name, v.Text)
+			fix := removeVIP
+			if isForAll {
+				fix = "Move the VIP to a patch that applies only to control plane nodes."
+			}
+			report(v.At, finding.Error, fix, "%s is a worker, and Talos allows VIP %s only on control plane nodes", m.Name, v.Text)
 		}
 	}
 }

@@ -19,14 +19,14 @@ var linkReferenceKeys = map[string]string{
 func listDefinedLinks(machines []*model.Machine) (names []string) {
 	for _, o := range machines {
 		for _, l := range o.Links {
-			if l.At.Get("kind").Text() == "" { // an interface entry in the legacy document
+			if l.At.DocumentKind() == "" { // an interface entry in the legacy document
 				names = append(names, l.Name)
 			}
 		}
 		for _, d := range o.Documents { // o.links is insufficient, because link.at may be a DHCP document
-			kind := d.Get("kind").Text()
+			kind := d.DocumentKind()
 			if kind == "LinkAliasConfig" || (kind != "LinkConfig" && model.DocumentCategories[kind] == model.LinkCategory) {
-				names = append(names, d.Get("name").Text())
+				names = append(names, d.DocumentName())
 			}
 		}
 	}
@@ -40,7 +40,7 @@ func checkLinkReferences(c *model.Cluster, report reportFunc) {
 	inAnyFile := listDefinedLinks(c.Machines)
 	for _, m := range c.Machines {
 		for _, d := range m.Documents {
-			at := d.Get(linkReferenceKeys[d.Get("kind").Text()])
+			at := d.Get(linkReferenceKeys[d.DocumentKind()])
 			name := at.KnownText()
 			if name == "" || m.HasUnreadParts || model.NICNamePattern().MatchString(name) {
 				continue
@@ -52,7 +52,7 @@ func checkLinkReferences(c *model.Cluster, report reportFunc) {
 			defined := listDefinedLinks(c.Peers[m])
 			suggestion := typo.Closest(name, defined)
 			if i := slices.IndexFunc(defined, func(other string) bool {
-				return model.DigitStripper.Replace(other) == model.DigitStripper.Replace(name)
+				return model.StripDigits(other) == model.StripDigits(name)
 			}); i >= 0 {
 				suggestion = defined[i]
 			}

@@ -21,7 +21,7 @@ import (
 // the kubelet connects to the endpoint and therefore depends on the VIP.
 func checkKubePrism(c *model.Cluster, report reportFunc) {
 	setByPatch := slices.ContainsFunc(c.Machines, func(o *model.Machine) bool {
-		return o.IsPatch && (o.Document("KubePrismConfig") != nil || o.Document("").Get("machine", "features", "kubePrism").Exists())
+		return o.IsPatch && (o.Document("KubePrismConfig") != nil || o.Document("").Has("machine", "features", "kubePrism"))
 	})
 	for _, m := range c.Machines {
 		features := m.Document("").Get("machine", "features")
@@ -29,7 +29,7 @@ func checkKubePrism(c *model.Cluster, report reportFunc) {
 		_, installed := model.ParseInstallerImage(m.InstallerImage().Text())
 		predatesKubePrism := installed > 0 && installed < schema.KubePrismRelease
 		// In Talos 1.14 and later, a KubePrismConfig document enables KubePrism.
-		isWhole := m.Complete && m.Document("").Get("machine", "ca").Exists()
+		isWhole := m.Complete && m.Document("").Has("machine", "ca")
 		isOmitted := isWhole && !enabled.Exists() && m.Document("KubePrismConfig") == nil && !predatesKubePrism
 		isOff := enabled.EqualsBool(false) || isOmitted
 		if !isOff || setByPatch || !hasVIP(c, m.EndpointHost()) {
@@ -47,10 +47,10 @@ func checkKubePrism(c *model.Cluster, report reportFunc) {
 // config --skip-k8s-etcd.
 func checkEtcdConfigured(c *model.Cluster, report reportFunc) {
 	hasCluster := slices.ContainsFunc(c.Machines, func(o *model.Machine) bool {
-		return o.Endpoint.Exists() || o.Document("").Get("cluster", "etcd").Exists()
+		return o.Endpoint.Exists() || o.Document("").Has("cluster", "etcd")
 	})
 	for _, m := range c.Machines {
-		if hasCluster || m.Role != schema.ControlPlane || !m.Document("").Get("machine", "token").Exists() {
+		if hasCluster || m.Role != schema.ControlPlane || !m.Document("").Has("machine", "token") {
 			continue
 		}
 		for _, v := range m.VIPs {

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"path"
@@ -108,13 +109,10 @@ var pciAddressPattern = text.LazyRegexp(`(?i)^(?:pci[@-])?([0-9a-f]{4}:)?([0-9a-
 // normalizeBusPath corrects a PCI address as lspci or lshw print it. Other buses have no fixed format.
 func normalizeBusPath(pattern string) string {
 	groups := pciAddressPattern().FindStringSubmatch(pattern)
-	switch {
-	case groups == nil:
+	if groups == nil {
 		return pattern
-	case groups[1] == "":
-		return "0000:" + strings.ToLower(groups[2])
 	}
-	return strings.ToLower(groups[1] + groups[2])
+	return strings.ToLower(cmp.Or(groups[1], "0000:") + groups[2])
 }
 
 // normalizeDriver corrects the names that hypervisors use for the virtio_net driver.

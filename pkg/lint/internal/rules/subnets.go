@@ -161,10 +161,7 @@ func parseSubnets(list *tree.Node) (subnets []netip.Prefix) {
 		if at.Text() == "" || strings.HasPrefix(at.Text(), "!") {
 			continue
 		}
-		subnet, _ := netip.ParsePrefix(at.Text())
-		if addr, err := netip.ParseAddr(at.Text()); err == nil {
-			subnet = netip.PrefixFrom(addr, addr.BitLen())
-		}
+		subnet := model.ParseSubnet(at.Text())
 		if !subnet.IsValid() || len(subnets) == model.MaxCandidates {
 			return nil
 		}

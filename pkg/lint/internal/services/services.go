@@ -32,7 +32,7 @@ var Keywords = append([]string{"CiliumLoadBalancerIPPool", "IPAddressPool", "kub
 // selected Services.
 func Find(d *tree.Node) []Addresses {
 	spec, name := d.Get("spec"), d.Get("metadata", "name").Text()
-	switch d.Get("kind").Text() {
+	switch d.DocumentKind() {
 	case "CustomResourceDefinition":
 		return nil
 	case "CiliumLoadBalancerIPPool":
@@ -40,7 +40,7 @@ func Find(d *tree.Node) []Addresses {
 	case "IPAddressPool":
 		auto := spec.Get("autoAssign")
 		isManual := auto.Exists() && !auto.EqualsBool(true)
-		if isManual || spec.Get("serviceAllocation").Exists() {
+		if isManual || spec.Has("serviceAllocation") {
 			return nil
 		}
 		return readAddresses("MetalLB pool "+name, spec.Get("addresses"))

@@ -8,7 +8,7 @@ import (
 
 // HasSameKindAndName reports whether both documents have the same kind and name, so that one patches the other.
 func (n *Node) HasSameKindAndName(other *Node) bool {
-	return n.Get("kind").Text() == other.Get("kind").Text() && n.Get("name").Text() == other.Get("name").Text()
+	return n.DocumentKind() == other.DocumentKind() && n.DocumentName() == other.DocumentName()
 }
 
 // IsDeleteDirective reports whether n is a mapping that contains $patch: delete.

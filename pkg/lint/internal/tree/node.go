@@ -119,6 +119,15 @@ func (n *Node) Get(path ...string) *Node {
 	return n
 }
 
+// Has reports whether a path of mapping keys leads to a value other than null.
+func (n *Node) Has(path ...string) bool { return n.Get(path...).Exists() }
+
+// DocumentKind returns the kind of a document. It is "" for the legacy v1alpha1 document.
+func (n *Node) DocumentKind() string { return n.Get("kind").Text() }
+
+// DocumentName returns the name of a document, or "".
+func (n *Node) DocumentName() string { return n.Get("name").Text() }
+
 // Items returns the items of a sequence.
 func (n *Node) Items() []*Node {
 	if n == nil || n.Kind != yaml.SequenceNode {

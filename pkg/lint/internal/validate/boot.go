@@ -16,7 +16,7 @@ import (
 func checkDiskPaths(log *finding.Log, m *model.Machine) {
 	settings := m.Document("").Get("machine")
 	disks := []*tree.Node{settings.Get("install", "disk")}
-	if settings.Get("install", "diskSelector").Exists() { // the selector takes precedence
+	if settings.Has("install", "diskSelector") { // the selector takes precedence
 		disks = nil
 	}
 	for _, disk := range settings.Get("disks").Items() {

@@ -51,7 +51,7 @@ func findRelease(m *model.Machine) (release int, isNamed bool) {
 		release = schema.OldestAssumedRelease
 	}
 	for _, d := range m.Documents {
-		if since := schema.Latest.Kinds[d.Get("kind").Text()]; since > schema.OldestAssumedRelease {
+		if since := schema.Latest.Kinds[d.DocumentKind()]; since > schema.OldestAssumedRelease {
 			release = max(release, since)
 		}
 	}
@@ -63,7 +63,7 @@ func findRelease(m *model.Machine) (release int, isNamed bool) {
 func severityForRelease(found violation, release int, isNamed bool) (_ finding.Severity, suffix string) {
 	var rule releaseRule
 	for _, r := range releaseRules {
-		isForDocument := r.names == nil || slices.Contains(r.names, found.document.Get("name").Text())
+		isForDocument := r.names == nil || slices.Contains(r.names, found.document.DocumentName())
 		if isForDocument && strings.Contains(found.message, r.message) {
 			rule = r
 		}

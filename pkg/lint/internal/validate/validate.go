@@ -96,7 +96,7 @@ func (v *validator) validatePatch(own []*tree.Node) {
 	}
 	// Another file could remove the generated setting that a patch conflicts with.
 	isOnlyFile := len(v.files.Sources) == 1 && !v.m.GeneratesConfig
-	isGenerated := v.m.Document("").Get("machine", "ca").Exists()
+	isGenerated := v.m.Document("").Has("machine", "ca")
 	isPatchWithType := !v.m.Endpoint.Exists() && v.release >= schema.MultiDocumentRelease
 	isPatch := !isGenerated && (v.m.IsPatch || isPatchWithType)
 	if isOnlyFile && isPatch && !v.m.HasUnreadParts {
@@ -143,7 +143,7 @@ func (v *validator) role() string {
 // isMentionedElsewhere reports whether another file could supply a missing setting, because it contains the document
 // kind or the key that lacks the setting.
 func (v *validator) isMentionedElsewhere(d diagnosis) bool {
-	return v.files.CountMentions(cmp.Or(d.document.Get("kind").Text(), d.parentKey)) > 1
+	return v.files.CountMentions(cmp.Or(d.document.DocumentKind(), d.parentKey)) > 1
 }
 
 // selectLoadable returns the documents that the linked Talos loader supports.
@@ -184,11 +184,11 @@ func (v *validator) prepareValidation(documents []*tree.Node) []*tree.Node {
 		return documents
 	}
 	legacy := documents[i]
-	if v.release >= schema.KubeDocumentsRelease && !legacy.Get("cluster", "controlPlane").Exists() {
+	if v.release >= schema.KubeDocumentsRelease && !legacy.Has("cluster", "controlPlane") {
 		v.search.base = build.LoadBaseConfig(v.role(), schema.KubeDocumentsRelease)
 	}
 	// Only bare metal needs an installation. A configuration without the section may be for any other platform.
-	v.search.mode.requiresInstall = v.m.Platform == model.BareMetal || (!v.m.Cloud && legacy.Get("machine", "install").Exists())
+	v.search.mode.requiresInstall = v.m.Platform == model.BareMetal || (!v.m.Cloud && legacy.Has("machine", "install"))
 	if !v.m.Validated { // CheckTalosVersionSupport reports these keys
 		for _, conflict := range v.m.FindLegacyConflicts() {
 			if path := strings.Split(conflict.Path, "."); legacy.Get(path...) != nil {
@@ -258,7 +258,7 @@ func (v *validator) mayBeFalsePositive(d diagnosis) bool {
 		return isIncomplete
 	}
 	// The tool turns these settings into documents, which have other rules and which patches can extend.
-	name, _, _ := strings.Cut(d.document.Get("name").Text(), ".")
+	name, _, _ := strings.Cut(d.document.DocumentName(), ".")
 	at, isConverted, isExtended := d.location().Position, false, strings.HasPrefix(name, build.TalhelperAliasPrefix)
 	v.m.Converted.Walk(func(n *tree.Node) {
 		isConverted = isConverted || n.Position == at
@@ -300,14 +300,14 @@ func (v *validator) report(d diagnosis, limit finding.Severity, suffix string) {
 	}
 	message, at := d.message, d.location()
 	if kind := d.document.Get("kind"); kind.Exists() {
-		message = strings.TrimSuffix(kind.Text()+"/"+d.document.Get("name").Text(), "/") + ": " + message
+		message = strings.TrimSuffix(kind.Text()+"/"+d.document.DocumentName(), "/") + ": " + message
 	}
 	message = schema.RedactSecrets(message, v.m.Documents) + releaseSuffix + suffix
 	if at.File == "" { // part of the base configuration
 		at = v.m.At
 	}
 	// A rule reports a whole link document for disabling default DHCP. That other mistake must not supersede this error.
-	category := model.DocumentCategories[at.Get("kind").Text()]
+	category := model.DocumentCategories[at.DocumentKind()]
 	if severity == finding.Error && category != model.LinkCategory && category != model.DHCPCategory {
 		v.log.RecordRejection(at, d.fix, "%s", message)
 		return

@@ -76,7 +76,7 @@ func runTalosValidation(documents []*tree.Node, mode runtimeMode) (v verdict) {
 	return v
 }
 
-func isLegacyDocument(d *tree.Node) bool { return !d.Get("kind").Exists() }
+func isLegacyDocument(d *tree.Node) bool { return !d.Has("kind") }
 
 // addViolations records each message in a Talos error, which can be a list of errors.
 func (v *verdict) addViolations(document *tree.Node, err error) {
