@@ -13,8 +13,9 @@ import (
 // manifestPattern matches the apiVersion line of a Kubernetes manifest.
 var manifestPattern = text.LazyRegexp(`(?m)^apiVersion: *["']?(?:v1\b|[\w.-]+/)`)
 
-// jsonPatchPathPattern matches the path of a JSON patch for a machine configuration in JSON text.
-var jsonPatchPathPattern = text.LazyRegexp(`"path"\s*:\s*"[/.]?(machine|cluster[/.])`)
+// talosJSONPattern matches the path of a JSON patch for a machine configuration, or a machine key that may be at the top
+// level. Unlike a JSON decoder, the pattern tolerates syntax errors, which lint must report in a Talos file.
+var talosJSONPattern = text.LazyRegexp(`"path"\s*:\s*"[/.]?(machine|cluster[/.])|(?m)^(\s*\{.*|[ \t]{0,4})"machine"`)
 
 // talosKeywords lists words of which every supported format contains at least one.
 var talosKeywords = []string{"machine", "Machine", "cluster", "kind", "contexts", "nodes", "talos", "v1alpha1"}
@@ -24,8 +25,8 @@ var talosKeywords = []string{"machine", "Machine", "cluster", "kind", "contexts"
 func isUnrelatedFile(file File) bool {
 	has := func(word string) bool { return bytes.Contains(file.Data, []byte(word)) }
 	if path.Ext(file.Name) == ".json" {
-		isJSONPatch := has(`"op"`) && jsonPatchPathPattern().Match(file.Data)
-		return !isJSONPatch && !hasTopLevelString(file.Data, `"machine"`)
+		hasKeyword := has(`"machine"`) || has(`"op"`) // much faster than the pattern
+		return !hasKeyword || !talosJSONPattern().Match(file.Data)
 	}
 	if slices.ContainsFunc(services.Keywords, has) {
 		return false
@@ -39,33 +40,6 @@ func isUnrelatedFile(file File) bool {
 		}
 	}
 	return !has("cluster.x-k8s.io") && !has("clusters:") // Cluster API manifests and kubeconfigs are relevant
-}
-
-// hasTopLevelString reports whether the outermost value of a JSON text directly contains the quoted string. Unlike
-// a JSON decoder, it tolerates syntax errors, which lint must report in a Talos file.
-func hasTopLevelString(data []byte, quoted string) bool {
-	if !bytes.Contains(data, []byte(quoted)) {
-		return false
-	}
-	depth, inString := 0, false
-	for i := 0; i < len(data); i++ {
-		switch c := data[i]; {
-		case inString && c == '\\':
-			i++
-		case inString:
-			inString = c != '"'
-		case c == '"':
-			if depth <= 1 && bytes.HasPrefix(data[i:], []byte(quoted)) {
-				return true
-			}
-			inString = true
-		case c == '{' || c == '[':
-			depth++
-		case c == '}' || c == ']':
-			depth--
-		}
-	}
-	return false
 }
 
 // addressSourcePattern matches a platform, a cloud-init setting or a kernel argument that assigns addresses, unless the

@@ -26,10 +26,10 @@ func TestUnrelatedFilesAreNotRetained(t *testing.T) {
 	}
 }
 
-func TestOnlyTopLevelKeysMakeJSONRelevant(t *testing.T) {
+func TestDeeplyNestedKeysDoNotMakeJSONRelevant(t *testing.T) {
 	for text, isUnrelated := range map[string]bool{
-		`{"a": {"machine": {}}}`:                       true,
-		`{"a": ["}]", {"machine": 1}]}`:                true,
+		"{\n    \"a\": {\n        \"machine\": {}}}":   true,
+		"{\n    \"a\": 1,\n    \"machine\": {}}":       false,
 		`{"url": "/machine/1"}`:                        true,
 		`{"a": {"b": "\"{"}, "machine": {}}`:           false,
 		`{"machine": {"type": `:                        false,

@@ -109,7 +109,7 @@ func withoutUnusedWorkers(machines []*Machine) []*Machine {
 // addToCluster adds a machine to a cluster and to the indexes.
 func (inv *Inventory) addToCluster(c *Cluster, m *Machine) {
 	c.Machines = append(c.Machines, m)
-	keys := slices.Concat([]IndexKey{{}, m.directoryKey()}, m.Traits.ClusterKeys, m.Traits.nodeKeys)
+	keys := slices.Concat([]IndexKey{{}}, m.Traits.ClusterKeys, m.Traits.nodeKeys)
 	inv.log.ReserveMemory(m.At, len(keys)*finding.ValueSize)
 	for _, key := range keys {
 		if c.Index[key] == nil {

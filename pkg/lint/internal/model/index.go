@@ -65,14 +65,7 @@ func (m *Machine) cacheTraits(order int) {
 	for _, host := range t.hosts {
 		t.ClusterKeys = append(t.ClusterKeys, hostKey(host))
 	}
-	if m.ClusterName != "" {
-		t.ClusterKeys = append(t.ClusterKeys, IndexKey{Kind: "cluster name", Value: [2]string{m.Location, m.ClusterName}})
-	}
-	if m.IsPerNode {
-		t.ClusterKeys = append(t.ClusterKeys,
-			IndexKey{Kind: "name series", Value: [2]string{m.Location, t.nameSeries}},
-			IndexKey{Kind: "file series", Value: [2]string{m.Location, t.stemSeries}})
-	}
+	t.ClusterKeys = append(t.ClusterKeys, m.directoryKey()) // for the same cluster name, or a numbered series of nodes
 	t.nodeKeys = append([]IndexKey{{Kind: "name", Value: m.Name}}, m.Identifiers...)
 	for _, a := range t.addresses {
 		t.nodeKeys = append(t.nodeKeys, identifierKey(a.Addr()))
