@@ -199,10 +199,10 @@ func TestToleratesPartialConfigs(t *testing.T) {
 				continue
 			}
 			for k, key := range d.Keys {
-				split(key.Value, d.WithoutEntry(k), tree.Mapping(d, key.Value, d.Children[k]))
+				split(key.Value, d.WithChild(k, nil), tree.Mapping(d, key.Value, d.Children[k]))
 				for b, below := range d.Children[k].Keys {
-					rest := d.WithoutEntry(k)
-					rest.Append(key, d.Children[k].WithoutEntry(b))
+					rest := d.WithChild(k, nil)
+					rest.Append(key, d.Children[k].WithChild(b, nil))
 					split(
 						key.Value+"."+below.Value,
 						rest,

@@ -27,8 +27,8 @@ func LoadBaseConfig(role string, release int) []*tree.Node {
 
 // generateDefaultConfig returns the unpatched configuration that talosctl generates for a machine. The generated
 // values get the position of at.
-func generateDefaultConfig(at *tree.Node, version, kind string, endpoint *tree.Node) (documents []*tree.Node) {
-	documents = LoadBaseConfig(kind, schema.ParseMinorVersion(version))
+func generateDefaultConfig(at *tree.Node, release int, kind string, endpoint *tree.Node) (documents []*tree.Node) {
+	documents = LoadBaseConfig(kind, release)
 	for _, d := range documents {
 		d.Walk(func(n *tree.Node) { n.Position = at.Position })
 		for _, n := range d.Scalars() {
@@ -38,7 +38,7 @@ func generateDefaultConfig(at *tree.Node, version, kind string, endpoint *tree.N
 		}
 	}
 	documents[0].Get("machine", "type").Value = kind
-	if schema.ParseMinorVersion(version) < schema.MultiDocumentRelease {
+	if release < schema.MultiDocumentRelease {
 		// Generators of that time also wrote these empty sections, to which a JSON patch can add.
 		documents[0].Get("machine").AppendAll(tree.Mapping(at, "registries", tree.Mapping(at)))
 		documents[0].Get("cluster").AppendAll(tree.Mapping(at, "extraManifests", tree.Sequence(at), "inlineManifests", tree.Sequence(at)))

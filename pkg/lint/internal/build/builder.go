@@ -5,7 +5,6 @@ package build
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"go.yaml.in/yaml/v4"
 
@@ -112,7 +111,7 @@ func (b *Builder) readMachineConfig(s *input.Source) {
 	}
 	m := b.addMachine(model.Tool{}, p.at, p.documents, patches)
 	if groups := input.TalmModelinePattern().FindSubmatch(s.Data); groups != nil {
-		m.AddConnectionAddresses(tree.Scalar(p.at, strings.Trim(string(groups[1]), `" `)))
+		m.AddConnectionAddresses(tree.Scalar(p.at, string(groups[1])))
 	}
 }
 

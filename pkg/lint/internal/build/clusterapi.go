@@ -28,7 +28,7 @@ func (b *Builder) readClusterAPI(s *input.Source) {
 	for _, d := range s.Documents {
 		network = network.Or(d.Get("spec", "clusterNetwork"))
 		if host := d.Get("spec", "controlPlaneEndpoint", "host"); host.Exists() {
-			endpoint = tree.Scalar(host, "https://"+host.Text()+":"+d.Get("spec", "controlPlaneEndpoint", "port").Text())
+			endpoint = tree.Scalar(host, "https://"+host.Text()+":"+d.TextAt("spec", "controlPlaneEndpoint", "port"))
 		}
 	}
 	for _, d := range s.Documents {
@@ -36,18 +36,19 @@ func (b *Builder) readClusterAPI(s *input.Source) {
 			if !spec.Exists() {
 				continue
 			}
-			version, kind := cmp.Or(b.TargetVersion, spec.Get("talosVersion").Text()), spec.Get("generateType").Text()
+			version, kind := cmp.Or(b.TargetVersion, spec.TextAt("talosVersion")), spec.TextAt("generateType")
 			if kind == "init" {
 				kind = "controlplane"
 			}
-			documents := generateDefaultConfig(d, version, kind, endpoint)
+			release := schema.ParseMinorVersion(version)
+			documents := generateDefaultConfig(d, release, kind, endpoint)
 			if data := spec.Get("data"); data.Exists() {
 				documents = b.parseInlinePatch(data).documents
 			}
 			if len(documents) == 0 {
 				continue
 			}
-			patches := []*Patch{newSubnetsPatch(d, schema.ParseMinorVersion(version), network.Get("pods", "cidrBlocks"), network.Get("services", "cidrBlocks"))}
+			patches := []*Patch{newSubnetsPatch(d, release, network.Get("pods", "cidrBlocks"), network.Get("services", "cidrBlocks"))}
 			if json := spec.Get("configPatches"); json.Exists() {
 				patches = append(patches, NewPatch(json, json))
 			}
@@ -71,7 +72,7 @@ func (b *Builder) readClusterAPI(s *input.Source) {
 // infrastructure provider may assign addresses, including one that is named in another file, as is the case for a
 // TalosConfigTemplate and for a Kustomize patch.
 func clusterAPIPlatform(d *tree.Node) string {
-	kind := cmp.Or(d.Get("spec", "infrastructureTemplate", "kind").Text(), "unknown")
+	kind := cmp.Or(d.TextAt("spec", "infrastructureTemplate", "kind"), "unknown")
 	if kind == "MetalMachineTemplate" {
 		return model.BareMetal
 	}

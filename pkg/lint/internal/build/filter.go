@@ -47,7 +47,12 @@ func filterDocuments(log *finding.Log, documents []*tree.Node, lenient bool) (li
 			checkKeyPaths(log, d, "", strings.Fields(schema.Latest.Keys[kind.Text()]))
 			list = append(list, d)
 		case documentType == nil:
-			reportUnknownKind(log, kind, input.SuggestKind(d))
+			if suggestion := input.SuggestKind(d); suggestion != "" {
+				log.RecordRejection(kind, "kind: "+suggestion, "unknown Talos document kind %s", kind.Text())
+			} else {
+				log.Report(finding.Invalid, kind, finding.Note, "",
+					"document kind %s is either misspelled or newer than this version of vipctl", kind.Text())
+			}
 			list = append(list, d)
 			lost = true
 		default:
@@ -89,14 +94,6 @@ func checkKeyPaths(log *finding.Log, n *tree.Node, prefix string, known []string
 func withoutValue(key string) string {
 	name, _, _ := strings.Cut(key, ":")
 	return name
-}
-
-func reportUnknownKind(log *finding.Log, kind *tree.Node, suggestion string) {
-	if suggestion != "" {
-		log.RecordRejection(kind, "kind: "+suggestion, "unknown Talos document kind %s", kind.Text())
-		return
-	}
-	log.Report(finding.Invalid, kind, finding.Note, "", "document kind %s is either misspelled or newer than this version of vipctl", kind.Text())
 }
 
 // filter removes the values that Talos would reject from a document, so that one error does not hide other
@@ -326,7 +323,7 @@ func (f *filter) suggestLocation(value *tree.Node, path string) (fix, hint strin
 // renderCorrectedKey returns the corrected key. It includes the value if the value must be restructured to
 // match type t.
 func renderCorrectedKey(key string, value *tree.Node, t reflect.Type) string {
-	if t == nil || isValidAs(value, t) {
+	if isValidAs(value, t) {
 		return key
 	}
 	forms := []*tree.Node{tree.Sequence(value, value), tree.Mapping(value, "ip", value)}

@@ -107,7 +107,7 @@ func withoutDeleteDirectives(documents []*tree.Node) (kept []*tree.Node) {
 // addGeneratedMachine is like addMachine but starts from the default configuration that talosctl generates.
 func (b *Builder) addGeneratedMachine(t model.Tool, at *tree.Node, kind string, endpoint *tree.Node, patches []*Patch) *model.Machine {
 	t.GeneratesConfig = true
-	return b.addMachine(t, at, generateDefaultConfig(at, t.Version, kind, endpoint), append(patches, b.Patches...))
+	return b.addMachine(t, at, generateDefaultConfig(at, schema.ParseMinorVersion(t.Version), kind, endpoint), append(patches, b.Patches...))
 }
 
 // newSubnetsPatch returns a patch that sets the pod and service subnets. A nil value is omitted.

@@ -34,11 +34,11 @@ func (b *Builder) readOmni(s *input.Source) {
 		}
 		switch d.DocumentKind() {
 		case "Cluster":
-			version, name = cmp.Or(b.TargetVersion, d.Get("talos", "version").Text()), d.Get("name").KnownText()
+			version, name = cmp.Or(b.TargetVersion, d.TextAt("talos", "version")), d.Get("name").KnownText()
 			clusterPatches, kernelArgs = b.readOmniPatches(d), d.Get("kernelArgs")
 			b.checkVersions(d.Get("talos", "version"), d.Get("kubernetes", "version"))
 		case "Machine":
-			own[d.Get("name").Text()] = d
+			own[d.TextAt("name")] = d
 		}
 	}
 	checkMachineSets(b.Log, s.Documents)

@@ -187,7 +187,8 @@ func applyJSONPatch(log *finding.Log, documents []*tree.Node, p *Patch, isComple
 			"JSON patches cannot be applied to multi-document configurations, which are the default since Talos 1.12")
 		isComplete = false
 	}
-	root, others := tree.Mapping(p.at), []*tree.Node(nil)
+	root := tree.Mapping(p.at)
+	var others []*tree.Node
 	for _, d := range documents {
 		if d.Has("kind") {
 			others = append(others, d)
@@ -196,7 +197,7 @@ func applyJSONPatch(log *finding.Log, documents []*tree.Node, p *Patch, isComple
 		}
 	}
 	for _, op := range p.Operations {
-		root = applyOperation(log, root, op, isComplete && (!p.fromTalhelper || !talhelperGeneratedPaths().MatchString(op.Get("path").Text())))
+		root = applyOperation(log, root, op, isComplete && (!p.fromTalhelper || !talhelperGeneratedPaths().MatchString(op.TextAt("path"))))
 	}
 	if len(root.Children) == 0 {
 		return others, false

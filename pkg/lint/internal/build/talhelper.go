@@ -30,7 +30,7 @@ func (b *Builder) readTalconfig(s *input.Source) {
 	checkTalhelperKeys(b.Log, d, talconfigKeys...)
 	checkTalhelperGroup(b.Log, d, "controlPlane")
 	checkTalhelperGroup(b.Log, d, "worker")
-	version := cmp.Or(b.TargetVersion, d.Get("talosVersion").Text())
+	version := cmp.Or(b.TargetVersion, d.TextAt("talosVersion"))
 	release := schema.ParseMinorVersion(version)
 	b.checkVersions(d.Get("talosVersion"), d.Get("kubernetesVersion"))
 	clusterPatches := b.readTalhelperPatches(d.Get("patches").Items())
@@ -57,14 +57,14 @@ func (b *Builder) readTalconfig(s *input.Source) {
 			GeneratorFile:      d.File,
 			ClusterName:        d.Get("clusterName").KnownText(),
 			Version:            version,
-			Platform:           cmp.Or(setting("machineSpec").Get("mode").Text(), model.BareMetal),
+			Platform:           cmp.Or(setting("machineSpec").TextAt("mode"), model.BareMetal),
 			ConvertsInterfaces: true,
 			BootSettings:       []*tree.Node{setting("schematic"), setting("talosImageURL")},
 			ExtraFiles:         setting("machineFiles"),
 			Converted:          listConvertedSettings(n, setting, release),
 		}
 		m := b.addGeneratedMachine(talhelper, n, kind, d.Get("endpoint"), slices.Concat(patches, b.readNodePatches(n), clusterPatches))
-		m.IsPerNode, m.Name = true, cmp.Or(n.Get("hostname").Text(), m.Name)
+		m.IsPerNode, m.Name = true, cmp.Or(n.TextAt("hostname"), m.Name)
 		m.AddConnectionAddresses(n.Get("ipAddress"))
 	}
 }
@@ -150,7 +150,7 @@ func (b *Builder) expandVariables(s, env *input.Source) {
 	env.Consumed = true
 	size, values := len(s.Data), make(map[string]*tree.Node)
 	for key, value := range env.FirstDocument().Pairs() {
-		if key != nil && value.Text() != "" && !value.HasPlaceholder() {
+		if key != nil && value.KnownText() != "" {
 			values[key.Value] = value
 		}
 	}

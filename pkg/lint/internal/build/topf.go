@@ -13,7 +13,7 @@ import (
 // for each host.
 func (b *Builder) readTopf(s *input.Source) {
 	d := s.Documents[0]
-	patchesDir := path.Join(path.Dir(s.Name), d.Get("patchesDir").Text())
+	patchesDir := path.Join(path.Dir(s.Name), d.TextAt("patchesDir"))
 	hosts := map[string]bool{}
 	for _, n := range d.Get("nodes").Items() {
 		if at := n.Get("host"); hosts[at.KnownText()] {
@@ -31,7 +31,7 @@ func (b *Builder) readTopf(s *input.Source) {
 		version := n.Get("talosVersion").Or(d.Get("talosVersion"))
 		b.checkVersions(version, d.Get("kubernetesVersion"))
 		var patches []*Patch
-		for _, folder := range []string{"all", role, "node/" + n.Get("host").Text()} {
+		for _, folder := range []string{"all", role, "node/" + n.TextAt("host")} {
 			for _, p := range b.Files.ListPatchFiles(path.Join(patchesDir, folder)) { // sorted by file name
 				patches = append(patches, b.patchFromSource(p, n))
 			}
@@ -43,7 +43,7 @@ func (b *Builder) readTopf(s *input.Source) {
 			Platform:      n.Get("platform").Or(d.Get("platform")).Text(),
 		}
 		m := b.addGeneratedMachine(topf, n, kind, d.Get("clusterEndpoint"), patches)
-		m.IsPerNode, m.Name = true, n.Get("host").Text()
+		m.IsPerNode, m.Name = true, n.TextAt("host")
 		m.AddConnectionAddresses(n.Get("ip"))
 	}
 }

@@ -30,7 +30,7 @@ func (b *Builder) FindUnusedPatches() map[string]string {
 func (b *Builder) indexConfigurations() (generators map[string]string, configurations map[string]bool) {
 	generators, configurations = make(map[string]string), make(map[string]bool)
 	for _, m := range b.Inventory.Machines {
-		if m.GeneratorFile != "" && m.At.Get("apiVersion") == nil { // Cluster API manifests reference no files
+		if m.GeneratorFile != "" && !m.At.Has("apiVersion") { // Cluster API manifests reference no files
 			generators[path.Dir(m.GeneratorFile)] = m.GeneratorFile
 		}
 	}

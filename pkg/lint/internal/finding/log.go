@@ -61,7 +61,7 @@ func Sort(findings, rejections []Finding, files []string) []Finding {
 		}
 	}
 	rejections = slices.DeleteFunc(rejections, func(f Finding) bool { return explained[f.Position()] || hasFix[f] })
-	list := []Finding{} // non-nil, so that JSON encodes it as [] rather than null
+	var list []Finding
 	for _, f := range append(rejections, findings...) {
 		if !seen[f] {
 			seen[f] = true

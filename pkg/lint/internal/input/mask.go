@@ -230,11 +230,10 @@ func (files *Files) IsPartialTemplate(name string) bool {
 // to the template, or has the same path outside a templates directory. A rendered talconfig.yaml also covers the
 // templates of its patches, some of which render to nothing.
 func (files *Files) dropRenderedTemplates() {
-	isTemplate := func(s *Source) bool { return s.IsMasked || (s.Err != nil && s.Err.IsTemplate) }
 	tail := func(name string) string { return path.Base(path.Dir(name)) + "/" + path.Base(name) }
 	paths, tails := make(map[string]bool), make(map[string]bool)
 	for _, s := range files.Sources {
-		if len(s.Documents) > 0 && s.SkipReason == "" && !isTemplate(s) {
+		if len(s.Documents) > 0 && s.SkipReason == "" && !s.IsMasked && !s.isUnrendered() {
 			paths[path.Clean(s.Name)], tails[tail(s.Name)] = true, true
 		}
 	}

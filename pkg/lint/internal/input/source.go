@@ -55,9 +55,12 @@ func (s *Source) HasReportableError() bool {
 	return !s.Err.IsTemplate && talosContentPattern().Match(s.Data)
 }
 
+// isUnrendered reports whether the file is a template that could not be read.
+func (s *Source) isUnrendered() bool { return s.Err != nil && s.Err.IsTemplate }
+
 // ExplainSkip returns the value of Skipped.Why for the file.
 func (s *Source) ExplainSkip() string {
-	if s.Err != nil && s.Err.IsTemplate && (s.Referenced || talosContentPattern().Match(s.Data)) {
+	if s.isUnrendered() && (s.Referenced || talosContentPattern().Match(s.Data)) {
 		return s.Err.Reason + ": " + s.Err.Instead
 	}
 	return s.SkipReason
@@ -105,7 +108,7 @@ func (f File) WithData() (_ File, err error) {
 // LoadSource is like ParseSource, but also reads a template by masking its syntax.
 func LoadSource(file File) *Source {
 	s := ParseSource(file)
-	if s.Err != nil && s.Err.IsTemplate {
+	if s.isUnrendered() {
 		s.readAsTemplate()
 	}
 	s.Format = detectFormat(s)
@@ -142,11 +145,10 @@ func ParseSource(file File) *Source {
 // document are encrypted.
 func (s *Source) stripSOPSMetadata() {
 	for i, d := range s.Documents {
-		at := d.Index("sops")
-		if at < 0 {
+		if d.Get("sops") == nil {
 			continue
 		}
-		s.Documents[i] = d.WithoutEntry(at)
+		s.Documents[i] = d.WithoutKey("sops")
 		if !slices.ContainsFunc(s.Documents[i].Scalars(), func(n *tree.Node) bool { return n.Text() != "" && !strings.HasPrefix(n.Value, "ENC") }) {
 			if !s.Found || isTalosDocument(s.Documents[i], true) || strings.HasPrefix(path.Base(s.Name), "talconfig") {
 				s.SkipReason = "the file is encrypted with SOPS: sops --decrypt " + text.ShellQuote(s.Name) + " | vipctl lint -"

@@ -272,9 +272,7 @@ func (c *Cluster) markBaseConfigs() {
 }
 
 // hasNumberedFileName reports whether the machine's file name contains a digit, such as cp-1.yaml.
-func (m *Machine) hasNumberedFileName() bool {
-	return strings.ContainsAny(FileStem(m.At.File), "0123456789")
-}
+func (m *Machine) hasNumberedFileName() bool { return m.Traits.stem != m.Traits.stemSeries }
 
 // FindMachineByAddress returns the machine that has host as a node address, or nil.
 func (c *Cluster) FindMachineByAddress(host string) *Machine {

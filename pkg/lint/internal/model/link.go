@@ -155,6 +155,9 @@ func (l *Link) SubnetContaining(addr netip.Addr) netip.Prefix {
 	return netip.Prefix{}
 }
 
+// HasSubnetFor reports whether a subnet of the link contains addr.
+func (l *Link) HasSubnetFor(addr netip.Addr) bool { return l.SubnetContaining(addr).IsValid() }
+
 // SubnetsInFamily returns the subnets of the link in the address family of addr.
 func (l *Link) SubnetsInFamily(addr netip.Addr) (list []string) {
 	var last netip.Prefix // skips repeats cheaply, since most addresses share a subnet

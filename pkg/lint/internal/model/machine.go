@@ -74,6 +74,7 @@ type Machine struct {
 	clusterID        string // "" if unknown
 	hasPlaceholderID bool
 	Release          int  // minimum Talos 1.x minor version; 0 if unknown
+	InstallerRelease int  // Talos 1.x minor version of the installer image; 0 if unknown
 	Cloud            bool // the cloud platform may assign additional addresses
 	// HasExternalAddress is true if the kernel command line or the platform may assign an address.
 	HasExternalAddress bool
@@ -136,7 +137,7 @@ func ReadMachine(at *tree.Node, documents []*tree.Node) *Machine {
 		switch DocumentCategories[d.DocumentKind()] {
 		case LinkCategory:
 			l := m.findOrAddLink(d.DocumentName(), d)
-			l.VLAN = d.Get("vlanID").Text()
+			l.VLAN = d.TextAt("vlanID")
 			m.readLink(l, d)
 			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
 		case DHCPCategory:
@@ -211,6 +212,9 @@ func (m *Machine) Document(kind string) *tree.Node {
 	return Find(m.Documents, func(d *tree.Node) bool { return d.DocumentKind() == kind })
 }
 
+// LegacySetting returns the value at a path in the legacy v1alpha1 document, or nil.
+func (m *Machine) LegacySetting(path ...string) *tree.Node { return m.Document("").Get(path...) }
+
 // Find returns the first item that satisfies the predicate, or nil.
 func Find[T any](list []*T, is func(*T) bool) *T {
 	for _, item := range list {
@@ -224,8 +228,7 @@ func Find[T any](list []*T, is func(*T) bool) *T {
 // readSettings reads all settings except those in link and VIP documents. Up to Talos 1.11, all of these
 // settings are in the legacy v1alpha1 document.
 func (m *Machine) readSettings() {
-	d := m.Document("")
-	machine, cluster := d.Get("machine"), d.Get("cluster")
+	machine, cluster := m.LegacySetting("machine"), m.LegacySetting("cluster")
 	m.TypeAt = machine.Get("type")
 	switch strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(m.TypeAt.Text())) { // checkMachineType reports a nonstandard spelling
 	case schema.ControlPlane, "init", "master":
@@ -251,7 +254,8 @@ func (m *Machine) readSettings() {
 	}
 	m.Sysctls = m.Document("SysctlConfig").Get("params").Or(machine.Get("sysctls"))
 	m.APIPort = m.Document("KubeAPIServerConfig").Get("apiPort").Or(cluster.Get("controlPlane", "localAPIServerPort"))
-	platform, _ := ParseInstallerImage(m.InstallerImage().Text())
+	var platform string
+	platform, m.InstallerRelease = ParseInstallerImage(m.InstallerImage().Text())
 	m.Cloud = IsCloudPlatform(platform)
 	m.HasExternalAddress = SuggestsExternalAddress(machine.Get("install", "extraKernelArgs"))
 	for _, d := range m.Documents {
@@ -281,7 +285,7 @@ func (m *Machine) readDevice(device *tree.Node) {
 	if device.Get("ignore").EqualsBool(true) {
 		return
 	}
-	name := device.Get("interface").Text()
+	name := device.TextAt("interface")
 	l := m.findOrAddLink(name, device)
 	l.Alias, l.Selector = l.Alias || name == "", device.Get("deviceSelector")
 	l.HasUnknownAddress = name == "" && l.Selector == nil // a JSON patch modifies an interface that another file defines
@@ -290,8 +294,8 @@ func (m *Machine) readDevice(device *tree.Node) {
 	}
 	m.readLink(l, device)
 	for _, vlan := range device.Get("vlans").Items() {
-		v := m.findOrAddLink(name+"."+vlan.Get("vlanId").Text(), vlan)
-		v.VLAN, v.Alias = vlan.Get("vlanId").Text(), l.Alias
+		v := m.findOrAddLink(name+"."+vlan.TextAt("vlanId"), vlan)
+		v.VLAN, v.Alias = vlan.TextAt("vlanId"), l.Alias
 		m.readLink(v, vlan)
 	}
 }
@@ -306,7 +310,7 @@ func (m *Machine) readLink(l *Link, n *tree.Node) {
 	}
 	for _, r := range n.Get("routes").Items() {
 		network, _ := netip.ParsePrefix(r.Get("network").Or(r.Get("destination")).Text())
-		gateway, _ := netip.ParseAddr(r.Get("gateway").Text())
+		gateway, _ := netip.ParseAddr(r.TextAt("gateway"))
 		l.Routes = append(l.Routes, Route{network, gateway, r.Get("gateway")})
 	}
 	if v := n.Get("vip"); v.Exists() {
@@ -320,7 +324,7 @@ func (m *Machine) readLink(l *Link, n *tree.Node) {
 // DHCP, unless a document has disabled it.
 func (m *Machine) readVIPDocument(d *tree.Node) {
 	known := len(m.Links)
-	l := m.findOrAddLink(d.Get("link").Text(), d)
+	l := m.findOrAddLink(d.TextAt("link"), d)
 	if len(m.Links) > known {
 		l.DHCP = m.DefaultDHCPOffAt == nil
 	}
@@ -374,9 +378,9 @@ func (m *Machine) StaticAddresses() (list []Address) {
 	return list
 }
 
-// HasUnknownAddress reports whether a link may have an unknown address, such as a variable.
-func (m *Machine) HasUnknownAddress() bool {
-	return slices.ContainsFunc(m.Links, func(l *Link) bool { return l.HasUnknownAddress })
+// FindLinkWithUnknownAddress returns a link that may have an unknown address, such as a variable, or nil.
+func (m *Machine) FindLinkWithUnknownAddress() *Link {
+	return Find(m.Links, func(l *Link) bool { return l.HasUnknownAddress })
 }
 
 // FindUnknownAddress returns an endpoint, a VIP or a static address that is a variable or is encrypted, or nil.
@@ -398,5 +402,5 @@ func (m *Machine) FindVIP(addr netip.Addr) *VIP {
 
 // InstallerImage returns the installer image of the machine, or nil.
 func (m *Machine) InstallerImage() *tree.Node {
-	return m.Document("UnattendedInstallConfig").Get("installer", "image").Or(m.Document("").Get("machine", "install", "image"))
+	return m.Document("UnattendedInstallConfig").Get("installer", "image").Or(m.LegacySetting("machine", "install", "image"))
 }

@@ -38,12 +38,12 @@ func checkVIPAddress(_ *model.Machine, v *model.VIP, report reportFunc) {
 // isOnPlausibleLink reports whether the VIP is, or may be, in a subnet of its link. A VIP that a cloud
 // provider moves needs no matching subnet.
 func isOnPlausibleLink(v *model.VIP) bool {
-	return v.Link.SubnetContaining(v.Addr).IsValid() || v.Cloud || v.Link.HasUnknownSubnets() || !v.Addr.IsValid()
+	return v.Link.HasSubnetFor(v.Addr) || v.Cloud || v.Link.HasUnknownSubnets() || !v.Addr.IsValid()
 }
 
 // findOtherLinkInSubnet returns another link whose subnet contains the VIP, or nil.
 func findOtherLinkInSubnet(m *model.Machine, v *model.VIP) *model.Link {
-	return model.Find(m.Links, func(l *model.Link) bool { return l != v.Link && l.SubnetContaining(v.Addr).IsValid() })
+	return model.Find(m.Links, func(l *model.Link) bool { return l != v.Link && l.HasSubnetFor(v.Addr) })
 }
 
 func checkVIPLink(m *model.Machine, v *model.VIP, report reportFunc) {
@@ -73,7 +73,7 @@ func checkVIPSubnet(m *model.Machine, v *model.VIP, report reportFunc) {
 	if v.Addr.Is6() || v.Link.HasDHCP() {
 		severity = finding.Warning
 	}
-	hasStaticGateway := slices.ContainsFunc(v.Link.Routes, func(r model.Route) bool { return v.Link.SubnetContaining(r.Gateway).IsValid() })
+	hasStaticGateway := slices.ContainsFunc(v.Link.Routes, func(r model.Route) bool { return v.Link.HasSubnetFor(r.Gateway) })
 	switch {
 	case isOnPlausibleLink(v):
 	case isOnLink(v.Link, v.Addr): // an on-link route covers the VIP
@@ -131,7 +131,7 @@ func checkGateways(_ *model.Cluster, m *model.Machine, report reportFunc) {
 
 // isOnLink reports whether addr is in a subnet of the link or is covered by a route without a gateway.
 func isOnLink(l *model.Link, addr netip.Addr) bool {
-	return l.SubnetContaining(addr).IsValid() || slices.ContainsFunc(l.Routes, func(r model.Route) bool { return !r.At.Exists() && r.Network.Contains(addr) })
+	return l.HasSubnetFor(addr) || slices.ContainsFunc(l.Routes, func(r model.Route) bool { return !r.At.Exists() && r.Network.Contains(addr) })
 }
 
 func checkVIPConflicts(c *model.Cluster, report reportFunc) {

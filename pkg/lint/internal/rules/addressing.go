@@ -65,7 +65,7 @@ func checkVIPLinkHasAddress(m *model.Machine, v *model.VIP, report reportFunc) {
 	if isDisabled {
 		cause, fix = disabledDHCP, addAddressOrDHCP
 	}
-	if other := model.Find(m.Links, func(l *model.Link) bool { return l.HasUnknownAddress }); other != nil {
+	if other := m.FindLinkWithUnknownAddress(); other != nil {
 		cause += " (the node's address is on " + other.String() + ")"
 		fix = suggestMoveTo(v, other)
 	}
@@ -98,9 +98,10 @@ func reportMissingAddress(m *model.Machine, mayBeIntended bool, report reportFun
 func checkMachinesHaveAddresses(c *model.Cluster, report reportFunc) {
 	var hasAddressInPatch, hasAddressInAnyFile bool
 	for _, m := range c.Machines {
-		isAddressed := hasAddressedExternalLink(m) || m.HasExternalAddress
-		hasAddressInAnyFile = hasAddressInAnyFile || isAddressed
-		hasAddressInPatch = hasAddressInPatch || (isAddressed && m.IsPatch)
+		if hasAddressedExternalLink(m) || m.HasExternalAddress {
+			hasAddressInAnyFile = true
+			hasAddressInPatch = hasAddressInPatch || m.IsPatch
+		}
 	}
 	for _, m := range c.Machines {
 		checkLinksCanMatch(m, report)
@@ -177,7 +178,7 @@ func isEssentialLink(m *model.Machine, l *model.Link) bool {
 		return l.HasVIP || needsDHCP || len(l.Addresses) > 0 || l.HasUnknownAddress
 	}
 	return hasAddress(l) || slices.ContainsFunc(m.Links, func(vlan *model.Link) bool {
-		isChild := slices.Contains(l.Definition.Get("vlans").Items(), vlan.At) || (l.Name != "" && vlan.Definition.Get("parent").Text() == l.Name)
+		isChild := slices.Contains(l.Definition.Get("vlans").Items(), vlan.At) || (l.Name != "" && vlan.Definition.TextAt("parent") == l.Name)
 		return isChild && hasAddress(vlan)
 	})
 }
@@ -196,7 +197,7 @@ func dependsOnAlias(m *model.Machine, alias string) bool {
 // checkStaticAddresses reports a static address that a host cannot use, or that differs from the address in the same
 // subnet at which a tool expects the machine.
 func checkStaticAddresses(m *model.Machine, report reportFunc) {
-	mayHaveMore := mayHaveUnlistedAddress(m) || m.HasUnknownAddress() || slices.ContainsFunc(m.Links, (*model.Link).HasDHCP)
+	mayHaveMore := mayHaveUnlistedAddress(m) || m.FindLinkWithUnknownAddress() != nil || slices.ContainsFunc(m.Links, (*model.Link).HasDHCP)
 	isExpectedElsewhere := len(m.ToolAddresses) == 1 && !mayHaveMore && !model.HaveCommonAddress(m.StaticAddresses(), m.ToolAddresses)
 	for _, l := range m.Links {
 		for _, a := range l.Addresses {

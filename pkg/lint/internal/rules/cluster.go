@@ -146,7 +146,7 @@ func findDivergentVIP(m *model.Machine, addr netip.Addr, others []*model.Machine
 // or selector.
 func suggestAddingVIP(m *model.Machine, addr netip.Addr, like *model.Machine) (at *tree.Node, fix string) {
 	has := like.FindVIP(addr)
-	own := model.Find(m.Links, func(l *model.Link) bool { return l.SubnetContaining(addr).IsValid() })
+	own := model.Find(m.Links, func(l *model.Link) bool { return l.HasSubnetFor(addr) })
 	if own == nil {
 		own = model.Find(m.Links, has.Link.MayBeSameInterface)
 	}
@@ -173,7 +173,7 @@ func checkVIPLinksMatch(c *model.Cluster, report reportFunc) {
 	first := make(map[netip.Addr]*model.Machine)
 	for _, m := range c.ControlPlanes {
 		for _, v := range m.VIPs {
-			proven := v.Link.SubnetContaining(v.Addr).IsValid()
+			proven := v.Link.HasSubnetFor(v.Addr)
 			numbered := strings.HasPrefix(v.Link.Name, "eth") || strings.HasPrefix(v.Link.Name, "bond")
 			if proven || v.Link.Alias || !numbered || !v.Addr.IsValid() {
 				continue
@@ -405,7 +405,7 @@ func checkVLANSubnets(c *model.Cluster, report reportFunc) {
 // plane's tokens.
 func checkJoinTokens(c *model.Cluster, report reportFunc) {
 	for _, key := range []string{"machine", "cluster"} {
-		token := func(m *model.Machine) *tree.Node { return m.Document("").Get(key, "token") }
+		token := func(m *model.Machine) *tree.Node { return m.LegacySetting(key, "token") }
 		isKnown := func(m *model.Machine) bool {
 			text := token(m).KnownText()
 			return text != "" && !strings.HasPrefix(text, "ENC")

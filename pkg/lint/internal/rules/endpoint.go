@@ -58,12 +58,11 @@ func checkEndpointsMatch(c *model.Cluster, report reportFunc) {
 		if text == "" || text == commonEndpoint {
 			continue
 		}
-		message := m.Name + " has a different cluster endpoint than the other control plane nodes"
+		severity, impact := finding.Warning, ""
 		if m.Release < schema.KubeDocumentsRelease { // later releases do not derive the service account token issuer from the endpoint
-			report(m.Endpoint, finding.Error, commonEndpoint, "%s, so the API servers reject each other's service account tokens", message)
-		} else {
-			report(m.Endpoint, finding.Warning, commonEndpoint, "%s", message)
+			severity, impact = finding.Error, ", so the API servers reject each other's service account tokens"
 		}
+		report(m.Endpoint, severity, commonEndpoint, "%s has a different cluster endpoint than the other control plane nodes%s", m.Name, impact)
 	}
 	for _, m := range c.Machines {
 		text := m.Endpoint.KnownText()
@@ -126,7 +125,7 @@ func checkEndpointWithoutVIP(inv *model.Inventory, c *model.Cluster, report repo
 		return
 	}
 	mayProvideEndpoint := func(m *model.Machine) bool {
-		hasUnknownAddress := len(m.KnownAddresses()) == 0 || m.HasUnknownAddress()
+		hasUnknownAddress := len(m.KnownAddresses()) == 0 || m.FindLinkWithUnknownAddress() != nil
 		return len(m.VIPs) > 0 || m.HasUnreadParts || m.Cloud || (m.Role == schema.ControlPlane && hasUnknownAddress) || mentionsLoadBalancer(m)
 	}
 	if slices.ContainsFunc(c.Machines, mayProvideEndpoint) {

@@ -13,7 +13,7 @@ import (
 
 // kubeSpanSettings returns the machine's KubeSpanConfig document, or else its legacy KubeSpan settings.
 func kubeSpanSettings(m *model.Machine) *tree.Node {
-	return m.Document("KubeSpanConfig").Or(m.Document("").Get("machine", "network", "kubespan"))
+	return m.Document("KubeSpanConfig").Or(m.LegacySetting("machine", "network", "kubespan"))
 }
 
 // excludesFromKubeSpan reports whether the machine's KubeSpan filters may exclude addr. A value that is not a

@@ -51,9 +51,7 @@ func checkLinkReferences(c *model.Cluster, report reportFunc) {
 			}
 			defined := listDefinedLinks(c.Peers[m])
 			suggestion := typo.Closest(name, defined)
-			if i := slices.IndexFunc(defined, func(other string) bool {
-				return model.StripDigits(other) == model.StripDigits(name)
-			}); i >= 0 {
+			if i := slices.IndexFunc(defined, func(other string) bool { return model.StripDigits(other) == model.StripDigits(name) }); i >= 0 {
 				suggestion = defined[i]
 			}
 			if suggestion != "" {
@@ -70,14 +68,14 @@ func checkSharedVIPLink(c *model.Cluster, report reportFunc) {
 		var inSubnet []*model.Link
 		for _, m := range c.Machines {
 			for _, l := range m.Links {
-				if m.IsPerNode && l.SubnetContaining(addr).IsValid() {
+				if m.IsPerNode && l.HasSubnetFor(addr) {
 					inSubnet = append(inSubnet, l)
 				}
 			}
 		}
 		for _, m := range c.MachinesByVIP[addr] {
 			v := m.FindVIP(addr)
-			if m.IsPerNode || v.Cloud || v.Link.SubnetContaining(addr).IsValid() {
+			if m.IsPerNode || v.Cloud || v.Link.HasSubnetFor(addr) {
 				continue
 			}
 			if len(inSubnet) > 0 && !slices.ContainsFunc(inSubnet, v.Link.MayBeSameInterface) {

@@ -24,10 +24,9 @@ func checkKubePrism(c *model.Cluster, report reportFunc) {
 		return o.IsPatch && (o.Document("KubePrismConfig") != nil || o.Document("").Has("machine", "features", "kubePrism"))
 	})
 	for _, m := range c.Machines {
-		features := m.Document("").Get("machine", "features")
+		features := m.LegacySetting("machine", "features")
 		enabled := features.Get("kubePrism", "enabled")
-		_, installed := model.ParseInstallerImage(m.InstallerImage().Text())
-		predatesKubePrism := installed > 0 && installed < schema.KubePrismRelease
+		predatesKubePrism := m.InstallerRelease > 0 && m.InstallerRelease < schema.KubePrismRelease
 		// In Talos 1.14 and later, a KubePrismConfig document enables KubePrism.
 		isWhole := m.Complete && m.Document("").Has("machine", "ca")
 		isOmitted := isWhole && !enabled.Exists() && m.Document("KubePrismConfig") == nil && !predatesKubePrism

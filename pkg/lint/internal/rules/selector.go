@@ -146,8 +146,8 @@ func canMatchShape(pattern, shape, digits string) bool {
 
 // findSelectorMismatch returns the reason why a deviceSelector cannot match any NIC, or nil.
 func findSelectorMismatch(selector *tree.Node) *mismatch {
-	for i, value := range selector.Values() {
-		property, isKnown := nicProperties[selector.Keys[i].Value]
+	for key, value := range selector.Pairs() {
+		property, isKnown := nicProperties[key.Text()]
 		if !isKnown || value.Text() == "" {
 			continue
 		}

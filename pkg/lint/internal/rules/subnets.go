@@ -37,7 +37,7 @@ func combineNetworks(c *model.Cluster, machines ...*model.Machine) (n nodeNetwor
 		hasOnlyListedLinks := m.DefaultDHCPOffAt != nil && hasAddressedExternalLink(m) && !mayHaveUnmergedLayer
 		n.hasStaticUplink = n.hasStaticUplink || hasOnlyListedLinks || model.HaveCommonAddress(m.StaticAddresses(), m.PrimaryAddresses())
 		n.hasExternalAddress = n.hasExternalAddress || m.HasExternalAddress
-		n.hasUnknownAddress = n.hasUnknownAddress || m.HasUnknownAddress() || m.HasOmittedBlocks
+		n.hasUnknownAddress = n.hasUnknownAddress || m.FindLinkWithUnknownAddress() != nil || m.HasOmittedBlocks
 		n.addDHCPLinks(m)
 	}
 	return n

@@ -64,12 +64,12 @@ func RenderKeyPath(path string, interfaces *tree.Node, from string) string {
 	keys, empty := strings.Split(strings.ReplaceAll(path, "[]", ".-"), "."), &tree.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
 	var root *tree.Node
 	if strings.HasPrefix(path, list) && !strings.HasPrefix(from, list) {
-		named := slices.IndexFunc(interfaces.Items(), func(i *tree.Node) bool { return i.Get("interface").Text() != "" })
+		named := slices.IndexFunc(interfaces.Items(), func(i *tree.Node) bool { return i.TextAt("interface") != "" })
 		if named < 0 {
 			return ""
 		}
 		first := interfaces.Items()[named]
-		root = root.WithValueAt([]string{"machine", "network", "interfaces", "-", "interface"}, empty, tree.Scalar(empty, first.Get("interface").Text()), false)
+		root = root.WithValueAt([]string{"machine", "network", "interfaces", "-", "interface"}, empty, tree.Scalar(empty, first.TextAt("interface")), false)
 	}
 	return strings.TrimSpace(string(tree.Encode(root.WithValueAt(keys, empty, empty, false))))
 }

@@ -45,7 +45,7 @@ func IsMachineType(text string) bool {
 // Lookup returns the Go type of a document, or nil if the Talos loader does not support its kind.
 func Lookup(d *tree.Node) reflect.Type {
 	kind := d.Get("kind")
-	isKnown := Latest.Kinds[kind.Text()] > 0 && d.Get("apiVersion").Text() == "v1alpha1"
+	isKnown := Latest.Kinds[kind.Text()] > 0 && d.TextAt("apiVersion") == "v1alpha1"
 	if kind.Exists() && !isKnown {
 		return loadSchema(d)
 	}

@@ -17,7 +17,7 @@ func RedactSecrets(text string, documents []*tree.Node) string {
 		d.Walk(func(n *tree.Node) {
 			for key, value := range n.Pairs() {
 				for _, secret := range value.Scalars() {
-					if len(secret.Value) >= shortest && key != nil && SecretKeyPattern().MatchString(key.Value) {
+					if len(secret.Value) >= shortest && SecretKeyPattern().MatchString(key.Text()) {
 						text = strings.ReplaceAll(text, secret.Value, "...")
 					}
 				}

@@ -31,7 +31,7 @@ var Keywords = append([]string{"CiliumLoadBalancerIPPool", "IPAddressPool", "kub
 // Find returns the Service addresses in a manifest. It omits pools that are disabled or restricted to
 // selected Services.
 func Find(d *tree.Node) []Addresses {
-	spec, name := d.Get("spec"), d.Get("metadata", "name").Text()
+	spec, name := d.Get("spec"), d.TextAt("metadata", "name")
 	switch d.DocumentKind() {
 	case "CustomResourceDefinition":
 		return nil
@@ -79,9 +79,9 @@ func readCiliumPool(spec *tree.Node, pool string) (list []Addresses) {
 }
 
 func readKubeVIPPools(data *tree.Node) (list []Addresses) {
-	for i, value := range data.Values() {
-		if key := data.Keys[i].Value; strings.HasPrefix(key, "cidr-") || strings.HasPrefix(key, "range-") {
-			list = append(list, readAddresses("kube-vip pool "+key, value)...)
+	for key, value := range data.Pairs() {
+		if name := key.Text(); strings.HasPrefix(name, "cidr-") || strings.HasPrefix(name, "range-") {
+			list = append(list, readAddresses("kube-vip pool "+name, value)...)
 		}
 	}
 	return list
@@ -91,7 +91,7 @@ func readKubeVIPPools(data *tree.Node) (list []Addresses) {
 func findRequestedAddresses(d *tree.Node) (list []Addresses) {
 	d.Walk(func(n *tree.Node) {
 		for key, value := range n.Pairs() {
-			if key != nil && slices.Contains(requestKeys, key.Value) {
+			if slices.Contains(requestKeys, key.Text()) {
 				list = append(list, readAddresses("", value)...)
 			}
 		}

@@ -17,3 +17,14 @@ func (n *Node) WithChild(at int, value *Node) *Node {
 	}
 	return edited
 }
+
+// WithoutKey returns a copy of a mapping without the entry for a key.
+func (n *Node) WithoutKey(name string) *Node {
+	kept := n.EmptyCopy()
+	for key, value := range n.Pairs() {
+		if key.Value != name {
+			kept.Append(key, value)
+		}
+	}
+	return kept
+}

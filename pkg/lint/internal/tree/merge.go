@@ -12,7 +12,7 @@ func (n *Node) HasSameKindAndName(other *Node) bool {
 }
 
 // IsDeleteDirective reports whether n is a mapping that contains $patch: delete.
-func (n *Node) IsDeleteDirective() bool { return n.Get("$patch").Text() == "delete" }
+func (n *Node) IsDeleteDirective() bool { return n.TextAt("$patch") == "delete" }
 
 // WithoutDeletes returns d without its $patch: delete entries. It is used for a document that has no base to
 // patch.
@@ -59,7 +59,7 @@ func (n *Node) mergeKeys(key string, patch *Node, isNew bool, missing func(*Node
 				missing(change)
 			}
 		case change.IsDeleteDirective():
-			n = n.WithoutEntry(at)
+			n = n.WithoutKey(name.Value)
 		case at < 0:
 			n.Append(name, Merge(name.Value, nil, change, missing))
 		case key == "extraArgs":
@@ -92,7 +92,7 @@ func (n *Node) mergeItems(keys []string, changes []*Node, missing func(*Node)) {
 // must have a scalar value.
 func (n *Node) findPatchTarget(change *Node, keys []string) int {
 	if change.IsDeleteDirective() {
-		rest := change.WithoutEntry(change.Index("$patch"))
+		rest := change.WithoutKey("$patch")
 		if len(rest.Keys) == 0 || rest.Children[0].Kind != yaml.ScalarNode {
 			return -1
 		}

@@ -96,9 +96,6 @@ func (n *Node) EmptyCopy() *Node {
 	return &Node{Position: n.Position, Kind: n.Kind, Tag: n.Tag, Style: n.Style}
 }
 
-// WithoutEntry returns a copy of a mapping without the entry at the given index.
-func (n *Node) WithoutEntry(at int) *Node { return n.WithChild(at, nil) }
-
 // Index returns the index of a key in a mapping, or -1.
 func (n *Node) Index(key string) int {
 	if n == nil {
@@ -122,11 +119,14 @@ func (n *Node) Get(path ...string) *Node {
 // Has reports whether a path of mapping keys leads to a value other than null.
 func (n *Node) Has(path ...string) bool { return n.Get(path...).Exists() }
 
+// TextAt returns the Text of the value at a path of mapping keys, or "".
+func (n *Node) TextAt(path ...string) string { return n.Get(path...).Text() }
+
 // DocumentKind returns the kind of a document. It is "" for the legacy v1alpha1 document.
-func (n *Node) DocumentKind() string { return n.Get("kind").Text() }
+func (n *Node) DocumentKind() string { return n.TextAt("kind") }
 
 // DocumentName returns the name of a document, or "".
-func (n *Node) DocumentName() string { return n.Get("name").Text() }
+func (n *Node) DocumentName() string { return n.TextAt("name") }
 
 // Items returns the items of a sequence.
 func (n *Node) Items() []*Node {

@@ -70,12 +70,7 @@ func (n *Node) WithValueAt(path []string, at, value *Node, replace bool) *Node {
 		}
 	}
 	if n.Kind == yaml.MappingNode {
-		m := n.EmptyCopy()
-		for other, beside := range n.Pairs() {
-			if other.Value != key {
-				m.Append(other, beside)
-			}
-		}
+		m := n.WithoutKey(key)
 		if value = n.Get(key).WithValueAt(rest, at, value, replace); value != nil {
 			m.Append(Scalar(at, key), value)
 		}

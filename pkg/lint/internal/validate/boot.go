@@ -14,7 +14,7 @@ import (
 
 // checkDiskPaths reports disks that are not given by an absolute path. Talos does not look up such a name in /dev.
 func checkDiskPaths(log *finding.Log, m *model.Machine) {
-	settings := m.Document("").Get("machine")
+	settings := m.LegacySetting("machine")
 	disks := []*tree.Node{settings.Get("install", "disk")}
 	if settings.Has("install", "diskSelector") { // the selector takes precedence
 		disks = nil
@@ -44,11 +44,11 @@ const (
 
 // checkCreatedFiles reports entries of machine.files or of talhelper's machineFiles that Talos refuses to create.
 func checkCreatedFiles(log *finding.Log, m *model.Machine) {
-	for _, file := range slices.Concat(m.Document("").Get("machine", "files").Items(), m.ExtraFiles.Items()) {
+	for _, file := range slices.Concat(m.LegacySetting("machine", "files").Items(), m.ExtraFiles.Items()) {
 		name := file.Get("path").KnownText()
 		top, _, _ := strings.Cut(strings.TrimLeft(name, "/"), "/")
 		isAllowed := top == "var" || path.Dir(name) == staticPodDirectory || name == criCustomizationFile
-		if file.Get("op").Text() == "create" && name != "" && !isAllowed {
+		if file.TextAt("op") == "create" && name != "" && !isAllowed {
 			log.Report(finding.Invalid, file.Get("path"), finding.Warning, "Choose a path in /var, or use op: overwrite if the file exists.",
 				"the node will not finish booting, because Talos cannot create %s outside /var", name)
 		}

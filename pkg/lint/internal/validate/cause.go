@@ -148,7 +148,7 @@ func (c cause) mayHaveUnknownValue() bool {
 		return schema.SecretKeyPattern().MatchString(c.parentKey) && redactedPattern().MatchString(c.value.Text())
 	}
 	for key, value := range c.value.Pairs() {
-		isSecret := key != nil && schema.SecretKeyPattern().MatchString(key.Value) // the search would have found an invalid secret
+		isSecret := schema.SecretKeyPattern().MatchString(key.Text()) // the search would have found an invalid secret
 		if isStandIn(value) && !isSecret {
 			return true
 		}

@@ -1,6 +1,7 @@
 package validate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,10 +43,7 @@ var releaseRules = []releaseRule{
 // findRelease returns the Talos 1.x minor version that the machine's files name. If they name none, it returns the
 // oldest version that supports all documents, and false.
 func findRelease(m *model.Machine) (release int, isNamed bool) {
-	release = schema.ParseMinorVersion(m.Version)
-	if release == 0 {
-		_, release = model.ParseInstallerImage(m.InstallerImage().Text())
-	}
+	release = cmp.Or(schema.ParseMinorVersion(m.Version), m.InstallerRelease)
 	isNamed = release > 0
 	if !isNamed {
 		release = schema.OldestAssumedRelease
@@ -89,7 +87,6 @@ func checkKubernetesImages(log *finding.Log, m *model.Machine) {
 	if m.VersionIsLayoutOnly || version == "" {
 		// talosctl upgrade does not update the installer image in the configuration.
 		_, version, _ = strings.Cut(m.InstallerImage().KnownText(), ":v")
-		version, _, _ = strings.Cut(version, "@")
 		severity, suffix = finding.Warning, finding.UnlessUpgraded
 	}
 	legacy := m.Document("")

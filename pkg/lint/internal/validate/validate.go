@@ -116,7 +116,7 @@ func (v *validator) validateWithGeneratedBase(s *input.Source, isReported map[st
 	}
 	patches := slices.Concat([]*build.Patch{build.NewPatch(s.Documents[0], s.Documents...)}, v.patches)
 	for _, p := range patches {
-		if slices.ContainsFunc(p.Operations, func(op *tree.Node) bool { return listIndexPattern().MatchString(op.Get("path").Text()) }) {
+		if slices.ContainsFunc(p.Operations, func(op *tree.Node) bool { return listIndexPattern().MatchString(op.TextAt("path")) }) {
 			return
 		}
 	}
@@ -274,7 +274,7 @@ func (v *validator) suggestFix(d diagnosis) string {
 	prefix, err := netip.ParsePrefix(d.value.Text())
 	switch {
 	case v.m.Hostname.Exists() && d.value.Position == v.m.Hostname.Position:
-		if d.document == nil || d.document.Get("auto").Text() == "stable" {
+		if d.document == nil || d.document.TextAt("auto") == "stable" {
 			return v.m.RenderHostnameDocument()
 		}
 	case d.parentKey == "endpoint" && d.value.Equal(v.m.Endpoint) && len(v.m.VIPs) > 0 && v.m.VIPs[0].Addr.IsValid():
