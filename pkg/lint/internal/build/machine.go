@@ -65,7 +65,8 @@ func (b *Builder) addMachine(t model.Tool, at *tree.Node, documents []*tree.Node
 	m.HasOmittedBlocks = isPartial || slices.ContainsFunc(patches, func(p *Patch) bool { return p.missing && len(p.documents) > 0 })
 	m.Location = cmp.Or(t.GeneratorFile, path.Dir(at.File))
 	m.Cloud = m.Cloud || model.IsCloudPlatform(t.Platform)
-	m.HasExternalAddress = m.HasExternalAddress || m.Cloud || model.SuggestsExternalAddress(t.BootSettings...)
+	kernelArgs := m.LegacySetting("machine", "install", "extraKernelArgs")
+	m.HasExternalAddress = m.Cloud || model.SuggestsExternalAddress(append(t.BootSettings, kernelArgs))
 	if t.Version != "" {
 		m.Release = schema.ParseMinorVersion(t.Version)
 	}

@@ -23,7 +23,7 @@ import (
 
 // SuggestsExternalAddress reports whether the settings include an ip= kernel argument, or a kernel argument or installer
 // image that selects a platform that assigns addresses.
-func SuggestsExternalAddress(settings ...*tree.Node) bool {
+func SuggestsExternalAddress(settings []*tree.Node) bool {
 	return slices.ContainsFunc(tree.AllScalars(settings), func(value *tree.Node) bool {
 		platform, isArgument := strings.CutPrefix(value.Value, "talos.platform=")
 		if !isArgument {
@@ -257,7 +257,6 @@ func (m *Machine) readSettings() {
 	var platform string
 	platform, m.InstallerRelease = ParseInstallerImage(m.InstallerImage().Text())
 	m.Cloud = IsCloudPlatform(platform)
-	m.HasExternalAddress = SuggestsExternalAddress(machine.Get("install", "extraKernelArgs"))
 	for _, d := range m.Documents {
 		kind := d.DocumentKind()
 		if kind != "" {

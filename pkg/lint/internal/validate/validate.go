@@ -81,10 +81,7 @@ func (v *validator) validatePatch(own []*tree.Node) {
 	for _, d := range v.diagnose(merged) {
 		isReported[d.message] = true
 		switch {
-		case v.m.HasOmittedBlocks && d.valueMentionIndex(d.message) < 0 && (d.document == nil || isLegacyDocument(d.document)):
-			// The error may depend on a setting in an omitted block.
-		case v.m.HasOmittedBlocks && missingPattern().MatchString(d.message):
-			// The missing setting may be in an omitted block, even if the message names the document.
+		case v.m.HasOmittedBlocks && d.mayDependOnOtherSettings():
 		case !d.isMissing:
 			v.report(d, finding.Error, "")
 		case v.m.HasUnreadParts || v.m.HasJSONPatch:
@@ -102,6 +99,14 @@ func (v *validator) validatePatch(own []*tree.Node) {
 	if isOnlyFile && isPatch && !v.m.HasUnreadParts {
 		v.validateWithGeneratedBase(v.files.Sources[0], isReported)
 	}
+}
+
+// mayDependOnOtherSettings reports whether a setting in an omitted template block could resolve the error.
+func (d diagnosis) mayDependOnOtherSettings() bool {
+	if missingPattern().MatchString(d.message) { // even if the message names the document
+		return true
+	}
+	return d.valueMentionIndex(d.message) < 0 && (d.document == nil || isLegacyDocument(d.document))
 }
 
 // listIndexPattern matches a JSON pointer into a list item, which another file may define.
