@@ -269,9 +269,8 @@ func (f *filter) rejectAndCorrectScalar(n *tree.Node, t reflect.Type, path strin
 // reportUnknownKey records a key that is not valid in a mapping of type t, and suggests the likely
 // correction.
 func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, path string) {
-	kind := f.document.Get("kind")
-	isDocument := kind.Exists()
-	if slices.Contains(strings.Fields(schema.Latest.Keys[kind.Text()]), path) { // valid in a Talos release newer than the loader
+	isDocument := f.document.Has("kind")
+	if slices.Contains(strings.Fields(schema.Latest.Keys[f.document.DocumentKind()]), path) { // valid in a Talos release newer than the loader
 		return
 	}
 	fix, message := typo.Closest(key.Value, schema.ListKeys(t)), "unknown key "+withoutValue(path)
@@ -359,7 +358,7 @@ func ReportDuplicateDocuments(log *finding.Log, documents []*tree.Node, isPatch 
 		if HasOnlyDeleteDirectives(d) {
 			continue
 		}
-		name := strings.TrimSpace(d.DocumentKind() + " " + d.DocumentName())
+		name := strings.TrimSpace(d.DocumentKind() + " " + d.TextAt("name"))
 		if name == "" {
 			name = "without a kind"
 		}

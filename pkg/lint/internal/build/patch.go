@@ -113,7 +113,7 @@ func (b *Builder) patchFromSource(s *input.Source, at *tree.Node) *Patch {
 	if s.SkipReason != "" && len(s.Documents) == 0 { // the whole file is encrypted
 		return &Patch{at: at, missing: true}
 	}
-	s.Consumed = s.Err == nil || !s.Err.IsTemplate
+	s.Consumed = !s.IsUnrendered()
 	switch {
 	case s.Err == nil:
 		b.Log.ReserveMemory(at, finding.EstimateSize(s.Documents...)/finding.ValueSize*finding.PointerSize) // bounds the work for repeated references

@@ -129,8 +129,9 @@ func (b *Builder) openTalenvFiles(s *input.Source) (list []*input.Source) {
 func (b *Builder) checkVariableNames(s *input.Source, envs []*input.Source) {
 	isDone, byLowerCase := make(map[string]bool), make(map[string]string)
 	for _, env := range envs {
-		for _, key := range env.FirstDocument().Or(tree.Null).Keys {
-			isDone[key.Value], byLowerCase[strings.ToLower(key.Value)] = true, key.Value
+		for key := range env.FirstDocument().Pairs() {
+			name := key.Text()
+			isDone[name], byLowerCase[strings.ToLower(name)] = true, name
 		}
 	}
 	s.Documents[0].Walk(func(n *tree.Node) {

@@ -233,7 +233,7 @@ func (files *Files) dropRenderedTemplates() {
 	tail := func(name string) string { return path.Base(path.Dir(name)) + "/" + path.Base(name) }
 	paths, tails := make(map[string]bool), make(map[string]bool)
 	for _, s := range files.Sources {
-		if len(s.Documents) > 0 && s.SkipReason == "" && !s.IsMasked && !s.isUnrendered() {
+		if len(s.Documents) > 0 && s.SkipReason == "" && !s.IsMasked && !s.IsUnrendered() {
 			paths[path.Clean(s.Name)], tails[tail(s.Name)] = true, true
 		}
 	}

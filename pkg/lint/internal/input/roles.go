@@ -29,7 +29,7 @@ func (files *Files) RenderForRole(s *Source, role string) *Source {
 		return slices.Concat(blank(branches[1]), branches[2])
 	})
 	rendering := LoadSource(File{Name: s.Name, Data: data})
-	if rendering.isUnrendered() {
+	if rendering.IsUnrendered() {
 		return s
 	}
 	files.ReserveMemoryForSource(rendering)

@@ -55,12 +55,12 @@ func (s *Source) HasReportableError() bool {
 	return !s.Err.IsTemplate && talosContentPattern().Match(s.Data)
 }
 
-// isUnrendered reports whether the file is a template that could not be read.
-func (s *Source) isUnrendered() bool { return s.Err != nil && s.Err.IsTemplate }
+// IsUnrendered reports whether the file is a template that could not be read.
+func (s *Source) IsUnrendered() bool { return s.Err != nil && s.Err.IsTemplate }
 
 // ExplainSkip returns the value of Skipped.Why for the file.
 func (s *Source) ExplainSkip() string {
-	if s.isUnrendered() && (s.Referenced || talosContentPattern().Match(s.Data)) {
+	if s.IsUnrendered() && (s.Referenced || talosContentPattern().Match(s.Data)) {
 		return s.Err.Reason + ": " + s.Err.Instead
 	}
 	return s.SkipReason
@@ -108,7 +108,7 @@ func (f File) WithData() (_ File, err error) {
 // LoadSource is like ParseSource, but also reads a template by masking its syntax.
 func LoadSource(file File) *Source {
 	s := ParseSource(file)
-	if s.isUnrendered() {
+	if s.IsUnrendered() {
 		s.readAsTemplate()
 	}
 	s.Format = detectFormat(s)

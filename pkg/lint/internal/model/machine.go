@@ -136,12 +136,12 @@ func ReadMachine(at *tree.Node, documents []*tree.Node) *Machine {
 	for _, d := range documents {
 		switch DocumentCategories[d.DocumentKind()] {
 		case LinkCategory:
-			l := m.findOrAddLink(d.DocumentName(), d)
+			l := m.findOrAddLink(d.TextAt("name"), d)
 			l.VLAN = d.TextAt("vlanID")
 			m.readLink(l, d)
 			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
 		case DHCPCategory:
-			m.findOrAddLink(d.DocumentName(), d).DHCP = true
+			m.findOrAddLink(d.TextAt("name"), d).DHCP = true
 			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
 		}
 		if d.DocumentKind() == "LinkAliasConfig" {
@@ -155,7 +155,7 @@ func ReadMachine(at *tree.Node, documents []*tree.Node) *Machine {
 	}
 	for _, l := range m.Links {
 		for _, d := range m.Aliases {
-			if l.MatchesAlias(d.DocumentName()) {
+			if l.MatchesAlias(d.TextAt("name")) {
 				l.Alias, l.MAC = true, ExtractMAC(d.Get("selector", "match"))
 			}
 		}

@@ -148,7 +148,7 @@ func checkLinksCanMatch(m *model.Machine, report reportFunc) {
 		}
 	}
 	for _, d := range m.Aliases {
-		reportMismatch(findExpressionMismatch(d.Get("selector", "match")), dependsOnAlias(m, d.DocumentName()))
+		reportMismatch(findExpressionMismatch(d.Get("selector", "match")), dependsOnAlias(m, d.TextAt("name")))
 	}
 	for _, l := range m.Links {
 		isEssential := isEssentialLink(m, l)

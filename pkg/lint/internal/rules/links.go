@@ -26,7 +26,7 @@ func listDefinedLinks(machines []*model.Machine) (names []string) {
 		for _, d := range o.Documents { // o.links is insufficient, because link.at may be a DHCP document
 			kind := d.DocumentKind()
 			if kind == "LinkAliasConfig" || (kind != "LinkConfig" && model.DocumentCategories[kind] == model.LinkCategory) {
-				names = append(names, d.DocumentName())
+				names = append(names, d.TextAt("name"))
 			}
 		}
 	}

@@ -93,8 +93,8 @@ func readDurationFlag(args *tree.Node, name string, byDefault time.Duration) (ti
 	if !at.Exists() {
 		return byDefault, at
 	}
-	text := at.Text()
-	for _, item := range at.Items() {
+	var text string
+	for _, item := range at.AsList() { // the last value of a repeated flag applies
 		text = item.Text()
 	}
 	n, err := strconv.Atoi(text)

@@ -50,7 +50,7 @@ func checkDocumentKinds(m *model.Machine, report reportFunc) {
 			continue
 		}
 		fix := "Upgrade Talos first, or remove the document."
-		if addr, err := netip.ParseAddr(d.DocumentName()); err == nil && kind.Text() == "Layer2VIPConfig" {
+		if addr, err := netip.ParseAddr(d.TextAt("name")); err == nil && kind.Text() == "Layer2VIPConfig" {
 			fix = "Replace the document with an interface entry:\n" + strings.TrimSpace(RenderLegacyVIP(addr, d.TextAt("link")))
 		}
 		report(kind, severity, fix, "%s requires Talos 1.%d or later, but the %s is for Talos 1.%d%s", kind.Text(), since, source, release, unless)

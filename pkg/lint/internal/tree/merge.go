@@ -8,7 +8,7 @@ import (
 
 // HasSameKindAndName reports whether both documents have the same kind and name, so that one patches the other.
 func (n *Node) HasSameKindAndName(other *Node) bool {
-	return n.DocumentKind() == other.DocumentKind() && n.DocumentName() == other.DocumentName()
+	return n.DocumentKind() == other.DocumentKind() && n.TextAt("name") == other.TextAt("name")
 }
 
 // IsDeleteDirective reports whether n is a mapping that contains $patch: delete.

@@ -125,9 +125,6 @@ func (n *Node) TextAt(path ...string) string { return n.Get(path...).Text() }
 // DocumentKind returns the kind of a document. It is "" for the legacy v1alpha1 document.
 func (n *Node) DocumentKind() string { return n.TextAt("kind") }
 
-// DocumentName returns the name of a document, or "".
-func (n *Node) DocumentName() string { return n.TextAt("name") }
-
 // Items returns the items of a sequence.
 func (n *Node) Items() []*Node {
 	if n == nil || n.Kind != yaml.SequenceNode {

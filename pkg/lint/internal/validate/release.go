@@ -61,7 +61,7 @@ func findRelease(m *model.Machine) (release int, isNamed bool) {
 func severityForRelease(found violation, release int, isNamed bool) (_ finding.Severity, suffix string) {
 	var rule releaseRule
 	for _, r := range releaseRules {
-		isForDocument := r.names == nil || slices.Contains(r.names, found.document.DocumentName())
+		isForDocument := r.names == nil || slices.Contains(r.names, found.document.TextAt("name"))
 		if isForDocument && strings.Contains(found.message, r.message) {
 			rule = r
 		}

@@ -263,7 +263,7 @@ func (v *validator) mayBeFalsePositive(d diagnosis) bool {
 		return isIncomplete
 	}
 	// The tool turns these settings into documents, which have other rules and which patches can extend.
-	name, _, _ := strings.Cut(d.document.DocumentName(), ".")
+	name, _, _ := strings.Cut(d.document.TextAt("name"), ".")
 	at, isConverted, isExtended := d.location().Position, false, strings.HasPrefix(name, build.TalhelperAliasPrefix)
 	v.m.Converted.Walk(func(n *tree.Node) {
 		isConverted = isConverted || n.Position == at
@@ -304,8 +304,8 @@ func (v *validator) report(d diagnosis, limit finding.Severity, suffix string) {
 		severity = limit
 	}
 	message, at := d.message, d.location()
-	if kind := d.document.Get("kind"); kind.Exists() {
-		message = strings.TrimSuffix(kind.Text()+"/"+d.document.DocumentName(), "/") + ": " + message
+	if kind := d.document.DocumentKind(); kind != "" {
+		message = strings.TrimSuffix(kind+"/"+d.document.TextAt("name"), "/") + ": " + message
 	}
 	message = schema.RedactSecrets(message, v.m.Documents) + releaseSuffix + suffix
 	if at.File == "" { // part of the base configuration
