@@ -60,6 +60,14 @@ func TestFailingControllers(t *testing.T) {
 			changes: []snap.Change{justBooted, failing("k8s.KubeletStaticPodController", "Authorization error", 9, 45*time.Second)},
 			want:    checks.Pass, answer: checks.Yes,
 		},
+		{
+			name: "upgrade-k8s has replaced the kube-apiserver, which has no status yet",
+			changes: []snap.Change{
+				snap.EditNode(1, func(n *cluster.Node) { n.StaticPod = snap.Missing[cluster.APIServerPod](cluster.Absent) }),
+				failing("k8s.KubeletStaticPodController", "Authorization error", 3, 45*time.Second),
+			},
+			want: checks.Pass, answer: checks.Yes,
+		},
 		{name: "the log is unreadable", changes: []snap.Change{unreadable}, want: checks.Skip, answer: checks.CannotSay},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

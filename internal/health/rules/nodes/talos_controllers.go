@@ -110,7 +110,7 @@ func keepsFailing(d *diagnosis.Diagnosis, n *cluster.Node, f cluster.ControllerF
 	}
 	isPersistent := f.Last.Sub(f.First) >= transientFailurePeriod
 	if clientController().MatchString(f.Controller) {
-		return isPersistent && !logline.IsSecondary(f.Error) && hadWorkingDependencies(d, n, f.Last)
+		return isPersistent && !logline.IsSecondary(f.Error) && hadWorkingDependencies(d, n, f)
 	}
 	podStarted := n.StaticPod.Value.StartedAt
 	beganWithBoot := f.First.Sub(n.Kernel.Value.BootedAt) < transientFailurePeriod && (podStarted.IsZero() || f.First.Before(podStarted))
@@ -118,10 +118,13 @@ func keepsFailing(d *diagnosis.Diagnosis, n *cluster.Node, f cluster.ControllerF
 }
 
 // hadWorkingDependencies reports whether the kubelet, etcd and the kube-apiserver of a node had completed their start at
-// the given time, and still work.
-func hadWorkingDependencies(d *diagnosis.Diagnosis, n *cluster.Node, at time.Time) bool {
+// the last failure, and still work. A pod without a status may have started at the first failure.
+func hadWorkingDependencies(d *diagnosis.Diagnosis, n *cluster.Node, f cluster.ControllerFailure) bool {
 	starts := []time.Time{analysis.Service(n, "kubelet").Since, analysis.Service(n, "etcd").Since, n.StaticPod.Value.StartedAt}
-	hasSettled := at.Sub(slices.MaxFunc(starts, time.Time.Compare)) > analysis.StartingLimit
+	if !n.StaticPod.Known() {
+		starts = append(starts, f.First)
+	}
+	hasSettled := f.Last.Sub(slices.MaxFunc(starts, time.Time.Compare)) > analysis.StartingLimit
 	return hasSettled && analysis.IsKubeletHealthy(n) && d.Etcd.HasHealthyMember(n) && d.Nodes.APIServers.IsServing(n)
 }
 
