@@ -108,7 +108,7 @@ func allCommands(f *factory.Factory) []*cobra.Command {
 		case "owner", "can-i":
 			cmd.Flag("nodes").Usage = "show only these nodes" + proxyNote
 		case "failover-test", "roll":
-			cmd.Flag("nodes").Usage = "disrupt only these nodes" + proxyNote
+			cmd.Flag("nodes").Usage = "refuse to disrupt any other node, without selecting the target" + proxyNote
 		}
 	}
 	return all

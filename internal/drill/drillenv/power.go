@@ -24,7 +24,7 @@ func (e *Env) openPowerController(ctx context.Context, node cluster.Node) (chaos
 	p := e.Settings.Nodes[node.Name].Power
 	if p == nil {
 		return nil, usererr.WithHint(usererr.Refusef("no power controller is configured for %s", node.Name),
-			"add nodes.%s.power to the config file (--config), or choose a --mode that does not need a power controller", node.Name)
+			"add nodes.%s.power to the config file (--config). To cut the power by hand, run --mode hard in a terminal and without --yes", node.Name)
 	}
 	sw, err := powerctl.Open(node.Name, p)
 	if err != nil {

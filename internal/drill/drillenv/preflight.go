@@ -78,6 +78,9 @@ func MergeBlockers(targets []string, blockersOf func(target string) []checks.Blo
 	return blockers
 }
 
+// NodesFlagMeaning explains --nodes to users who expect the flag to select the target, as in talosctl.
+const NodesFlagMeaning = "--nodes only limits which nodes may be disrupted"
+
 // CheckTargetInNodesFlag refuses a target that --nodes omits.
 func (e *Env) CheckTargetInNodesFlag(now chaos.State, target string) error {
 	n := now.Snapshot.Node(target)
@@ -87,7 +90,11 @@ func (e *Env) CheckTargetInNodesFlag(now chaos.State, target string) error {
 	if slices.Contains(e.namedNodes, n.Name) || slices.Contains(e.namedNodes, n.Hostname.Value) || slices.Contains(e.namedNodes, n.At()) {
 		return nil
 	}
-	return usererr.WithHint(usererr.Refusef("the target node %s is not listed in --nodes", n.Name), "omit --nodes, which does not select the node to disrupt")
+	selection := "--target NODE"
+	if e.IsRoll {
+		selection = `"vipctl roll NODE..."`
+	}
+	return usererr.WithHint(usererr.Refusef("this would disrupt %s, which --nodes does not allow", n.Name), "%s. Omit it, or select a node with %s", NodesFlagMeaning, selection)
 }
 
 // CheckDrills runs the preflight checks of all drills before the plan is shown, and opens the power controllers that the

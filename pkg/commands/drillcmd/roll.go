@@ -10,8 +10,10 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/health/safety"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -20,8 +22,9 @@ import (
 // rollOptions are the flags of roll.
 type rollOptions struct {
 	roll.Roll
-	runIDs []string // the rolls that --continue may resume; empty means the most recent roll
-	Until  string   // the end of the change window; "" for no limit
+	runIDs    []string // the rolls that --continue may resume; empty means the most recent roll
+	nodesFlag []string
+	Until     string // the end of the change window; "" for no limit
 }
 
 func newRollCommand(f *factory.Factory) *cobra.Command {
@@ -55,6 +58,7 @@ See docs/roll.md for more examples.`,
   vipctl roll --continue`,
 		ValidArgsFunction: cobrautil.CompleteArgs(5, f.CompleteNodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.nodesFlag = f.Flags.Nodes
 			if err := cmp.Or(opts.validateAndDerive(args, cmd.ArgsLenAtDash()), factory.RejectEmpty(cmd.Flags(), nonEmptyFlags...)); err != nil {
 				return err
 			}
@@ -82,13 +86,18 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 		o.Left, o.Command = args[:dash], args[dash:]
 	}
 	named, hasCommand := len(o.Left) > 0, len(o.Command) > 0
+	selectsNothing := !o.All && !named && !o.Continue
 	for _, wrong := range []struct {
 		applies       bool
 		message, hint string
 	}{
 		{o.Continue && (len(o.Left) > 1 || o.All || dash >= 0 || o.NoReboot), "--continue cannot be combined with nodes, --all, --no-reboot or a command", "the nodes and command come from the earlier roll: vipctl roll --continue [RUN]"},
 		{o.All && named, "--all cannot be combined with node names", "to run a command, put it after --: vipctl roll --all -- talosctl -n {} upgrade --image IMAGE"},
-		{!o.All && !named && !o.Continue, "no nodes specified", "list the nodes, as in \"vipctl roll cp-1 cp-3\", or use --all"},
+		{
+			selectsNothing && len(o.nodesFlag) > 0, drillenv.NodesFlagMeaning + ", and selects none",
+			`pass the nodes as arguments, as in "vipctl roll ` + text.ShellJoin(o.nodesFlag) + `", or use --all`,
+		},
+		{selectsNothing, "no nodes specified", "list the nodes, as in \"vipctl roll cp-1 cp-3\", or use --all"},
 		{dash >= 0 && !hasCommand, "no command specified after --", "omit -- to reboot the nodes"},
 		{hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"), "the command must contain the {} placeholder", "use {} for the node's address, as in: talosctl -n {} upgrade --image IMAGE"},
 		{o.NoReboot && !hasCommand, "--no-reboot requires a command", "put the command after --: vipctl roll --all --no-reboot -- COMMAND {}"},

@@ -29,7 +29,7 @@ import (
 func TestRollUsage(t *testing.T) {
 	for args, want := range map[string]struct{ err, hint string }{
 		"":                               {"no nodes", "--all"},
-		"-n cp-1":                        {"no nodes", "vipctl roll cp-1"},
+		"-n cp-1":                        {"--nodes only limits", `"vipctl roll cp-1"`},
 		"cp-1 --all":                     {"error: --all ", "after --"},
 		"--all --":                       {"no command", "hint: "},
 		"--all -- true":                  {"placeholder", "-n {}"},
