@@ -68,7 +68,7 @@ func SelectTarget(d Drill, now State) (cluster.Node, error) {
 	for _, n := range now.Snapshot.Nodes {
 		known = append(known, n.Name)
 	}
-	return cluster.Node{}, &RefusedError{Guard: "target", Reason: fmt.Sprintf("control plane node %q not found", name), Remedy: "the control plane nodes are " + text.List(known)}
+	return cluster.Node{}, &RefusedError{Guard: "target", Reason: fmt.Sprintf("%q is not a control plane node", name), Remedy: "the control plane nodes are " + text.List(known)}
 }
 
 // Predict returns the expected downtime of the drill in the given cluster state.

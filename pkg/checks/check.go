@@ -9,12 +9,15 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // Status is the outcome of a check.
@@ -162,6 +165,32 @@ func (e *UnknownNameError) Error() string { return fmt.Sprintf("unknown %s %q", 
 
 // Hint suggests the closest valid name, or lists all valid names.
 func (e *UnknownNameError) Hint() string { return typo.Hint(e.Name, e.Known) }
+
+// NameWorker returns err, the error for an unknown node. If cluster discovery lists the node as a worker, the result wraps
+// err and states that.
+func NameWorker(snapshot *cluster.Snapshot, err *UnknownNameError) error {
+	isWorker := func(p cluster.PeerAddress) bool {
+		hasAddress := slices.ContainsFunc(p.Addresses, func(a netip.Addr) bool { return a.String() == err.Name })
+		return !p.ControlPlane && (p.Hostname == err.Name || hasAddress)
+	}
+	for _, n := range snapshot.Each() {
+		if slices.ContainsFunc(n.Discovery.Value, isWorker) {
+			return workerError{err}
+		}
+	}
+	return err
+}
+
+type workerError struct{ unknown *UnknownNameError }
+
+func (e workerError) Error() string {
+	return e.unknown.Name + " is a worker, and vipctl handles only control plane nodes"
+}
+
+func (e workerError) Hint() string {
+	return "the control plane nodes are " + text.List(e.unknown.Known)
+}
+func (e workerError) Unwrap() error { return e.unknown }
 
 // IDs returns the IDs of all checks, in the order of All.
 func IDs() (ids []string) {

@@ -304,7 +304,7 @@ func (a *Assessment) resolveNodeOrMember(query string) (string, error) {
 		}
 	}
 	if found == "" || query == "" {
-		return "", &UnknownNameError{"node or etcd member", query, known}
+		return "", NameWorker(a.Snapshot, &UnknownNameError{"control plane node or etcd member", query, known})
 	}
 	return found, nil
 }

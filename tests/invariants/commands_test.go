@@ -111,7 +111,7 @@ func (l *historyLab) runCanI() decision {
 	run := l.invoke(l.arguments())
 	d := decision{invocations: []invocation{run}}
 	// Without quorum, vipctl knows a node that is down only by its address.
-	if strings.Contains(run.Stderr, "unknown node or etcd member") {
+	if strings.Contains(run.Stderr, "node or etcd member") {
 		d.refusedBy = refusalReasons(run)
 		return d
 	}

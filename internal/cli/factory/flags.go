@@ -123,7 +123,7 @@ func (g *Flags) ResolveNodes(ctx context.Context, snap *cluster.Snapshot, saved 
 		case at >= 0:
 			nodes[i] = snap.Nodes[at].Name
 		case !slices.ContainsFunc(snap.Nodes, isNameless):
-			return usererr.Usagef("--nodes: %w", &checks.UnknownNameError{What: "control plane node", Name: name, Known: known})
+			return usererr.Usagef("--nodes: %w", checks.NameWorker(snap, &checks.UnknownNameError{What: "control plane node", Name: name, Known: known}))
 		}
 	}
 	g.Nodes = nodes
