@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -30,6 +31,8 @@ type KeptRun struct {
 	Context string      `json:"context,omitempty"`
 	VIP     string      `json:"vip,omitempty"`
 	Drills  []KeptDrill `json:"drills"`
+
+	disruptedNothing bool
 }
 
 // KeptDrill summarizes one drill of a recorded run.
@@ -51,6 +54,7 @@ func (l *RunList) Add(id string, began time.Time, unfinished bool, doc *DrillRep
 	run := KeptRun{RunID: id, BeganAt: began, Unfinished: unfinished, Drills: []KeptDrill{}}
 	if doc != nil {
 		run.Result, run.DryRun, run.Context, run.VIP = doc.Result, doc.DryRun, doc.Context, doc.VIP
+		run.disruptedNothing = !unfinished && !slices.ContainsFunc(doc.Drills, Drill.faultInjected)
 		for _, d := range doc.Drills {
 			if doc.Roll != nil {
 				d.Mode = "roll"
@@ -72,15 +76,25 @@ func (l *RunList) Names() (ids []string) {
 	return ids
 }
 
-// Grids renders a row for each drill, and a single row for each roll.
+// Grids renders a row for each drill, and a single row for each roll. Runs that disrupted nothing have their own table.
 func (l *RunList) Grids(wide bool) []Grid {
 	g := newGrid("RUN", "STARTED", "CONTEXT", "MODE", "FROM", "TO", "DOWNTIME", "EXPECTED", "RESULT")
+	others := newGrid("RUN", "STARTED", "CONTEXT", "RESULT")
+	others.Title = "Dry runs and refusals, which disrupted no node:"
 	format := "Jan 02 15:04"
 	if wide {
 		format = "2006-01-02 15:04"
 	}
 	for _, r := range l.Items {
 		began := r.BeganAt.Local().Format(format)
+		if r.disruptedNothing {
+			result := formatResult(r.Result, r.DryRun)
+			if r.Result == chaos.ResultInconclusive {
+				result = "NOT STARTED"
+			}
+			others.addRow(r.RunID, began, r.Context, result)
+			continue
+		}
 		for _, d := range r.rows() {
 			result := cmp.Or(d.formatResult(r.DryRun), "no report")
 			if r.Running {
@@ -103,9 +117,9 @@ func (l *RunList) Grids(wide bool) []Grid {
 		return []Grid{{Title: "No runs found. Use \"vipctl failover-test\" to run a drill."}}
 	}
 	if !wide {
-		g = g.withoutColumns("CONTEXT", "FROM", "TO", "EXPECTED")
+		g, others = g.withoutColumns("CONTEXT", "FROM", "TO", "EXPECTED"), others.withoutColumns("CONTEXT")
 	}
-	return []Grid{g}
+	return slices.DeleteFunc([]Grid{g, others}, func(g Grid) bool { return len(g.Rows) == 0 })
 }
 
 // rows returns the drills that the list shows. A roll is represented by the node with the longest downtime.

@@ -18,7 +18,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Last is the name that Find resolves to the newest run.
+// Last is the name that Find resolves to the newest run that disrupted a node, or else to the newest run.
 const Last = "last"
 
 // All lists the IDs of the runs on this host, newest last.
@@ -105,7 +105,8 @@ func Find(run string) (*Run, error) {
 		if len(all) == 0 {
 			return nil, cmp.Or(Unreadable(), errors.New("no runs found"))
 		}
-		run = all[len(all)-1]
+		slices.Reverse(all)
+		run = all[max(0, slices.IndexFunc(all, func(id string) bool { return runByID(id).mayHaveDisrupted() }))]
 	}
 	dir := run
 	isID := run == filepath.Base(run) && run != "." && filepath.IsLocal(run)

@@ -178,3 +178,31 @@ func TestFindByIDReadsNoOtherRun(t *testing.T) {
 		t.Errorf("Find allocates %.0f times among 101 runs, and %.0f times with one", among, alone)
 	}
 }
+
+func TestLastSkipsRunsThatDisruptedNothing(t *testing.T) {
+	xdg.StateHome = t.TempDir()
+	begin := func(events ...map[string]string) string {
+		r := beginRun(t)
+		for _, event := range events {
+			if err := r.Journal(event); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return r.ID
+	}
+	requireLast := func(want, why string) {
+		t.Helper()
+		if r, err := Find(Last); err != nil || r.ID != want {
+			t.Errorf("Find(Last) = %+v, %v; want %s", r, err, why)
+		}
+	}
+	injecting, refused := map[string]string{"kind": "injecting"}, map[string]string{"kind": "phase", "phase": "refused"}
+	begin()
+	requireLast(begin(refused), "the newest run")
+	drill := begin(injecting, map[string]string{"kind": "accepted"}, refused)
+	begin(map[string]string{"kind": "phase", "phase": "aborted"})
+	begin(injecting, refused)
+	begin()
+	requireLast(drill, "the drill, whose second round was refused")
+	requireLast(begin(injecting), "the run that was killed during its fault")
+}
