@@ -8,6 +8,8 @@ import (
 type FailoverReport struct {
 	Meta
 	Moves []Move `json:"moves"`
+	// DryRun is true if the moves were only planned.
+	DryRun bool `json:"dryRun,omitempty"`
 }
 
 // Move describes the failover of one VIP.
@@ -23,10 +25,15 @@ type Move struct {
 }
 
 // NewFailover returns an empty FailoverReport.
-func NewFailover() *FailoverReport { return &FailoverReport{newMeta(KindFailover), []Move{}} }
+func NewFailover() *FailoverReport {
+	return &FailoverReport{Meta: newMeta(KindFailover), Moves: []Move{}}
+}
 
 // Grids renders a sentence for each move.
 func (r *FailoverReport) Grids(bool) (all []Grid) {
+	if r.DryRun {
+		return []Grid{{Title: "Dry run: no changes were made."}}
+	}
 	for _, m := range r.Moves {
 		failed := "The VIP is reachable again."
 		switch {

@@ -40,6 +40,7 @@ func TestFailover(t *testing.T) {
 	}
 
 	assertCommand(2, "add --yes", "vipctl failover </dev/null")
+	assertCommand(0, "would move", "vipctl failover --dry-run --vip 10.5.0.50 </dev/null")
 	assertCommand(4, "os:operator", "vipctl failover --yes --talosconfig $TALOSCONFIG-reader")
 	for _, role := range []string{"reader", "operator"} {
 		assertCommand(4, "os:admin", "vipctl monitor --fast-failover --talosconfig $TALOSCONFIG-"+role)

@@ -22,7 +22,7 @@ import (
 )
 
 func newFailoverCommand(f *factory.Factory) *cobra.Command {
-	yes := false
+	var yes, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "failover",
 		Short: "Move the VIP to the next node now",
@@ -37,17 +37,19 @@ up.
 
 To fail over automatically after a crash, use "vipctl monitor --fast-failover".
 To measure the downtime of a reboot or crash, use "vipctl failover-test".`,
-		Example: `  vipctl failover
+		Example: `  vipctl failover --dry-run
+  vipctl failover
   vipctl failover --vip 10.5.0.50 --yes`,
 		Args: validateFailoverArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("timeout") { // an unreachable node must not prolong the outage
 				f.Flags.Timeout = 2 * time.Second
 			}
-			return moveVIPs(cmd.Context(), f, yes)
+			return moveVIPs(cmd.Context(), f, yes, dryRun)
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "run the checks and show the move without making it")
 	cmd.SetFlagErrorFunc(failoverFlagError)
 	return cmd
 }
@@ -74,9 +76,9 @@ func failoverFlagError(cmd *cobra.Command, err error) error {
 
 // moveVIPs moves the VIPs selected by --vip. Without the flag, it moves all VIPs, which must have the same
 // owner.
-func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
-	if !yes && !f.Streams.Interactive {
-		return missingYesError("move the VIP without a prompt")
+func moveVIPs(ctx context.Context, f *factory.Factory, yes, dryRun bool) error {
+	if !yes && !dryRun && !f.Streams.Interactive {
+		return missingYesError("move the VIP without a prompt, or --dry-run to preview the move")
 	}
 	if err := checkFailoverRole(f); err != nil {
 		return err
@@ -99,11 +101,22 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 	if len(moves) == 0 {
 		return usererr.Refusef("no node has a VIP configured")
 	}
+	doc, will := report.NewFailover(), "will"
+	if dryRun {
+		doc.DryRun, will = true, "would"
+	}
 	for _, m := range moves {
-		f.Streams.Errorf("This will move %s from %s to %s. Open connections to the VIP will be dropped.", m.VIP.Addr(), m.From, cmp.Or(m.To, "another node"))
+		to := cmp.Or(m.To, "another node")
+		f.Streams.Errorf("This %s move %s from %s to %s. Open connections to the VIP %[1]s be dropped.", will, m.VIP.Addr(), m.From, to)
+		if dryRun {
+			doc.Moves = append(doc.Moves, report.Move{VIP: m.VIP.Addr().String(), From: m.From, To: m.To})
+		}
 		if len(m.AlsoOn) > 0 {
 			f.Streams.Errorf("warning: the VIP is also assigned to %s and will not be removed from there. Run \"vipctl doctor\" for details.", text.List(m.AlsoOn))
 		}
+	}
+	if dryRun {
+		return f.WriteDocument(doc)
 	}
 	if !yes {
 		answer, err := promptLine(ctx, f.Streams, "Continue? [y/N] ")
@@ -114,7 +127,6 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes bool) error {
 			return usererr.WithHint(usererr.Refusef("not confirmed"), "no changes were made. To move the VIP, run the command again and type yes")
 		}
 	}
-	doc := report.NewFailover()
 	for i, m := range moves {
 		stop := f.Streams.Waiting("Moving " + m.VIP.Addr().String())
 		var done vipmove.Result
