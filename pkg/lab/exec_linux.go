@@ -41,7 +41,7 @@ func (w *workstation) start(c Command, stdio []*os.File) (*exec.Cmd, error) {
 	cmd := &exec.Cmd{
 		Path: path, Args: c.Args, Env: env, Dir: accessibleDirOrRoot(c.Dir),
 		Stdin: stdio[0], Stdout: stdio[1], Stderr: stdio[2],
-		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Setctty: c.Terminal},
 	}
 	return cmd, w.ns.Do(func() error { return w.reaper.start(cmd) })
 }

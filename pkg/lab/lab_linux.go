@@ -111,6 +111,8 @@ type Command struct {
 	Args []string `json:"args"`
 	Env  []string `json:"env"`
 	Dir  string   `json:"dir"`
+	// Terminal makes Stdin the program's controlling terminal. No other session may control that terminal.
+	Terminal bool `json:"terminal,omitempty"`
 
 	Stdin, Stdout, Stderr *os.File `json:"-"`
 	// Signals delivers signals to forward to the program. The program runs in its own session, so it does not

@@ -35,7 +35,7 @@ func run(args ...string) (string, error) {
 func TestUsageErrors(t *testing.T) {
 	for name, row := range map[string]struct{ args, want string }{
 		"no command to run":                        {"lab run", "lab run expects a command to run"},
-		"nothing to execute":                       {"lab exec --name x", "lab exec expects a command to run"},
+		"nothing to execute":                       {"lab exec --name x", "a shell requires a terminal"},
 		"up with a positional lab name":            {"lab up five", `"five"`},
 		"status with a positional lab name":        {"lab status five", `"five"`},
 		"a format for run":                         {"lab run -o json -- true", "--output"},

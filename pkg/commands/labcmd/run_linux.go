@@ -163,15 +163,22 @@ func execPrefix(name string) string {
 
 func newExecCommand(s *session) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "exec [flags] -- COMMAND [ARG...]",
-		Short: "Run a command in a running lab",
+		Use:   "exec [flags] [-- COMMAND [ARG...]]",
+		Short: "Run a command or a shell in a running lab",
 		Long: `Run COMMAND in the network of a running lab. TALOSCONFIG, KUBECONFIG and
 VIPCTL_CONFIG point to the lab, and "vipctl" runs the binary that started the
-lab. vipctl exits with the exit code of COMMAND.`,
-		Example: `  vipctl lab exec -- vipctl owner
+lab. vipctl exits with the exit code of COMMAND.
+
+Without COMMAND, open a shell. The shell reads no startup files, which could
+point these variables at another cluster.`,
+		Example: `  vipctl lab exec
+  vipctl lab exec -- vipctl owner
   vipctl lab exec -- sh -c 'echo "$VIPCTL_LAB_VIP $VIPCTL_LAB_NODES"'`,
-		Args: cobrautil.RangeArgs(1, -1, "a command to run", "-- vipctl owner"),
+		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return s.openShell(cmd.Context(), s.lab())
+			}
 			signals, stop := catchSignals()
 			defer stop()
 			return s.exec(context.WithoutCancel(cmd.Context()), s.lab(), args, signals)
