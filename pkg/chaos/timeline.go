@@ -84,7 +84,10 @@ func (o Outcome) buildTimeline(list []Moment, cfg outage.Config) []Moment {
 	add(ReadyzGood, "", readyz.Outage.End, readyz.State == outage.Closed)
 	for _, p := range o.Probes {
 		if p.Node == o.Target {
-			add(TargetAnswers, p.Node, p.Outage.End, p.Outage.Lost > 0 && !p.Outage.Open) // a single successful probe suffices, because the drill may end right after it
+			outages := append([]outage.Window{p.Outage}, p.Later...)
+			longest := slices.MaxFunc(outages, func(a, b outage.Window) int { return cmp.Compare(a.Value, b.Value) })
+			// A single successful probe suffices, because the drill may end right after it.
+			add(TargetAnswers, p.Node, longest.End, longest.Lost > 0 && !longest.Open)
 		}
 	}
 	slices.SortStableFunc(list, func(a, b Moment) int { return cmp.Compare(a.At, b.At) })

@@ -153,3 +153,16 @@ func TestLength(t *testing.T) {
 		}
 	}
 }
+
+func TestTargetIsBackAfterItsLongestOutage(t *testing.T) {
+	stall := outage.Window{End: 3 * time.Second, Value: time.Second, Lost: 5}
+	for _, isOpen := range []bool{false, true} {
+		reboot := outage.Window{End: time.Minute, Value: 50 * time.Second, Lost: 500, Open: isOpen}
+		target := Probe{Node: "cp-1", Measurement: outage.Measurement{Outage: stall, Later: []outage.Window{reboot}}}
+		moments := Outcome{Target: "cp-1", Probes: []Probe{{}, {}, target}}.buildTimeline(nil, outage.Config{})
+		i := slices.IndexFunc(moments, func(m Moment) bool { return m.What == TargetAnswers })
+		if isOpen != (i < 0) || (i >= 0 && moments[i].At != time.Minute) {
+			t.Errorf("still down: %t, moments = %+v; want the end of the reboot, if it has ended", isOpen, moments)
+		}
+	}
+}
