@@ -215,9 +215,11 @@ func MayHaveLaunchedProcess(n *cluster.Node, id string) bool {
 	return HasServiceStarted(n, id) && (s.EndedAt != "" || !isUnprepared)
 }
 
-// IsServiceUnlisted reports whether Talos does not list a service yet, because the boot has not reached the service.
+// IsServiceUnlisted reports whether Talos has not created a service that the node needs. Either the boot has not reached
+// the service, or Talos cannot render its configuration.
 func IsServiceUnlisted(n *cluster.Node, id string) bool {
-	return Service(n, id).State == "" && n.Services.Known() && n.Stage.Value.Stage == "booting"
+	isAwaited := n.Stage.Value.Stage == "booting" || IsServiceStopped(n, id)
+	return Service(n, id).State == "" && n.Services.Known() && isAwaited
 }
 
 // HasEtcdNeverRun reports whether etcd is known not to have run on any node since that node booted. Talos does not

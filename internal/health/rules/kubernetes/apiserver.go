@@ -150,7 +150,7 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 	}
 	if n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n) {
 		s.With("pod", "Talos has not created the static pod.")
-		s.FixIfUnexplained = []string{"Find the Talos controller that is failing:", "$ talosctl -n {address} logs controller-runtime"}
+		s.FixIfUnexplained = findFailingController
 		s.AddFix("If the controller rejects a setting, remove the setting. If the problem began with an upgrade, roll back one node at a time, which reboots the node.")
 	}
 	if d.Nodes.Count(d.Nodes.APIServers.HasFailed) == len(d.Snapshot.Nodes) {

@@ -87,12 +87,25 @@ func checkKubelets(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
 		if !d.Nodes.Boots.IsInTransition(n) {
 			checkCoreServices(d, found, n)
+			checkKubeletExists(found, n)
 		}
 		if kubelet := analysis.Service(n, "kubelet"); isFailing(d, n, kubelet) {
 			reportFailedKubelet(d, found, n, kubelet)
 		}
 	}
 }
+
+func checkKubeletExists(found *diagnosis.Report, n *cluster.Node) {
+	if !analysis.IsServiceUnlisted(n, "kubelet") {
+		return
+	}
+	s := found.Add(&kubeletDown, n.Name).With("condition", "is not running")
+	s.Needs |= diagnosis.LocalKubelet
+	s.Evidence = "Talos has not created the kubelet service, which requires valid kubelet settings and a node IP."
+	s.FixIfUnexplained = findFailingController
+}
+
+var findFailingController = []string{"Find the Talos controller that is failing:", "$ talosctl -n {address} logs controller-runtime"}
 
 func isFailing(d *diagnosis.Diagnosis, n *cluster.Node, service cluster.Service) bool {
 	if service.State == "Running" {
