@@ -168,6 +168,18 @@ func ShortenError(why string) string {
 	return text.Truncate(strings.Join(parts, ": "), 2*longError)
 }
 
+// HasJustLogged reports whether one of the node's logs has had a message with the text in the last minute.
+func (s *Nodes) HasJustLogged(n *cluster.Node, message string) bool {
+	for _, digest := range n.Digests {
+		for _, g := range digest.Groups {
+			if strings.Contains(ShortenError(g.Line), message) && s.Clocks.Since(n, g.Last) < time.Minute {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // healthDelay is how long Talos may still report etcd as unhealthy after etcd starts, because the next health
 // check has not run yet (measured with Talos's own code).
 const healthDelay = 45 * time.Second

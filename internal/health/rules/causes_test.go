@@ -19,6 +19,11 @@ func TestCauseIsNamed(t *testing.T) {
 				snap.SetStage(3, cluster.Stage{Stage: "running", Unmet: []string{"services: kubelet not running"}})),
 			problems: "fail kubelet-runs [cp-3]",
 		},
+		{
+			name:     "all kubelets exit with one error, and only one is between two starts",
+			snapshot: snapshot(t, "../causes/kubelet-1.34-exits-on-all-nodes"),
+			problems: "fail kubelet-runs [cp-1 cp-2 cp-3]; note time-server-answers [cp-1 cp-2 cp-3]; note vip-used [cp-1 cp-2 cp-3]",
+		},
 	})
 }
 

@@ -90,7 +90,7 @@ func checkKubelets(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			checkKubeletExists(found, n)
 		}
 		if kubelet := analysis.Service(n, "kubelet"); isFailing(d, n, kubelet) {
-			reportFailedKubelet(d, found, n, kubelet)
+			reportFailedKubelet(d, found, n, withExitError(d, n, kubelet))
 		}
 	}
 }
@@ -106,6 +106,18 @@ func checkKubeletExists(found *diagnosis.Report, n *cluster.Node) {
 }
 
 var findFailingController = []string{"Find the Talos controller that is failing:", "$ talosctl -n {address} logs controller-runtime"}
+
+// withExitError completes the status of a kubelet that has just been restarted. Talos reports the error of the last exit
+// only until the next start, so the error comes from another node's kubelet that exits with the same message.
+func withExitError(d *diagnosis.Diagnosis, n *cluster.Node, kubelet cluster.Service) cluster.Service {
+	for _, other := range d.Nodes.Each() {
+		exited := analysis.Service(other, "kubelet")
+		if kubelet.Why == "" && analysis.HasExitedUnexpectedly(exited) && d.Nodes.HasJustLogged(n, analysis.FailureMessage(exited)) {
+			return exited
+		}
+	}
+	return kubelet
+}
 
 func isFailing(d *diagnosis.Diagnosis, n *cluster.Node, service cluster.Service) bool {
 	if service.State == "Running" {
