@@ -20,7 +20,10 @@ func TestAllCommandsReportSameCause(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("snapshots: %d, %v; want some", len(files), err)
 	}
-	withUnrelatedFaults := []string{"apiservers-fail-after-boot", "etcd-inbound-blocked", "kubelet-1.34-scheduler-bad-flag", "talos-main-etcd-keeps-exiting"}
+	withUnrelatedFaults := []string{
+		"apiservers-fail-after-boot", "etcd-inbound-blocked", "kubelet-1.34-scheduler-bad-flag", "talos-main-etcd-keeps-exiting",
+		"stale-arp-a-minute-later", "stale-arp-after-a-crash",
+	}
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
 		a := Assess(snapshot(t, name))

@@ -307,7 +307,7 @@ func TestAccept(t *testing.T) {
 	for _, o := range accepted {
 		names = text.AppendUnique(names, o.Guard)
 	}
-	if want := []string{"nodes-answer", "etcd-alarms"}; !slices.Equal(names, want) {
+	if want := []string{"etcd-alarms", "nodes-answer"}; !slices.Equal(names, want) {
 		t.Errorf("accepted %q; want only the overridable blockers %q", names, want)
 	}
 	rest, ok := errors.AsType[*GuardError](remaining)

@@ -15,7 +15,7 @@ var missingFact = Type{
 	Fix:     []string{"$ vipctl doctor --all"},
 }
 
-// RootCauses returns the root causes behind the outcomes, each with its consequences. Failures come first, and notes last.
+// RootCauses returns the root causes behind the outcomes, each with its consequences. The most harmful comes first.
 func (d *Diagnosis) RootCauses(outcomes []Outcome) (roots Symptoms) {
 	chosen, isChosen := NewReport(d), map[string]bool{}
 	for _, o := range outcomes {
@@ -43,9 +43,19 @@ func (d *Diagnosis) RootCauses(outcomes []Outcome) (roots Symptoms) {
 			roots = append(roots, s)
 		}
 	}
-	rank := func(s *Symptom) int { return map[Status]int{Fail: -1, Note: 1}[s.Severity] }
-	slices.SortStableFunc(roots, func(a, b *Symptom) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(roots, func(a, b *Symptom) int { return a.rank() - b.rank() })
 	return roots
+}
+
+// rank orders the root causes: failures that cost users something now, other failures, warnings, and notes. The loss of a
+// symptom that depends on other components does not count, because an earlier problem may still be its cause.
+func (s *Symptom) rank() int {
+	hasLoss := func(other *Symptom) bool { return other.Loss != "" }
+	causesLoss := slices.ContainsFunc(s.Consequences, hasLoss) || (hasLoss(s) && s.Needs == 0)
+	if s.Severity == Fail && causesLoss {
+		return -2
+	}
+	return map[Status]int{Fail: -1, Note: 1}[s.Severity]
 }
 
 // causeOf returns the cause of a symptom on its first node. It returns nil unless the symptom is

@@ -14,6 +14,7 @@ const (
 	TalosAPI                              // the Talos API responds to vipctl
 	EtcdArguments                         // etcd accepts its arguments
 	EtcdStorage                           // etcd's volume is available and has free space
+	FastWrites                            // etcd's disk syncs are fast enough for clients to renew their leases
 	PeerAddress                           // the other etcd members have the node's current address
 	PeerLinks                             // etcd reaches its peers
 	LargePackets                          // large packets get through between the peers
@@ -60,7 +61,7 @@ const (
 	MemberNeeds    = EtcdNeeds | Network | PeerLinks                                 // to participate in etcd
 	FollowerNeeds  = MemberNeeds | LargePackets | PeerAddress                        // to follow a leader
 	QuorumNeeds    = Machine | ControlPlane | TalosAPI | PeerLinks | PeerAddress | LocalEtcd | Votes | EtcdData
-	APIServerNeeds = Machine | ControlPlane | Network | LocalEtcd | LocalKubelet | EtcdQuorum | EtcdData
+	APIServerNeeds = Machine | ControlPlane | Network | LocalEtcd | FastWrites | LocalKubelet | EtcdQuorum | EtcdData
 	CandidateNeeds = Machine | ControlPlane | Readiness | LocalEtcd | LocalKubelet | LocalAPIServer | LinkUp | EtcdQuorum | Leases | EtcdData
 	OwnerNeeds     = Machine | Candidacy | EtcdQuorum | Leases | EtcdData | UniqueHostnames
 	ResponseNeeds  = Machine | Network | LocalEtcd | LocalAPIServer | LinkUp | VIPSubnet | VIPOwner | VIPARP | EtcdQuorum | EtcdData

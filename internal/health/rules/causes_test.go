@@ -3,6 +3,7 @@ package rules_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -11,6 +12,18 @@ import (
 // TestCauseIsNamed covers faults that are easily mistaken for their consequences, or for a fault of another machine. The
 // doctor's output is in testdata/doctor-causes.txt.
 func TestCauseIsNamed(t *testing.T) {
+	slowSyncs := func(i int) snap.Change {
+		return snap.AddLogGroups(i, "etcd", snap.NewLogGroup(cluster.LogWarning, "slow fdatasync took=9s", 30, time.Minute))
+	}
+	schedulerExitsAfter := func(ran time.Duration) snap.Change {
+		ended := cluster.APIServerPod{Phase: "Running", Restarts: 4}
+		ended.Ended.Reason, ended.Ended.ExitCode, ended.Ended.At = "Error", 1, snap.TestTime.Add(-time.Minute)
+		ended.Ended.StartedAt = ended.Ended.At.Add(-ran)
+		return snap.EditNode(3, func(n *cluster.Node) {
+			n.StaticPods = cluster.Got([]cluster.StaticPod{{Name: "kube-scheduler", Status: ended}})
+			n.Stage = cluster.Got(cluster.Stage{Stage: "running", Unmet: []string{"staticPods: kube-system/kube-scheduler-cp-3 not ready"}})
+		})
+	}
 	expectProblems(t, "doctor-causes.txt", []doctorCase{
 		{
 			name: "Talos has not created the kubelet service",
@@ -23,6 +36,21 @@ func TestCauseIsNamed(t *testing.T) {
 			name:     "all kubelets exit with one error, and only one is between two starts",
 			snapshot: snapshot(t, "../causes/kubelet-1.34-exits-on-all-nodes"),
 			problems: "fail kubelet-runs [cp-1 cp-2 cp-3]; note time-server-answers [cp-1 cp-2 cp-3]; note vip-used [cp-1 cp-2 cp-3]",
+		},
+		{
+			name:     "a backup stalls the disk of the only node",
+			snapshot: snapshot(t, "../causes/backup-stalls-the-only-etcd"),
+			problems: "fail etcd-voters-healthy [cp-1]; note etcd-quorum []; note vip-release [cp-1]",
+		},
+		{
+			name:     "a scheduler loses its lease while its own disk is slow",
+			snapshot: snap.Healthy(3, slowSyncs(3), schedulerExitsAfter(time.Minute)),
+			problems: "fail etcd-voters-healthy [cp-3]",
+		},
+		{
+			name:     "a scheduler cannot start, and a disk is slow",
+			snapshot: snap.Healthy(3, slowSyncs(3), schedulerExitsAfter(time.Second)),
+			problems: "fail nodes-ready [cp-3]; warn etcd-voters-healthy [cp-3]",
 		},
 	})
 }

@@ -107,7 +107,7 @@ func TestOnlyRootCausesAreReported(t *testing.T) {
 		{
 			name:     "a node is powered off, and etcd has an alarm",
 			snapshot: snap.Healthy(3, snap.PoweredOff(3), snap.RaiseAlarm("a1", "NOSPACE")),
-			problems: "fail nodes-answer [cp-3]; fail etcd-alarms []",
+			problems: "fail etcd-alarms []; fail nodes-answer [cp-3]",
 		},
 		{
 			name:     "etcd has an alarm, and two nodes own the VIP",
@@ -387,7 +387,7 @@ func TestOnlyRootCausesAreReported(t *testing.T) {
 		{
 			name:     "the corrupt member is needed for quorum",
 			snapshot: snap.Healthy(3, snap.RaiseAlarm("a2", "CORRUPT"), snap.PoweredOff(3)),
-			problems: "fail nodes-answer [cp-3]; fail etcd-alarms [cp-2]",
+			problems: "fail etcd-alarms [cp-2]; fail nodes-answer [cp-3]",
 		},
 		{
 			name: "a Service uses the VIP",

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -66,7 +68,7 @@ var (
 	}
 	memberSlow = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Warn,
-		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.MemberNeeds, Logs: evidence.Etcd,
+		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.MemberNeeds | diagnosis.FastWrites, Logs: evidence.Etcd,
 		Summary:  "etcd on {nodes} is slow",
 		Evidence: "A request to {node} took {seconds}s. A healthy member responds within 0.1s.",
 		Impact:   "Kubernetes API requests are delayed, and etcd can lose its leader.",
@@ -98,16 +100,51 @@ func checkRaftProgress(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
-// checkSlowDisks reports members that log slow disk writes repeatedly, or while they respond slowly.
+// checkSlowDisks reports members that log slow disk writes repeatedly, or while they respond slowly. That is a failure
+// if it has stopped a control plane pod.
 func checkSlowDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	isSlowNow := func(n *cluster.Node) bool {
 		return analysis.MayHaveSlowDisk(n) && d.Logs().Select(evidence.SlowDisk, []string{n.Name}) != nil
 	}
+	slow := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return isSlowNow(n) || d.Logs().HasRepeatedSlowSyncs(n.Name) })
+	if len(slow) == 0 {
+		return
+	}
+	s := found.Add(&slowDisk, slow...)
+	s.IsLatent = d.Nodes.Count(isSlowNow) == 0
+	var exited []string
 	for _, n := range d.Nodes.Each() {
-		if isSlowNow(n) || d.Logs().HasRepeatedSlowSyncs(n.Name) {
-			found.Add(&slowDisk, n.Name).IsLatent = d.Nodes.Count(isSlowNow) == 0
+		if pods := podsExitedDuringSlowSyncs(d, n); len(pods) > 0 {
+			exited, s.Affected = text.AppendUnique(exited, pods...), append(s.Affected, n.Name)
 		}
 	}
+	if len(exited) > 0 {
+		s.Severity, s.IsLatent, s.Breaks = diagnosis.Fail, false, diagnosis.FastWrites
+		s.With("pods", exited).Evidence += " The {pods} exited during that time."
+	}
+}
+
+// podsExitedDuringSlowSyncs returns the node's control plane pods that are down, and that exited while the disk of the
+// node or of the etcd leader was slow. A pod that exits right after its start has not lost a lease or failed a probe.
+func podsExitedDuringSlowSyncs(d *diagnosis.Diagnosis, n *cluster.Node) (names []string) {
+	const renewDeadline = 10 * time.Second // the default of --leader-elect-renew-deadline
+	disks := []string{n.Name}
+	if d.Etcd.Leader != nil {
+		disks = append(disks, d.Etcd.Leader.Name())
+	}
+	syncs := d.Logs().Select(evidence.SlowDisk, disks)
+	if syncs == nil {
+		return nil
+	}
+	for _, pod := range n.StaticPods.Value {
+		ended := pod.Status.Ended
+		hadRun := ended.Reason == "Error" && ended.At.Sub(ended.StartedAt) >= renewDeadline
+		isDuring := diagnosis.Period{From: syncs.First, To: syncs.Last}.MayExplain(d.Nodes.Clocks.ToLocalTime(n, ended.At))
+		if !pod.Status.Ready && hadRun && isDuring {
+			names = append(names, pod.Name)
+		}
+	}
+	return names
 }
 
 // diagnoseVoter reports the symptom of a member that should be voting, if it has a known problem.

@@ -8,7 +8,8 @@ import (
 )
 
 var controllerNotReady = diagnosis.Type{
-	Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness, Needs: diagnosis.Machine | podNeeds,
+	Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn,
+	Breaks: diagnosis.Readiness, Needs: diagnosis.Machine | diagnosis.FastWrites | podNeeds,
 	Supersedes: []*diagnosis.Type{&notReady, &notReadyInTalos},
 	Summary:    "the {pod} on {nodes} is not ready",
 	Impact:     "If this pod is down on every node, Kubernetes cannot schedule or replace pods.",
@@ -21,8 +22,8 @@ func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		for _, n := range d.Nodes.FilterByNames(failing) {
 			s := found.Add(&controllerNotReady, n.Name).With("pod", name)
 			s.Logs = evidence.StaticPod(name)
-			if len(failing) == len(d.Snapshot.Nodes) {
-				s.Impact = "Kubernetes cannot schedule or replace pods."
+			if len(failing) == len(d.Snapshot.Nodes) && d.Nodes.APIServers.IsServing(n) {
+				s.Impact, s.Loss = "", "Kubernetes cannot schedule or replace pods."
 			}
 			for _, pod := range n.StaticPods.Value {
 				if pod.Name == name && !pod.Status.Ready {
