@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -8,22 +9,26 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// SubnetOutliers returns the nodes that have an address in the subnet that most nodes use, but use a different
-// address. Each node maps to that subnet. The argument holds the address that each node uses.
+// SubnetOutliers returns the nodes that have an address in the usual subnet, but use a different address. Each node maps
+// to that subnet. The argument holds the address that each node uses. Of the subnets in use, the usual subnet is the one
+// that most nodes are attached to, and then the one that most nodes use.
 func (s *Nodes) SubnetOutliers(used map[*cluster.Node]netip.Addr) map[*cluster.Node]netip.Prefix {
-	var usual netip.Prefix
-	users := map[netip.Prefix]int{}
+	var inUse []netip.Prefix
+	attached, users := map[netip.Prefix]int{}, map[netip.Prefix]int{}
 	for _, n := range s.nodes {
 		for _, own := range n.Addresses.Value {
 			subnet := own.Prefix.Masked()
+			attached[subnet]++
 			if own.Prefix.Addr() == used[n] && !own.Prefix.IsSingleIP() {
 				users[subnet]++
-			}
-			if users[subnet] > users[usual] {
-				usual = subnet
+				inUse = append(inUse, subnet)
 			}
 		}
 	}
+	if len(inUse) == 0 {
+		return nil
+	}
+	usual := slices.MaxFunc(inUse, func(a, b netip.Prefix) int { return cmp.Or(attached[a]-attached[b], users[a]-users[b]) })
 	isInUsual := func(a cluster.Address) bool { return a.Prefix.Masked() == usual }
 	outliers := map[*cluster.Node]netip.Prefix{}
 	for _, n := range s.nodes {

@@ -31,6 +31,7 @@ const (
 	BrokenImage        FailureCause = "brokenImage" // the local copy of the image is damaged, or is for another CPU architecture
 	NoImage            FailureCause = "noImage"     // the image cannot be pulled
 	NetworkUnreachable FailureCause = "noWay"       // a remote address is unreachable
+	PeersUnreachable   FailureCause = "noPeers"     // a new etcd member cannot reach the existing members
 	NoContainer        FailureCause = "noContainer" // the container cannot be started
 	PortInUse          FailureCause = "portTaken"   // another process is using the port
 	WrongTime          FailureCause = "wrongTime"   // a certificate has expired or is not yet valid
@@ -64,6 +65,7 @@ var causePatterns = []struct {
 	{NoImage, regexp.MustCompile(`pull image|failed to pull`)},
 	{"", regexp.MustCompile(`dial tcp (127\.0\.0\.1|\[::1\]):`)}, // a loopback address, so the network is not the cause
 	{NetworkUnreachable, regexp.MustCompile(`dial tcp .*(no route to host|timeout|unreachable|reset|refused)`)},
+	{PeersUnreachable, regexp.MustCompile(`cannot fetch cluster info from peer urls`)},
 	{BrokenImage, regexp.MustCompile(`exec format error`)},
 	{NoMount, regexp.MustCompile(`error mounting .* to rootfs`)},
 	{NoDevice, regexp.MustCompile(`"/dev/.* to exist`)},

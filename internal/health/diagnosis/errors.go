@@ -56,12 +56,13 @@ var fixByCause = map[analysis.FailureCause][]string{
 	analysis.NetworkUnreachable: {
 		"Check the firewall, routes and MTU between {nodes} and the address in the error, and that a process listens on that address.",
 	},
-	analysis.NoMount:         {"Check that the directory exists on {nodes}, and correct the path of the mount:", EditConfig},
-	analysis.NoSettings:      {"The service is waiting for its configuration. Apply an ExtensionServiceConfig document with the service's name."},
-	analysis.BrokenImage:     {"The image on {node} is damaged, or is built for another CPU architecture."},
-	analysis.Outdated:        {"The other members run a newer etcd version. Upgrade {nodes} to the same Talos release as the other nodes."},
-	analysis.InvalidArgument: {"Correct or remove the rejected setting on every node whose machine configuration has it:", EditConfig},
-	analysis.UsageOnly:       {"Correct or remove the rejected argument on every node that has it:", EditConfig},
+	analysis.PeersUnreachable: {"Check that {nodes} can reach port 2380 at the peer URLs of the other members:", "$ talosctl -n {other} etcd members"},
+	analysis.NoMount:          {"Check that the directory exists on {nodes}, and correct the path of the mount:", EditConfig},
+	analysis.NoSettings:       {"The service is waiting for its configuration. Apply an ExtensionServiceConfig document with the service's name."},
+	analysis.BrokenImage:      {"The image on {node} is damaged, or is built for another CPU architecture."},
+	analysis.Outdated:         {"The other members run a newer etcd version. Upgrade {nodes} to the same Talos release as the other nodes."},
+	analysis.InvalidArgument:  {"Correct or remove the rejected setting on every node whose machine configuration has it:", EditConfig},
+	analysis.UsageOnly:        {"Correct or remove the rejected argument on every node that has it:", EditConfig},
 	analysis.TooManyLearners: {
 		"etcd 3.6 mistakes members that etcd 3.5 promoted for learners. etcd 3.5.26 corrects their records. " +
 			"Bring all nodes to the latest Talos 1.10 release before you upgrade further.",

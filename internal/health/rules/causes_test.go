@@ -52,6 +52,17 @@ func TestCauseIsNamed(t *testing.T) {
 			snapshot: snap.Healthy(3, slowSyncs(3), schedulerExitsAfter(time.Second)),
 			problems: "fail nodes-ready [cp-3]; warn etcd-voters-healthy [cp-3]",
 		},
+		{
+			name:     "the first member advertises its VPN address",
+			snapshot: snapshot(t, "../causes/first-member-advertises-its-vpn-address"),
+			problems: "fail etcd-peer-addresses [cp-1]; note vip-release [cp-1 cp-2]",
+		},
+		{
+			name: "the same, between two starts of the joining member",
+			snapshot: edited(snapshot(t, "../causes/first-member-advertises-its-vpn-address"), snap.EtcdStopped(2),
+				snap.EditNode(2, func(n *cluster.Node) { n.Peers.Value = nil })),
+			problems: "fail etcd-peer-addresses [cp-1]; note vip-release [cp-1 cp-2]",
+		},
 	})
 }
 
@@ -60,4 +71,11 @@ func editKubelet(i int, change func(*cluster.Service)) snap.Change {
 	return snap.EditNode(i, func(n *cluster.Node) {
 		change(&n.Services.Value[slices.IndexFunc(n.Services.Value, func(s cluster.Service) bool { return s.ID == "kubelet" })])
 	})
+}
+
+func edited(s *cluster.Snapshot, changes ...snap.Change) *cluster.Snapshot {
+	for _, change := range changes {
+		change(s)
+	}
+	return s
 }

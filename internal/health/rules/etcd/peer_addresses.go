@@ -54,7 +54,11 @@ var (
 		Check: PeerAddressesID, Severity: diagnosis.Warn, IsLatent: true, Breaks: diagnosis.PeerAddress,
 		Summary:  "etcd on {nodes} uses a different subnet than the other members",
 		Evidence: "The address is {peerAddress}, but the other members use addresses in {subnet}.",
-		Fix:      []string{"Before any node reboots, set cluster.etcd.advertisedSubnets and {nodeIPSetting} to {subnet}:", diagnosis.EditAllConfigs},
+		Fix: []string{
+			"Before any node reboots, set cluster.etcd.advertisedSubnets and {nodeIPSetting} to {subnet}:",
+			diagnosis.EditAllConfigs,
+			"etcd on {nodes} advertises the new address after its next reboot.",
+		},
 	}
 	wrongPeerAddress = diagnosis.Type{
 		Check: PeerAddressesID, Severity: diagnosis.Fail, Breaks: diagnosis.PeerAddress,
@@ -101,14 +105,21 @@ func checkPeerSubnets(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			continue
 		}
 		s := found.Add(&peerInOtherSubnet, n.Name).With("peerAddress", peerAddrs[n]).With("subnet", usualSubnets[n])
-		isUnanswered := func(c cluster.Connection) bool {
-			return c.Remote == netip.AddrPortFrom(peerAddrs[n], analysis.PeerPort) && c.State == "SYN_SENT"
-		}
-		if d.Nodes.Count(func(other *cluster.Node) bool { return slices.ContainsFunc(other.Peers.Value, isUnanswered) }) > 0 {
+		s.Affected = nodesUnableToDial(d, netip.AddrPortFrom(peerAddrs[n], analysis.PeerPort))
+		if len(s.Affected) > 0 {
 			s.Severity, s.IsLatent = diagnosis.Fail, false
-			s.Impact = "The other nodes cannot connect to this address. Established connections may keep working until a node reboots."
+			s.With("clients", s.Affected).Impact = "etcd on {clients} cannot connect to {peerAddress}. Established connections may keep working until a node reboots."
 		}
 	}
+}
+
+// nodesUnableToDial returns the nodes whose etcd gets no response from a peer address. An etcd that keeps exiting has no
+// connections between two starts, but has logged the timeout.
+func nodesUnableToDial(d *diagnosis.Diagnosis, peer netip.AddrPort) []string {
+	isUnanswered := func(c cluster.Connection) bool { return c.Remote == peer && c.State == "SYN_SENT" }
+	return d.Nodes.NamesMatching(func(n *cluster.Node) bool {
+		return slices.ContainsFunc(n.Peers.Value, isUnanswered) || d.Nodes.HasJustLogged(n, peer.String()+": i/o timeout")
+	})
 }
 
 // checkPeerAddresses reports members whose peer address is wrong or unreliable.

@@ -228,7 +228,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	switch cause {
 	case analysis.BadCertificate:
 		s.Needs |= diagnosis.CorrectTime
-	case analysis.NoAddress:
+	case analysis.NoAddress, analysis.PeersUnreachable:
 		s.Needs |= diagnosis.PeerAddress
 		if len(unmatchedSubnets) > 0 {
 			s.With("subnets", unmatchedSubnets)
