@@ -63,6 +63,11 @@ func TestCauseIsNamed(t *testing.T) {
 				snap.EditNode(2, func(n *cluster.Node) { n.Peers.Value = nil })),
 			problems: "fail etcd-peer-addresses [cp-1]; note vip-release [cp-1 cp-2]",
 		},
+		{
+			name:     "two of three machines were recreated",
+			snapshot: snapshot(t, "../causes/two-of-three-machines-recreated"),
+			problems: "fail etcd-quorum [cp-2 cp-3]; note vip-release [cp-1 cp-2 cp-3]",
+		},
 	})
 }
 

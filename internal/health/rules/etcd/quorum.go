@@ -219,6 +219,10 @@ func reportLostQuorum(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		s.Summary, s.Loss = notStarted.Summary, "Kubernetes is unavailable until etcd starts."
 		return
 	}
+	if empty := d.Nodes.NamesMatching(d.Etcd.LacksData); len(empty) > 0 {
+		s.With("empty", empty).Evidence += ". There is no etcd data on {empty}, and no node can join without quorum."
+		s.Logs, s.Fix = nil, []string{"Do not bootstrap {empty} without a backup. That would create an empty cluster."}
+	}
 	stillVotes := func(m *analysis.Member) bool { return m.State == analysis.Leaving && m.Status().Leader != "" }
 	if slices.ContainsFunc(d.Etcd.Members, stillVotes) {
 		s.Summary, s.Loss = "etcd is about to lose quorum", "etcd is about to lose quorum, which Kubernetes needs to read and write its data."
