@@ -68,6 +68,11 @@ func TestCauseIsNamed(t *testing.T) {
 			snapshot: snapshot(t, "../causes/two-of-three-machines-recreated"),
 			problems: "fail etcd-quorum [cp-2 cp-3]; note vip-release [cp-1 cp-2 cp-3]",
 		},
+		{
+			name:     "two members have a wrong peer address",
+			snapshot: snapshot(t, "peer-url-matches-no-node"),
+			problems: "fail etcd-peer-addresses [cp-2 cp-3]",
+		},
 	})
 }
 

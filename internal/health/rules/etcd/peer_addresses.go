@@ -63,7 +63,7 @@ var (
 	wrongPeerAddress = diagnosis.Type{
 		Check: PeerAddressesID, Severity: diagnosis.Fail, Breaks: diagnosis.PeerAddress,
 		Summary:  "etcd has the wrong peer address for {nodes}",
-		Evidence: "The member list has {peerAddress} for {node}, but the node is at {address}.",
+		Evidence: "The member list has {peerAddresses}, but {the node is|the nodes are} at {addresses}.",
 		Impact:   "The other etcd members cannot connect to {nodes}.",
 		Fix:      []string{"If DHCP changed the address, restore and reserve the old address. Otherwise, continue with the next step."},
 	}
@@ -124,6 +124,7 @@ func nodesUnableToDial(d *diagnosis.Diagnosis, peer netip.AddrPort) []string {
 
 // checkPeerAddresses reports members whose peer address is wrong or unreliable.
 func checkPeerAddresses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	var misaddressed, entries []string
 	for _, m := range d.Etcd.Members {
 		// If two members match one node, it is unknown which of them is stale.
 		sharesNode := func(other *analysis.Member) bool {
@@ -133,8 +134,7 @@ func checkPeerAddresses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			continue
 		}
 		if wrong := analysis.UnassignedPeerAddress(d.Snapshot, m, m.Node); wrong.IsValid() {
-			s := found.Add(&wrongPeerAddress, m.Name()).With("peerAddress", wrong)
-			s.AddReboot(remedy.ConfirmedBySnapshot(), "Reboot {node}, so that Talos updates its peer address in etcd. Run vipctl doctor again before the next node:")
+			misaddressed, entries = append(misaddressed, m.Name()), append(entries, wrong.String()+" for "+m.Name())
 		}
 		addr := analysis.PeerAddr(m)
 		if d.Nodes.ClientEndpoints.IsAnycast(addr) {
@@ -143,6 +143,10 @@ func checkPeerAddresses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if analysis.IsExtraDHCPAddress(m.Node, addr) {
 			found.Add(&dhcpPeerAddress, m.Name()).With("peerAddress", addr)
 		}
+	}
+	if len(misaddressed) > 0 {
+		s := found.Add(&wrongPeerAddress, misaddressed...).With("peerAddresses", entries)
+		s.AddReboot(remedy.ConfirmedBySnapshot(), "Reboot {node}, so that Talos updates its peer address in etcd. Run vipctl doctor again before the next node:")
 	}
 }
 
