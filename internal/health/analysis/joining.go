@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -28,6 +29,13 @@ func (s *Etcd) LacksData(n *cluster.Node) bool {
 	hasWaited := service.State == "Preparing" && !service.Since.IsZero() && s.Clocks.Since(n, service.Since) > PreparingLimit
 	foundNone := strings.Contains(service.Why, "failed to build initial etcd cluster") // argsForControlPlane in system/services/etcd.go
 	return foundNone || (hasWaited && !s.IsPullingImages(n))
+}
+
+// IsComplete reports whether etcd needs no further member: it has an odd number of members that tolerates a failure,
+// and all of them are healthy voters. A node outside such a cluster has probably been replaced.
+func (s *Etcd) IsComplete() bool {
+	size := len(s.Members)
+	return size >= quorum.MinVoters && !quorum.HasRedundantVoter(size) && s.Quorum.HealthyVoterCount() == size
 }
 
 // HasOverdueJoin reports whether a node should have joined etcd long ago.

@@ -73,6 +73,21 @@ func TestCauseIsNamed(t *testing.T) {
 			snapshot: snapshot(t, "peer-url-matches-no-node"),
 			problems: "fail etcd-peer-addresses [cp-2 cp-3]",
 		},
+		{
+			name:     "a fourth node left etcd and was deleted",
+			snapshot: snap.Healthy(4, snap.NonMember(4, "Finished"), snap.PoweredOff(4)),
+			problems: "warn nodes-answer [cp-4]",
+		},
+		{
+			name:     "a third node left etcd and is off",
+			snapshot: snap.Healthy(3, snap.NonMember(3, "Finished"), snap.PoweredOff(3)),
+			problems: "fail nodes-answer [cp-3]",
+		},
+		{
+			name:     "a fourth node left etcd and still runs",
+			snapshot: snapshot(t, "replaced-node-left-etcd"),
+			problems: "fail etcd-members-agree [cp-1]; note nodes-ready [cp-1]",
+		},
 	})
 }
 

@@ -131,6 +131,10 @@ func diagnoseNonMember(d *diagnosis.Diagnosis, found *diagnosis.Report, o analys
 		s := found.Add(&notMember, n.Name)
 		if !d.Nodes.Boots.IsInTransition(n) {
 			s.Evidence, s.Logs = "{nodes} {has|have} left the etcd cluster.", nil
+			if d.Etcd.IsComplete() {
+				s.With("count", len(d.Etcd.Members)).Evidence += " The remaining {count} members are healthy."
+				s.AddFix("If {nodes} {was|were} replaced, delete the {machine|machines}. etcd needs no further member.")
+			}
 			s.AddReboot(shouldRejoin, "Reboot the node, which adds a member to etcd:")
 		}
 	default:

@@ -238,7 +238,14 @@ func adviseOnOfflineNode(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluste
 	}
 	member := d.Etcd.MemberOn(n)
 	if member == nil {
-		if len(d.Etcd.Members) > 0 {
+		if d.Etcd.IsComplete() {
+			s.Severity, s.Summary = diagnosis.Warn, "{hosts} {is unreachable and not an etcd member|are unreachable and not etcd members}"
+			s.Impact = "etcd is healthy without {nodes}, and only an etcd member can acquire the VIP."
+			s.Fix = []string{
+				"If {nodes} {was|were} retired, remove {addresses} from the talosconfig. Discovery forgets a node within 30 minutes.",
+				"Otherwise, check the power and network of {nodes}.",
+			}
+		} else if len(d.Etcd.Members) > 0 {
 			s.Steps = s.ExpandSteps("{node} is not an etcd member. If the node is retired, remove it from the talosconfig.")
 		}
 		return
