@@ -88,6 +88,11 @@ func TestCauseIsNamed(t *testing.T) {
 			snapshot: snapshot(t, "replaced-node-left-etcd"),
 			problems: "fail etcd-members-agree [cp-1]; note nodes-ready [cp-1]",
 		},
+		{
+			name:     "the owner's switch port lacks the VLAN of the VIP",
+			snapshot: snapshot(t, "../causes/vlan-missing-on-one-host"),
+			problems: "fail vip-answers [cp-1]",
+		},
 	})
 }
 

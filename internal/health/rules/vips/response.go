@@ -188,6 +188,8 @@ func reportUnreachableVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 		return s
 	}
 	s.Loss = "kubectl on this machine cannot reach {vip}, and other clients may also fail."
+	vipLink, _ := owner.Holds(v.Addr)
+	nodeLink, _ := owner.Holds(owner.Addr)
 	switch cloud := analysis.CloudIgnoringGratuitousARP(owner); {
 	case cloud != "":
 		s.With("cloud", cloud).Evidence += " The {cloud} network ignores gratuitous ARP and only delivers packets to addresses that it assigned."
@@ -197,6 +199,12 @@ func reportUnreachableVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 			"$ openstack port set --allowed-address ip-address={vip} PORT")
 	case server.Reason == cluster.Silent && server.Tried > 0: // older snapshots also report Silent if no connection was established
 		s.AddFix("The VIP accepts connections, but no response arrives. Check for an MTU mismatch, and for a firewall that drops replies on an asymmetric route.")
+	case nodeLink != "" && vipLink != nodeLink && len(facts.ARP.Value) == 0:
+		s.With("vipLink", vipLink).With("nodeLink", nodeLink).Evidence += " {nodes} responds on {nodeLink}, but the VIP is on {vipLink}."
+		s.AddFix("Check that the switch port or bridge of {nodes} carries the VLAN or network of {vipLink}.")
+		if facts.ARP.Known() { // this machine is on the VIP's network, so a missing route is not the cause
+			s.Fallback = handoverSteps(d, s, v)
+		}
 	default:
 		s.AddFix(`A router may still forward to the previous VIP owner. Run "ip neigh flush to {vip}" on the router.`,
 			"If the switch or hypervisor enforces port security, allow {nodes} to use {vip} as a source address.")
