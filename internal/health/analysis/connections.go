@@ -36,17 +36,18 @@ func (p pair) appearsPartitioned() bool {
 	return len(p.connections(isOpening)) >= manyAttempts || len(p.connections(isCloseStalled)) >= manyAttempts || p.isDisconnected()
 }
 
-// isDisconnected reports whether two healthy members have no working connection, or each has a wrong address for the other.
+// isDisconnected reports whether two members have no working connection, or each has a wrong address for the other. Unless
+// both members are healthy, both must be dialing.
 func (p pair) isDisconnected() bool {
 	from, to := p.nodes()
 	if UnassignedPeerAddress(p.snapshot, p.b, to).IsValid() && UnassignedPeerAddress(p.snapshot, p.a, from).IsValid() {
 		return true
 	}
-	wereQueried := from.Peers.Known() && to.Peers.Known()
-	if !wereQueried || !p.a.IsHealthy() || !p.b.IsHealthy() {
-		return false
+	wereQueried, areHealthy := from.Peers.Known() && to.Peers.Known(), p.a.IsHealthy() && p.b.IsHealthy()
+	if wereQueried && areHealthy && len(p.connections(isAlive)) == 0 {
+		return true
 	}
-	return len(p.connections(isAlive)) == 0 || (p.areBothDialing() && !p.hasSharedConnection())
+	return p.areBothDialing() && !p.hasSharedConnection()
 }
 
 func (p pair) hasSharedConnection() bool { return len(p.sharedConnections(p.nodes())) > 0 }

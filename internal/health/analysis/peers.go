@@ -147,6 +147,9 @@ func (pc *PeerConnections) isPartitioned(a, b *Member) bool {
 	}
 	attemptsFail := len(now.connections(isOpening))+len(before.connections(isOpening)) > 0
 	isWaiting := now.hasStalledConnection() || (attemptsFail && now.hasHandshakeStuckSince(before))
+	// A member loses its leader seconds before all of its connections have stalled.
+	isOneLeaderless := (a.State == NoLeader) != (b.State == NoLeader)
+	isWaiting = isWaiting || (isOneLeaderless && len(now.connections(isRetransmitting)) > 0)
 	bothAgree := now.appearsPartitioned() && before.appearsPartitioned()
 	return bothAgree || (isWaiting && !now.haveConnectedSince(before))
 }
@@ -330,6 +333,7 @@ func (g Partition) String() string {
 }
 
 // Partitions groups the partitioned pairs. Members that cannot reach the same set of members are on the same side.
+// The smaller side is Here.
 func (pc *PeerConnections) Partitions() []Partition { return pc.partitions() }
 
 func (pc *PeerConnections) groupPartitions() (partitions []Partition) {
@@ -341,6 +345,7 @@ func (pc *PeerConnections) groupPartitions() (partitions []Partition) {
 		names = append(names, one, other)
 	}
 	names = text.AppendUnique(nil, names...)
+	slices.SortStableFunc(names, func(a, b string) int { return len(far[b]) - len(far[a]) })
 	for _, name := range names {
 		if !slices.ContainsFunc(far[name], func(other string) bool { return !reported[quorum.PairKey(name, other)] }) {
 			continue

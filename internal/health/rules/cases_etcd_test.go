@@ -372,7 +372,7 @@ func TestEtcdFaults(t *testing.T) {
 					return l
 				}),
 			),
-			problems: "fail etcd-peers-connected [cp-1 cp-2 cp-3]",
+			problems: "fail etcd-peers-connected [cp-3 cp-1 cp-2]",
 		},
 		{
 			name:     "packets are lost between all members",
@@ -382,7 +382,7 @@ func TestEtcdFaults(t *testing.T) {
 		{
 			name:     "jumbo frames from one node are dropped",
 			snapshot: snap.Healthy(3, snap.JumboFramesOnOneNode, snap.Retransmitting(3, 1, 4), snap.Retransmitting(3, 2, 4)),
-			problems: "fail etcd-peers-connected [cp-1 cp-2 cp-3]",
+			problems: "fail etcd-peers-connected [cp-3 cp-1 cp-2]",
 		},
 		{
 			name: "jumbo frames are enabled on one node, and the learner's log is not advancing",

@@ -93,6 +93,16 @@ func TestCauseIsNamed(t *testing.T) {
 			snapshot: snapshot(t, "../causes/vlan-missing-on-one-host"),
 			problems: "fail vip-answers [cp-1]",
 		},
+		{
+			name:     "a leaderless node is cut off from both peers",
+			snapshot: snapshot(t, "../causes/one-node-cut-off-from-both-peers"),
+			problems: "fail etcd-peers-connected [cp-1 cp-2 cp-3]",
+		},
+		{
+			name:     "the last node is cut off from both peers",
+			snapshot: snap.Healthy(3, snap.Partitioned(1, 3), snap.Partitioned(2, 3), snap.Leaderless(3)),
+			problems: "fail etcd-peers-connected [cp-3 cp-1 cp-2]",
+		},
 	})
 }
 

@@ -95,7 +95,11 @@ func checkPeerConnections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		return
 	}
 	for _, gap := range d.Etcd.Peers.Partitions() {
-		found.Add(&partitioned, slices.Concat(gap.Here, gap.There)...).With("partition", gap.String())
+		s := found.Add(&partitioned, slices.Concat(gap.Here, gap.There)...).With("partition", gap.String())
+		if len(gap.Here) == 1 && len(gap.There) > 1 {
+			s.Summary = "etcd member {partition}"
+			s.Fix = []string{"Check the firewall, host and switch port of {node}. Port 2380 must be open in both directions, and carry full-size packets (MTU)."}
+		}
 	}
 }
 
