@@ -103,6 +103,11 @@ func TestCauseIsNamed(t *testing.T) {
 			snapshot: snap.Healthy(3, snap.Partitioned(1, 3), snap.Partitioned(2, 3), snap.Leaderless(3)),
 			problems: "fail etcd-peers-connected [cp-3 cp-1 cp-2]",
 		},
+		{
+			name:     "two nodes are lost on a release that kills kube-apiservers",
+			snapshot: snapshot(t, "../causes/two-lost-on-an-old-release"),
+			problems: "fail nodes-answer [cp-2 cp-3]; note vip-release [cp-1]",
+		},
 	})
 }
 

@@ -1,6 +1,8 @@
 package rules_test
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -60,3 +62,19 @@ func TestFailedUpgradeIsRetriedFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestNoUpgradeIsAdvisedDuringFailure(t *testing.T) {
+	for name, s := range allSnapshots(t) {
+		problems := problemsOf(s)
+		if !slices.ContainsFunc(problems, func(p checks.Problem) bool { return p.Severity == string(checks.Fail) }) {
+			continue
+		}
+		for _, p := range problems {
+			if isAboutRelease := p.ID == "vip-release" || p.ID == "versions-alike"; isAboutRelease && upgradeAdvice.MatchString(strings.Join(p.Do, " ")) {
+				t.Errorf("%s: %q advises %q", name, p.What, p.Do)
+			}
+		}
+	}
+}
+
+var upgradeAdvice = regexp.MustCompile(`Upgrade to|can-i upgrade`)

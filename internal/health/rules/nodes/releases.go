@@ -36,7 +36,7 @@ var VIPReleaseCheck = diagnosis.Check{
 	ID:       VIPReleaseID,
 	Category: diagnosis.CategoryVIP,
 	Title:    "no control plane node runs a Talos release with a known VIP bug",
-	Impact:   "A failover may take longer, or the VIP owner may be unable to reach its gateway.",
+	Impact:   "Depending on the bug, a failover takes longer or the Kubernetes API is interrupted.",
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.Fact("Talos release", recognizedRelease)},
 	Rules:    []diagnosis.Rule{checkReleaseBugs},
 	RunsLast: true,
@@ -105,8 +105,11 @@ func checkVersions(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	if len(versions) < 2 || d.Nodes.Count(func(n *cluster.Node) bool { return n.Stage.Value.Stage == stageUpgrading }) > 0 {
 		return
 	}
-	obstacle := findUpgradeObstacle(d, found)
+	obstacle, mustWait := findUpgradeObstacle(d, found), isDegraded(found)
 	mixed := found.Add(&mixedVersions).With("versions", strings.Join(versions, "; "))
+	if mustWait {
+		mixed.Fix = waitWithUpgrade
+	}
 	if obstacle != nil {
 		deferUpgrade(d, mixed, obstacle)
 		mixed.Nodes = slices.Clone(obstacle.Nodes)
@@ -121,6 +124,9 @@ func checkVersions(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s := found.Add(&upgradeRolledBack, n.Name).With("version", n.Version.Value.Tag).
 				With("upgraded", upgraded.Name).With("newVersion", upgraded.Version.Value.Tag)
 			s.BlockedNodes = d.Nodes.NamesMatching(isNewer)
+			if mustWait {
+				s.Fix = waitWithUpgrade
+			}
 		}
 	}
 }
@@ -135,24 +141,40 @@ func checkReleaseBugs(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			found.Add(&ipv6MoveUnannounced).On(v.Addr)
 		}
 	}
-	obstacle := findUpgradeObstacle(d, found)
-	hasFailure := slices.ContainsFunc(found.Symptoms, func(s *diagnosis.Symptom) bool { return s.Severity == diagnosis.Fail && s.Breaks != 0 })
+	obstacle, mustWait := findUpgradeObstacle(d, found), isDegraded(found)
+	isUnstable := func(n *cluster.Node) bool {
+		_, isCrashLooping := d.Nodes.APIServers.LastRestart(n)
+		return (isCrashLooping || d.Nodes.APIServers.HasFailed(n)) && d.Etcd.HasHealthyMember(n)
+	}
 	for _, n := range d.Nodes.Each() {
-		bugs, fixedIn, killsAPIServer := analysis.KnownReleaseBugs(n)
+		bugs, impacts, fixedIn, killsAPIServer := analysis.KnownReleaseBugs(n)
 		if len(bugs) == 0 {
 			continue
 		}
 		s := found.Add(&releaseHasBugs, n.Name).With("version", n.Version.Value.Tag).With("fixedIn", fixedIn).
 			With("count", text.SingularOrPlural(bugs, "a known VIP bug", "known VIP bugs")).With("bugs", strings.Join(bugs, ". Also, "))
-		switch isUpgradeTheFix := killsAPIServer && !d.Nodes.APIServers.IsServing(n); {
-		case isUpgradeTheFix:
-		case obstacle != nil:
-			s.Severity, s.Evidence = diagnosis.Note, ""
+		s.Impact = strings.Join(impacts, " ")
+		if !mustWait {
+			continue
+		}
+		s.Fix = waitWithUpgrade
+		if killsAPIServer && d.Nodes.Count(isUnstable) > 0 { // the bug may be the cause
+			continue
+		}
+		s.Severity, s.Evidence = diagnosis.Note, ""
+		if obstacle != nil {
 			deferUpgrade(d, s, obstacle)
-		case hasFailure: // the failure comes first
-			s.Severity, s.Evidence = diagnosis.Note, ""
 		}
 	}
+}
+
+var waitWithUpgrade = []string{"Do not start an upgrade until the other problems are fixed."}
+
+// isDegraded reports whether a problem must be fixed before doctor advises an upgrade.
+func isDegraded(found *diagnosis.Report) bool {
+	return slices.ContainsFunc(found.Symptoms, func(s *diagnosis.Symptom) bool {
+		return (s.Severity != diagnosis.Note && s.IsDegradation()) || s.Prevents("upgrade") || s.Is(&generatedHostname)
+	})
 }
 
 // findUpgradeObstacle returns the first symptom that must be fixed before the healthy nodes are upgraded, or nil. On an
@@ -178,5 +200,4 @@ func deferUpgrade(d *diagnosis.Diagnosis, s, obstacle *diagnosis.Symptom) {
 	s.Blocks, s.BlockReason = diagnosis.OnlyUpgrade, "upgrades must wait until all nodes are healthy: {obstacle}"
 	s.BlockedNodes = d.Nodes.NamesMatching(func(n *cluster.Node) bool { return !slices.Contains(obstacle.Nodes, n.Name) })
 	s.Obstacle = obstacle
-	s.Fix = []string{"Do not upgrade a healthy node until all nodes are healthy."}
 }
