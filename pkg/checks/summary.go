@@ -141,6 +141,8 @@ func agentsLine(a *Assessment) string {
 func observedStatus(a *Assessment, category Category, results []Result) Status {
 	isKnown := func(r Result) bool { return r.Category == category && r.Status != Unknown && r.Status != Skip }
 	switch {
+	case a.diagnosis.Etcd.Liveness.IsClusterUnreachable():
+		return Unknown
 	case a.diagnosis.Nodes.Count(analysis.IsUnreachable) == len(a.Snapshot.Nodes) && !slices.ContainsFunc(results, isKnown):
 		return Unknown
 	case category == VIPs && slices.ContainsFunc(a.VIPs, VIP.IsDown):

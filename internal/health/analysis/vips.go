@@ -20,7 +20,7 @@ type VIP struct {
 	// LastOwner is the last known owner. It is "" if the VIP has an owner now, or if no previous owner is
 	// known.
 	LastOwner string
-	// Reachable is whether the VIP responds to this machine. It is nil if the VIP was not probed.
+	// Reachable is whether the VIP responds to this machine. It is nil if the VIP could not be probed.
 	Reachable *bool
 	// NeedsConfirmation is true if the snapshot may have been taken during a handover.
 	NeedsConfirmation bool
@@ -52,7 +52,7 @@ func NewVIP(s *cluster.Snapshot, facts *cluster.VIP) VIP {
 	if len(v.Owners) == 0 {
 		v.LastOwner = lastOwner(s, v.Addr, v.Observations)
 	}
-	if facts.APIServer.Known() || facts.Apid.Known() {
+	if (facts.APIServer.Known() || facts.Apid.Known()) && !IsTunneled(s) {
 		v.Reachable = new(PresentsCertificate(facts.APIServer, facts.Apid))
 	}
 	return v
@@ -129,6 +129,18 @@ func lastOwner(s *cluster.Snapshot, addr netip.Addr, observations []vip.Witness)
 // PresentsCertificate reports whether a kube-apiserver or apid presented a certificate.
 func PresentsCertificate(server cluster.Fact[cluster.APIServer], apid cluster.Fact[cluster.Certificate]) bool {
 	return server.Value.Certificate.Fingerprint != "" || apid.Value.Fingerprint != ""
+}
+
+// IsTunneled reports whether this machine reaches the cluster only through a proxy or a forwarded port. Failed probes
+// from this machine then prove nothing about the cluster.
+func IsTunneled(s *cluster.Snapshot) bool {
+	isForwarded := func(n cluster.Node) bool { return n.Via != "" }
+	isDirect := func(n cluster.Node) bool {
+		return (TalosAPIResponds(&n) && n.Via == "") || PresentsCertificate(n.APIServer, n.Apid)
+	}
+	responds := func(v cluster.VIP) bool { return PresentsCertificate(v.APIServer, v.Apid) }
+	hasDirectPath := slices.ContainsFunc(s.Nodes, isDirect) || slices.ContainsFunc(s.VIPs, responds)
+	return s.Forwarded || (slices.ContainsFunc(s.Nodes, isForwarded) && !hasDirectPath)
 }
 
 // IsExternallyManaged reports whether something other than Talos manages a VIP: one node has the address, and no node

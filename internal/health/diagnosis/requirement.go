@@ -117,11 +117,11 @@ func HasVIP(d *Diagnosis) Outcome {
 	return Met
 }
 
-// IsNotProxied skips a check that relies on probes from this machine if the nodes are behind a proxy, because this
-// machine is then on a different network.
+// IsNotProxied skips a check that relies on probes from this machine if the nodes are behind a proxy or tunnel,
+// because this machine is then on a different network.
 func IsNotProxied(d *Diagnosis) Outcome {
-	if d.Snapshot.Forwarded {
-		return Skipped("the nodes are accessed through a proxy")
+	if analysis.IsTunneled(d.Snapshot) {
+		return Skipped("the nodes are accessed through a proxy or tunnel")
 	}
 	return Met
 }

@@ -108,6 +108,16 @@ func TestCauseIsNamed(t *testing.T) {
 			snapshot: snapshot(t, "../causes/two-lost-on-an-old-release"),
 			problems: "fail nodes-answer [cp-2 cp-3]; note vip-release [cp-1]",
 		},
+		{
+			name:     "the nodes are only reachable through a tunnel",
+			snapshot: snapshot(t, "../causes/through-a-tunnel"),
+			problems: "note nodes-answer [cp-1 cp-2 cp-3]",
+		},
+		{
+			name:     "a firewall drops the first TLS message",
+			snapshot: snapshot(t, "../causes/firewall-drops-the-tls-hello"),
+			problems: "fail nodes-answer [10.5.0.2 10.5.0.3 10.5.0.4]",
+		},
 	})
 }
 

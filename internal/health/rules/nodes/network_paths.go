@@ -91,7 +91,10 @@ func checkPathToNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster
 	case analysis.RejectsClientCertificate(n):
 		reportPartlyRejectedTalosconfig(d, found, n)
 	default:
-		found.Add(&reachedIndirectly, n.Name).With("via", n.Via).With("error", n.ViaReason)
+		s := found.Add(&reachedIndirectly, n.Name).With("via", n.Via).With("error", n.ViaReason)
+		if analysis.IsTunneled(d.Snapshot) {
+			s.Impact = "Through this tunnel, vipctl cannot check whether the VIP and the kube-apiservers respond."
+		}
 	}
 }
 

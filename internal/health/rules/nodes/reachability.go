@@ -88,6 +88,18 @@ const (
 	talosAPIOutageImpact = "talosctl cannot reach {nodes}, and the health of {its etcd member|their etcd members} is unknown."
 )
 
+var testMTU = []string{
+	"Test whether 1500-byte packets get through:",
+	"$ ping -M do -s 1472 {address}",
+	"If the ping fails, large packets are being dropped. Compare the MTU of the interfaces, the switch and any tunnel.",
+}
+
+// droppedHandshakeFix covers firewalls that drop a TLS ClientHello of two packets, which Go sends since version 1.24.
+var droppedHandshakeFix = slices.Concat(testMTU, []string{
+	"If the ping succeeds, a firewall may drop TLS handshakes with a post-quantum key. Retry with GODEBUG=tlsmlkem=0, which also works for kubectl.",
+	"If that helps, repair the firewall. Otherwise, try from another network, and then check the console.",
+})
+
 // fixByReason holds the steps for the reason why the Talos API request failed.
 var fixByReason = map[cluster.Reason][]string{
 	cluster.NoConnection: {"Check the power and network of {nodes}, then {its console|their consoles}."},
@@ -95,12 +107,7 @@ var fixByReason = map[cluster.Reason][]string{
 		"If connections are still refused in a minute, check the console of {nodes}.",
 		"If the console shows that Talos cannot unlock the disk, as after a firmware update, do not reset {nodes}. The data is still on the disk.",
 	},
-	cluster.Silent: {
-		"Test whether 1500-byte packets get through:",
-		"$ ping -M do -s 1472 {address}",
-		"If the ping succeeds, {nodes} {is|are} hung. Check the console.",
-		"If the ping fails, large packets are being dropped. Compare the MTU of the interfaces, the switch and any tunnel.",
-	},
+	cluster.Silent: slices.Concat(testMTU, []string{"If the ping succeeds, {nodes} {is|are} hung. Check the console."}),
 	cluster.Failed: {
 		"Check what is listening on port 50000 of {addresses}. Another host may have the address, or a proxy may be intercepting the connection.",
 	},
@@ -151,7 +158,7 @@ func reportUnreachableCluster(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	const checkMacOS = "On macOS, allow this terminal under System Settings > Privacy & Security > Local Network."
 	switch macs := len(countARPRepliesByMAC(nodes, nil)); {
 	case nodes[0].Reachable.Reason == cluster.Silent:
-		s.Fix = fixByReason[cluster.Silent]
+		s.With("arp", "Nodes rarely hang together, so the path from this machine probably drops the TLS handshake.").Fix = droppedHandshakeFix
 	case macs >= len(nodes):
 		s.With("arp", "The nodes reply to ARP, so they have power and network.")
 		s.AddFix("Check this machine's firewall and its route to the nodes:", "$ ip route get {address}", checkMacOS,
@@ -217,6 +224,9 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	case cluster.NoConnection:
 		adviseOnOfflineNode(d, s, n)
 	default:
+	}
+	if reason == cluster.Silent && len(d.Snapshot.Nodes) == 1 { // no other node shows that the path works
+		s.Fix = droppedHandshakeFix
 	}
 	if d.Snapshot.Forwarded {
 		s.Fix = []string{

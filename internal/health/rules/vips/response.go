@@ -29,7 +29,7 @@ var ResponseCheck = diagnosis.Check{
 	Details: []string{
 		"A 401 or 403 does not [prove readiness](#apiserver-ready), so the result is unknown if the VIP owner's " +
 			"etcd member is failing.",
-		"The check is skipped if port 6443 is also closed to this machine on the VIP owner's own address.",
+		"The check is skipped if port 6443 is also closed to this machine on the VIP owner's own address, or behind a tunnel.",
 	},
 }
 
@@ -137,7 +137,7 @@ func diagnoseResponse(d *diagnosis.Diagnosis, found *diagnosis.Report, v *analys
 	}
 	ownerState := d.Nodes.APIServers.State(owner)
 	switch {
-	case d.Snapshot.Forwarded || !wasProbed || server.HandshakeOnly():
+	case analysis.IsTunneled(d.Snapshot) || !wasProbed || server.HandshakeOnly():
 		return nil
 	case isPartiallyReachable(v, server):
 		return found.Add(&losesConnections, possibleOwners(v)...).On(v.Addr).With("lost", server.Lost).With("tried", server.Tried)
@@ -181,7 +181,7 @@ func reportUnreachableVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 	}
 	server := facts.APIServer.Value
 	s := found.Add(&unreachable, possibleOwners(v)...).On(v.Addr).With("error", cmp.Or(server.Error, "no response"))
-	if d.Nodes.Count(func(n *cluster.Node) bool { return mayBeBlockedOnlyFromHere(d, n) }) > 0 {
+	if d.Etcd.Liveness.IsClusterUnreachable() || d.Nodes.Count(func(n *cluster.Node) bool { return mayBeBlockedOnlyFromHere(d, n) }) > 0 {
 		s.Severity = diagnosis.Unknown
 	}
 	if owner == nil { // the symptom of a VIP without an owner describes the outage
