@@ -49,6 +49,9 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 	snap, err := collect.Collect(ctx, o.Talos, o.Talosconfig, o.collectorOptions())
 	var unreachable error
 	if nobody, ok := errors.AsType[*collect.NoNodeAvailableError](err); ok {
+		if err := o.explainWrongPort(ctx, snap); err != nil {
+			return nil, err
+		}
 		unreachable = o.suggestEndpoint(ctx, nobody, snap)
 		if !o.AllowUnreachable || !nobody.IsSilence(snap) {
 			return nil, unreachable

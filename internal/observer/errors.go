@@ -3,8 +3,10 @@ package observer
 import (
 	"cmp"
 	"context"
+	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -13,9 +15,43 @@ import (
 	"github.com/vipctl/vipctl/pkg/kube"
 )
 
+// explainWrongPort returns an error that names the endpoints with a wrong port, or nil if there are none.
+func (o *Observer) explainWrongPort(ctx context.Context, snap *cluster.Snapshot) error {
+	wrong := &collect.NoNodeAvailableError{}
+	for _, e := range snap.Endpoints {
+		if o.hasWrongPort(ctx, e) {
+			wrong.Causes = append(wrong.Causes, e.Name+" is not the port of the Talos API")
+		}
+	}
+	if len(wrong.Causes) == 0 {
+		return nil
+	}
+	return usererr.WithHint(wrong, "remove the port from --endpoints or the talosconfig. The Talos API listens on port 50000")
+}
+
+// hasWrongPort reports whether an endpoint that failed has the port of the kube-apiserver, or another port on a host that
+// serves the default port. The port of a local tunnel can have any other number.
+func (o *Observer) hasWrongPort(ctx context.Context, e cluster.Endpoint) bool {
+	_, port, err := net.SplitHostPort(strings.TrimPrefix(e.Name, "https://"))
+	if err != nil || port == strconv.Itoa(kube.TalosPort) || len(e.Addresses) == 0 {
+		return false
+	}
+	if port == "6443" {
+		return true
+	}
+	if e.Addresses[0].IsLoopback() {
+		return false
+	}
+	_, err = o.Kube.Certificate(ctx, netip.AddrPortFrom(e.Addresses[0], kube.TalosPort))
+	return err == nil
+}
+
 // suggestEndpoint adds a hint with a node address that has not been tried. The address comes from the certificate that is
 // served on a VIP or by the server in the kubeconfig.
 func (o *Observer) suggestEndpoint(ctx context.Context, nobody *collect.NoNodeAvailableError, snap *cluster.Snapshot) error {
+	if slices.Contains(nobody.Reasons, cluster.WrongCertificate) { // another node would reject the talosconfig too
+		return nobody
+	}
 	servers := slices.Clone(o.knownVIPs)
 	if server := o.Kube.Server(ctx); server != nil {
 		servers = append(servers, server.Addresses...)

@@ -1,6 +1,7 @@
 package observer
 
 import (
+	"net/netip"
 	"os"
 	"slices"
 	"testing"
@@ -62,4 +63,20 @@ func loadSnapshot(t *testing.T, name string) *cluster.Snapshot {
 		t.Fatal(err)
 	}
 	return snap
+}
+
+func TestWrongPortIsExplained(t *testing.T) {
+	for name, want := range map[string]bool{
+		"10.5.0.3":              false,
+		"10.5.0.3:50000":        false,
+		"10.5.0.3:6443":         true,
+		"https://10.5.0.3:6443": true,
+		"localhost:50001":       false,
+		"fd00::6443":            false,
+	} {
+		snap := &cluster.Snapshot{Endpoints: []cluster.Endpoint{{Name: name, Addresses: []netip.Addr{netip.IPv6Loopback()}}}}
+		if err := (&Observer{}).explainWrongPort(t.Context(), snap); (err != nil) != want {
+			t.Errorf("%s: explainWrongPort = %v; want an error: %t", name, err, want)
+		}
+	}
 }

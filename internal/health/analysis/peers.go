@@ -295,8 +295,8 @@ func (pc *PeerConnections) unreachablePeerAddresses(n *cluster.Node) (addrs []ne
 }
 
 // HasAllControlPlaneNodes reports whether the snapshot has every control plane node. The evidence is the etcd member list, the peer
-// addresses of a node's etcd, or discovery data with more than one control plane node. If no node was queried for the
-// member list, the snapshot is assumed to be complete.
+// addresses of a node's etcd, or discovery data with more than one control plane node. If a node responded, but none
+// was queried for the member list, the snapshot is assumed to be complete.
 func HasAllControlPlaneNodes(s *cluster.Snapshot) bool {
 	queried := false
 	nodes := s.Each()
@@ -319,7 +319,7 @@ func HasAllControlPlaneNodes(s *cluster.Snapshot) bool {
 		}
 		queried = queried || n.Members.Reason != cluster.NotAsked
 	}
-	return !queried
+	return !queried && slices.ContainsFunc(nodes, TalosAPIResponds)
 }
 
 // Partition is a split between etcd members: no node in Here reaches a node in There.

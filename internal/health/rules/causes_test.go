@@ -1,11 +1,13 @@
 package rules_test
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -118,6 +120,12 @@ func TestCauseIsNamed(t *testing.T) {
 			snapshot: snapshot(t, "../causes/firewall-drops-the-tls-hello"),
 			problems: "fail nodes-answer [10.5.0.2 10.5.0.3 10.5.0.4]",
 		},
+		{
+			name: "one endpoint has the port of the kube-apiserver",
+			snapshot: snap.Healthy(3, snap.QueriedThroughFirstNode(2),
+				snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "192.0.2.2:6443", Addresses: []netip.Addr{snap.NodeAddr(2)}})),
+			problems: "warn endpoint-not-vip []; note nodes-answer [cp-2]",
+		},
 	})
 }
 
@@ -133,4 +141,11 @@ func edited(s *cluster.Snapshot, changes ...snap.Change) *cluster.Snapshot {
 		change(s)
 	}
 	return s
+}
+
+// Without access to any node, vipctl cannot list the nodes that may own the VIP.
+func TestRejectedTalosconfigIsNoVIPConflict(t *testing.T) {
+	if findings := checks.Assess(snapshot(t, "../causes/talosconfig-of-another-cluster")).VIPs[0].Findings; len(findings) > 0 {
+		t.Errorf("findings are %+v; want none", findings)
+	}
 }

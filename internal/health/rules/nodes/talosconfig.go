@@ -3,6 +3,7 @@ package nodes
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -137,6 +138,10 @@ func checkEndpoints(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	for _, endpoint := range d.Snapshot.Endpoints {
 		t := &endpointIsNotNode
+		isForwardedTo := func(n *cluster.Node) bool { return n.Via != "" && slices.Contains(endpoint.Addresses, n.Addr) }
+		if strings.HasSuffix(endpoint.Name, ":6443") && d.Nodes.Count(isForwardedTo) > 0 {
+			endpoint.Error = "port 6443 is that of the kube-apiserver, and the Talos API listens on port 50000"
+		}
 		if slices.ContainsFunc(d.Snapshot.VIPs, func(v cluster.VIP) bool { return slices.Contains(endpoint.Addresses, v.Addr) }) {
 			t = &endpointIsVIP
 		} else if endpoint.Error == "" {
