@@ -88,12 +88,25 @@ var causePatterns = []struct {
 
 // CauseInError returns the failure cause that an error message indicates, or "" if no pattern matches.
 func CauseInError(why string) FailureCause {
+	why = withoutLogOfKilledProcess(why)
 	for _, t := range causePatterns {
 		if t.words.MatchString(why) {
 			return t.is
 		}
 	}
 	return ""
+}
+
+// KilledStatus is the status that Talos reports for a process that received SIGKILL.
+const KilledStatus = "exit code 137"
+
+// withoutLogOfKilledProcess removes the last log line, which Talos 1.12 and later append to an exit code. A process that
+// was killed could not log the reason.
+func withoutLogOfKilledProcess(why string) string {
+	if before, _, wasKilled := strings.Cut(why, KilledStatus+" (last log"); wasKilled {
+		return before + KilledStatus
+	}
+	return why
 }
 
 // ServiceFailureCause returns the failure cause that Talos's last message about a service indicates.
@@ -158,6 +171,7 @@ var errorNoise = regexp.MustCompile(strings.Join([]string{
 // and the innermost errors, which name the cause.
 func ShortenError(why string) string {
 	const longError = 200 // bytes
+	why = withoutLogOfKilledProcess(why)
 	why = errorNoise.ReplaceAllString(strings.NewReplacer(`\n`, " ", "\n", " ", `\`, "").Replace(why), "${before}")
 	if ended, log, ok := strings.Cut(why, ` (last log "`); ok {
 		why = cmp.Or(strings.Trim(log, `") `), ended)

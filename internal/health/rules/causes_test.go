@@ -126,6 +126,14 @@ func TestCauseIsNamed(t *testing.T) {
 				snap.SetTalosconfigEndpoint(cluster.Endpoint{Name: "192.0.2.2:6443", Addresses: []netip.Addr{snap.NodeAddr(2)}})),
 			problems: "warn endpoint-not-vip []; note nodes-answer [cp-2]",
 		},
+		{
+			name: "etcd was killed, and Talos appends its last log line",
+			snapshot: snap.Healthy(3, snap.EtcdStopped(3), snap.EditNode(3, func(n *cluster.Node) {
+				n.Services.Value[0].Why = `Error running Containerd(etcd), going to restart forever: task "etcd" failed: ` +
+					`exit code 137 (last log "prober detected unhealthy status: dial tcp 192.0.2.1:2380: i/o timeout")`
+			})),
+			problems: "fail etcd-voters-healthy [cp-3]",
+		},
 	})
 }
 

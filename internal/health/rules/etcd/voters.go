@@ -222,7 +222,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	if analysis.Service(n, "etcd").State == "Preparing" {
 		s.Evidence = "Talos is still pulling the etcd image or, if the node has no etcd data, waiting to join the cluster."
 	}
-	if s.Error == "exit code 137" {
+	if s.Error == analysis.KilledStatus {
 		s.FixIfUnexplained = []string{"That code means that etcd was killed. Check the kernel log for an OOM kill:", "$ talosctl -n {addresses} dmesg"}
 	}
 	switch cause {

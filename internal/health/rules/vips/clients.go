@@ -75,7 +75,8 @@ var (
 	}
 )
 
-const endpointSideEffect = "A new cluster endpoint restarts each kube-apiserver and changes the issuer of service account tokens. " +
+const endpointSideEffect = "A new cluster endpoint restarts each kube-apiserver. " +
+	"Unless the configuration has a KubeServiceAccountConfig (as new Talos 1.14 clusters do), it also changes the issuer of service account tokens. " +
 	"Existing tokens are then rejected, so plan to restart the pods that use them."
 
 const endpointLoss = "Clients of {endpoint} fail. The Kubernetes API is still available at {working}."
