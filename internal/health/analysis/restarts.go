@@ -26,6 +26,16 @@ func IsPodOutdated(pod cluster.StaticPod) bool {
 	return pod.Status.StartedAt.Before(changedAt) && pod.Status.Ended.StartedAt.Before(changedAt)
 }
 
+// IsNearPlannedRestart reports whether a node's kubelet or kube-apiserver was restarted on purpose within a minute of
+// the given time. Talos reports only the last restart of each.
+func IsNearPlannedRestart(n *cluster.Node, at time.Time) bool {
+	isNear := func(event time.Time) bool { return event.Sub(at).Abs() < time.Minute }
+	wasReplaced := func(pod cluster.StaticPod) bool { return pod.Name == "kube-apiserver" && isNear(pod.ChangedAt) }
+	kubelet := Service(n, "kubelet")
+	hasCrashed := n.StaticPod.Value.Ended.Reason == "Unknown" || slices.ContainsFunc(kubelet.EndedAt.List(), isNear)
+	return slices.ContainsFunc(n.StaticPods.Value, wasReplaced) || (isNear(kubelet.Since) && !hasCrashed)
+}
+
 // RecentExits returns the number of unexpected exits of a service in the last minute.
 func (s *Nodes) RecentExits(n *cluster.Node, service cluster.Service) int {
 	return len(slices.DeleteFunc(service.EndedAt.List(), func(at time.Time) bool { return s.Clocks.Since(n, at) > time.Minute }))

@@ -134,6 +134,11 @@ func TestCauseIsNamed(t *testing.T) {
 			})),
 			problems: "fail etcd-voters-healthy [cp-3]",
 		},
+		{
+			name:     "the VIP moved eight times for a Kubernetes upgrade",
+			snapshot: snapshot(t, "../causes/kubelet-1.34-after-upgrade-k8s"),
+			problems: "note time-server-answers [cp-1 cp-2 cp-3]; note vip-used [cp-1 cp-2 cp-3]",
+		},
 	})
 }
 

@@ -208,16 +208,19 @@ func formatLease(d *diagnosis.Diagnosis) string {
 }
 
 const (
-	// minFlappingMoves is the number of VIP moves within flappingWindow that counts as flapping. An
-	// upgrade or a drill causes fewer moves.
+	// minFlappingMoves is the number of unplanned VIP moves within flappingWindow that counts as flapping. A drill
+	// causes fewer moves.
 	minFlappingMoves = 4
 	flappingWindow   = 10 * time.Minute
 )
 
 func checkFlapping(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	isOld := func(at time.Time) bool { return d.Snapshot.TakenAt.Sub(at) > flappingWindow }
+	isOldOrPlanned := func(at time.Time) bool {
+		isPlanned := func(n *cluster.Node) bool { return analysis.IsNearPlannedRestart(n, at) }
+		return d.Snapshot.TakenAt.Sub(at) > flappingWindow || d.Nodes.Count(isPlanned) > 0
+	}
 	for i, v := range d.Snapshot.VIPs {
-		if moves := len(slices.DeleteFunc(slices.Clone(v.Moved), isOld)); moves >= minFlappingMoves {
+		if moves := len(slices.DeleteFunc(slices.Clone(v.Moved), isOldOrPlanned)); moves >= minFlappingMoves {
 			found.Add(&flapping, d.VIPs[i].SoleOwnerAsList()...).On(v.Addr).With("moves", moves)
 		}
 	}
