@@ -50,7 +50,21 @@ func (c *Client) VIPLog(ctx context.Context, n cluster.Node) vip.Log {
 		return vip.Log{Node: n.Name, Error: err.Error()}
 	}
 	log.Node = n.Name
+	markKubeletRestart(log.Turns, n.Services.Value)
 	return log
+}
+
+// markKubeletRestart marks the release that preceded the last start of the kubelet. The controller log has no reason for
+// such a release.
+func markKubeletRestart(turns []vip.Turn, services []cluster.Service) {
+	for _, service := range services {
+		for i, t := range turns {
+			delay := service.Since.Sub(t.At)
+			if service.ID == "kubelet" && !t.Took && delay > 0 && delay < maxReleaseDelay {
+				turns[i].KubeletRestarted = !t.Replaced
+			}
+		}
+	}
 }
 
 func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error) {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -451,4 +452,18 @@ func FuzzLog(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestMoveAtKubeletRestartHasReason(t *testing.T) {
+	addr, released := netip.MustParseAddr("10.5.0.50"), parseUTC(t, "2023-11-16T09:00:00")
+	for delay, want := range map[time.Duration]string{time.Second: "the kubelet on cp-1 restarted", time.Minute: "", -time.Second: ""} {
+		logs := []vip.Log{
+			{Node: "cp-1", Since: released.Add(-time.Hour), Turns: []vip.Turn{{VIP: addr, At: released}}},
+			{Node: "cp-2", Since: released.Add(-time.Hour), Turns: []vip.Turn{{VIP: addr, At: released, Took: true}}},
+		}
+		markKubeletRestart(logs[0].Turns, []cluster.Service{{ID: "kubelet", Since: released.Add(delay)}})
+		if moves := vip.Moves(addr, "cp-2", logs, 0, released.Add(time.Hour)); len(moves) != 1 || moves[0].Reason != want {
+			t.Errorf("the kubelet started %s after the release: moves are %+v; want one with the reason %q", delay, moves, want)
+		}
+	}
 }

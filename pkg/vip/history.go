@@ -56,6 +56,9 @@ type Turn struct {
 	// Crashed is true if the node never released the VIP. The node crashed or lost power some time after At,
 	// which is the time of its last log entry.
 	Crashed bool
+	// KubeletRestarted is true if the node's kubelet started again right after the release. Talos releases the VIP when
+	// it stops the kubelet.
+	KubeletRestarted bool
 	// Fault is the fault that the node's kernel logged in the minutes before the release, if any.
 	Fault string
 }
@@ -281,6 +284,8 @@ func (t tenure) endReason() string {
 		return t.node + " rebooted without logging a VIP release"
 	case t.release.SessionLost:
 		return joinReasons(t.node+" lost its etcd session", t.describeKernelError())
+	case t.release.KubeletRestarted:
+		return "the kubelet on " + t.node + " restarted"
 	default:
 		return t.describeKernelError()
 	}
