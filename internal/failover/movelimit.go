@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -11,8 +12,8 @@ import (
 // the VIP therefore leaves a running node at most maxMoves times, and more than once only if the node's kube-apiserver has
 // stopped. An upgrade needs one move per node.
 const (
-	moveWindow = 10 * time.Minute
-	maxMoves   = 3
+	moveWindow = analysis.MoveWindow
+	maxMoves   = analysis.MaxMoves
 	// stablePeriod is how long a kube-apiserver must serve before it no longer counts as crash-looping.
 	stablePeriod = 30 * time.Second
 )

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -16,10 +17,11 @@ func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks
 	if o.Facts < talos.Everything || o.NodesOnly {
 		return assessment
 	}
-	if o.VIPHistory {
+	readsHistory := o.VIPHistory || hasRecentMove(rules.Diagnose(assessment.Snapshot))
+	if readsHistory {
 		o.recordVIPHistory(ctx, assessment)
 	}
-	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) {
+	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) && !readsHistory {
 		return assessment
 	}
 	return checks.Assess(assessment.Snapshot)

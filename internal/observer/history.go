@@ -41,8 +41,7 @@ func (o *Observer) readAgentMoves(ctx context.Context, n cluster.Node) []vip.Age
 	return moves
 }
 
-// recordVIPHistory adds each VIP's moves and the start time of each node's log to the snapshot. No check reads these
-// fields, so the assessment remains valid.
+// recordVIPHistory adds each VIP's moves and the start time of each node's log to the snapshot.
 func (o *Observer) recordVIPHistory(ctx context.Context, assessment *checks.Assessment) {
 	snap := assessment.Snapshot
 	if len(snap.VIPs) == 0 {
@@ -56,6 +55,7 @@ func (o *Observer) recordVIPHistory(ctx context.Context, assessment *checks.Asse
 		}
 	}
 	for i, v := range assessment.VIPs {
+		snap.VIPs[i].Moved = recentMoves(v.Addr, logs, snap.TakenAt)
 		for _, move := range vip.Moves(v.Addr, v.Owner, logs, time.Duration(o.Settings.LeaseTTL), snap.TakenAt) {
 			snap.VIPs[i].History = append(snap.VIPs[i].History, cluster.VIPMove(move))
 		}

@@ -47,15 +47,18 @@ func shouldRetryConnections(d *diagnosis.Diagnosis) bool {
 const recentMoveWindow = 10 * time.Minute
 
 // hasRecentMove reports whether a node acquired a VIP recently without having just booted. The VIP may then
-// be flapping.
+// be flapping. Agents can reach their limit of moves right after a boot too.
 func hasRecentMove(d *diagnosis.Diagnosis) bool {
 	return slices.ContainsFunc(d.VIPs, func(v analysis.VIP) bool {
 		owner := d.Snapshot.Node(v.SoleOwner())
 		if owner == nil || d.Snapshot.VIP(v.Addr).Moved != nil {
 			return false
 		}
+		if d.Nodes.Boots.HasBootedWithin(recentMoveWindow, owner) && !analysis.HasAgent(owner) {
+			return false
+		}
 		return slices.ContainsFunc(owner.Addresses.Value, func(own cluster.Address) bool {
-			return own.Prefix.Addr() == v.Addr && !own.Since.IsZero() && d.Nodes.Clocks.Since(owner, own.Since) < recentMoveWindow && !d.Nodes.Boots.HasBootedWithin(recentMoveWindow, owner)
+			return own.Prefix.Addr() == v.Addr && !own.Since.IsZero() && d.Nodes.Clocks.Since(owner, own.Since) < recentMoveWindow
 		})
 	})
 }

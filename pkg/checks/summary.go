@@ -114,7 +114,11 @@ func appendFastFailoverLine(a *Assessment, lines []Line, results []Result) []Lin
 	if i < 0 || a.Agents() == nil {
 		return lines
 	}
-	return append(lines, Line{fastFailover, results[i].Status, agentsLine(a)})
+	line := Line{fastFailover, results[i].Status, agentsLine(a)}
+	if line.Status == Warn && len(a.Agents()) == len(a.Snapshot.Nodes) {
+		line.Text += ", but at their limit of moves"
+	}
+	return append(lines, line)
 }
 
 // Agents returns the nodes with a working agent, or nil if the agent state is unknown for every node.

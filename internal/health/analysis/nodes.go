@@ -69,6 +69,12 @@ func HasAgent(n *cluster.Node) bool { return n.Agent.Value }
 // HasWorkingAgent reports whether an agent runs on the node and is able to move the VIPs.
 func HasWorkingAgent(n *cluster.Node) bool { return HasAgent(n) && n.AgentTrouble == "" }
 
+// Within MoveWindow, fast failover moves a VIP away from a node's failing kube-apiserver at most MaxMoves times.
+const (
+	MoveWindow = 10 * time.Minute
+	MaxMoves   = 3
+)
+
 // LacksAgent reports whether no agent runs on the node. It is false for a node that has just booted, because its pods
 // may still be starting.
 func (s *Nodes) LacksAgent(n *cluster.Node) bool {

@@ -139,6 +139,11 @@ func TestCauseIsNamed(t *testing.T) {
 			snapshot: snapshot(t, "../causes/kubelet-1.34-after-upgrade-k8s"),
 			problems: "note time-server-answers [cp-1 cp-2 cp-3]; note vip-used [cp-1 cp-2 cp-3]",
 		},
+		{
+			name:     "the agents moved the VIP away from one node three times",
+			snapshot: snapshot(t, "../causes/agents-used-their-moves"),
+			problems: "warn vip-one-owner [cp-3]; warn vip-agents [cp-1]",
+		},
 	})
 }
 

@@ -1,6 +1,8 @@
 package vips
 
 import (
+	"strings"
+
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -23,8 +25,7 @@ var AgentsCheck = diagnosis.Check{
 			"less than 1s. If the VIP owner was also the etcd leader, it takes 1-2s, because etcd must first elect " +
 			"a new leader. `vipctl monitor --fast-failover` does the same without pods, but doctor cannot detect " +
 			"the monitor. See [how to install the agent](failover.md#install-the-agent).",
-		"If an agent is running but cannot move the VIPs, doctor reports the reason. The agent's log shows when " +
-			"the problem started.",
+		"If an agent is running but cannot move the VIPs, or has reached its limit of three moves, doctor reports the reason.",
 	},
 }
 
@@ -39,6 +40,13 @@ var (
 			"$ kubectl -n kube-system get pods -o wide -l app=vipctl-agent",
 			"$ kubectl -n kube-system describe daemonset vipctl-agent",
 		},
+	}
+	moveLimitReached = diagnosis.Type{
+		Check: AgentsID, Severity: diagnosis.Warn, IsLatent: true,
+		Summary:  "the agents have reached their limit of moves away from {nodes}",
+		Evidence: "They moved {vip} away from a failing kube-apiserver on {nodes} three times in the last ten minutes.",
+		Impact:   "If that kube-apiserver fails again while its node owns the VIP, the VIP stays there. Failover after a crash still works.",
+		Fix:      []string{"Find out why the kube-apiserver stops. The limit ends ten minutes after the first of these moves:", "$ vipctl owner --history"},
 	}
 	agentNotWorking = diagnosis.Type{
 		Check: AgentsID, Severity: diagnosis.Warn,
@@ -77,10 +85,26 @@ func checkAgents(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		return
 	}
 	for _, n := range d.Nodes.Each() {
+		checkMoveLimit(d, found, n)
 		if n.AgentTrouble != "" {
 			found.Add(&agentNotWorking, n.Name).With("error", n.AgentTrouble).With("lease", formatLease(d))
 		} else if d.Nodes.LacksAgent(n) {
 			found.Add(&agentMissing, n.Name).With("lease", formatLease(d))
+		}
+	}
+}
+
+// checkMoveLimit reports a node whose next kube-apiserver failure would not move a VIP.
+func checkMoveLimit(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
+	for _, v := range d.Snapshot.VIPs {
+		moves := 0
+		for _, m := range v.History {
+			if m.From == n.Name && strings.Contains(m.Reason, "was not serving") && d.Nodes.Clocks.Since(n, m.At) < analysis.MoveWindow {
+				moves++
+			}
+		}
+		if moves >= analysis.MaxMoves {
+			found.Add(&moveLimitReached, n.Name).On(v.Addr)
 		}
 	}
 }
