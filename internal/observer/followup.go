@@ -17,23 +17,20 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// collectFollowUp reads the logs of failing nodes, repeats failed or slow connections, and reads the recent moves of a
-// VIP, which can take a few seconds. It reports whether it made any query. A healthy cluster needs no queries.
+// collectFollowUp reads the logs of failing nodes and repeats failed or slow connections, which can take a few seconds.
+// It reports whether it made any query. A healthy cluster needs no queries.
 func collectFollowUp(ctx context.Context, snap *cluster.Snapshot, nodes *talos.Client, servers *kube.Client) (queried bool) {
 	d := rules.Diagnose(snap)
-	retriesConnections, readsMoves := shouldRetryConnections(d), hasRecentMove(d)
+	retriesConnections := shouldRetryConnections(d)
 	readsLogs := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return shouldReadLogs(d, n) })
 	recordLostPeers(d)
 
 	// Only TryAll writes to the snapshot until all queries have finished.
-	digests, vipLogs := make([][]cluster.LogDigest, len(snap.Nodes)), make([]vip.Log, len(snap.Nodes))
+	digests := make([][]cluster.LogDigest, len(snap.Nodes))
 	var wg sync.WaitGroup
 	for i, n := range slices.Clone(snap.Nodes) {
 		if slices.Contains(readsLogs, n.Name) {
 			wg.Go(func() { digests[i] = nodes.ReadLogs(ctx, n) })
-		}
-		if readsMoves {
-			wg.Go(func() { vipLogs[i] = nodes.VIPLog(ctx, n) })
 		}
 	}
 	if retriesConnections {
@@ -48,12 +45,7 @@ func collectFollowUp(ctx context.Context, snap *cluster.Snapshot, nodes *talos.C
 	}
 	logline.DropNoise(snap)
 	recordExplanatoryLines(snap)
-	if readsMoves {
-		for i, v := range snap.VIPs {
-			snap.VIPs[i].Moved = recentMoves(v.Addr, vipLogs, snap.TakenAt)
-		}
-	}
-	return retriesConnections || readsMoves || len(readsLogs) > 0
+	return retriesConnections || len(readsLogs) > 0
 }
 
 // recordLostPeers records since when the other etcd members have been unable to reach each unreachable node.
