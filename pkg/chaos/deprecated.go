@@ -39,3 +39,24 @@ const (
 //
 // Deprecated: use MarkCutComplete.
 func (s *TrackedSwitch) CutCame() { s.MarkCutComplete() }
+
+// StandBy is the former name of Run.
+//
+// Deprecated: use Run.
+func (r PowerRestorer) StandBy(messages <-chan string) (recovered bool, err error) {
+	return r.Run(messages)
+}
+
+// withFormerNames takes each function that is not set from its deprecated field.
+func (w World) withFormerNames() World {
+	if w.Collect == nil {
+		w.Collect = w.Look
+	}
+	if w.CheckRecovered == nil {
+		w.CheckRecovered = w.Whole
+	}
+	if w.ArmRecovery == nil {
+		w.ArmRecovery = w.StandBy
+	}
+	return w
+}

@@ -75,7 +75,9 @@ var (
 
 // run is a Drill in progress.
 type run struct {
-	Drill
+	drill    Drill
+	world    World
+	limits   Limits
 	out      Outcome
 	before   State // the cluster state before the fault
 	target   cluster.Node
@@ -109,8 +111,8 @@ type run struct {
 // drill ends as Aborted. If ctx is canceled later, the fault is undone immediately, and Run returns when
 // the cluster has recovered. Only Abandon cuts that wait short.
 func (d Drill) Run(ctx context.Context) Outcome {
-	r := &run{Drill: d, stop: ctx.Done(), out: Outcome{
-		Mode: d.Mode, Round: d.Round, Objective: d.Objective, Timeout: d.Outage, Resolution: d.Interval + d.Timeout,
+	r := &run{drill: d, world: d.World.withFormerNames(), limits: d.Limits, stop: ctx.Done(), out: Outcome{
+		Mode: d.Mode, Round: d.Round, Objective: d.Objective, Timeout: d.Limits.Outage, Resolution: d.Limits.Interval + d.Limits.Timeout,
 	}}
 	observing, stopObserving := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopObserving()
@@ -141,7 +143,7 @@ func (d Drill) Run(ctx context.Context) Outcome {
 	r.out.EndAt = r.elapsed()
 	r.out.Interrupted = ctx.Err() != nil
 	stopObserving()
-	r.observation.Measure(&r.out, r.Limits)
+	r.observation.Measure(&r.out, r.limits)
 	r.out.Result = overallResult(r.out)
 	return r.out
 }
@@ -151,7 +153,7 @@ func (r *run) contextUntilAbandoned(ctx context.Context) (context.Context, conte
 	undoCtx, leave := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
 		select {
-		case <-r.Abandon:
+		case <-r.drill.Abandon:
 			leave()
 		case <-undoCtx.Done():
 		}
@@ -159,7 +161,7 @@ func (r *run) contextUntilAbandoned(ctx context.Context) (context.Context, conte
 	return undoCtx, leave
 }
 
-func (r *run) elapsed() time.Duration { return outage.Elapsed(r.World.Start, time.Now()) }
+func (r *run) elapsed() time.Duration { return outage.Elapsed(r.world.Start, time.Now()) }
 
 // enterPhase sets the current phase and records the transition in the journal.
 func (r *run) enterPhase(phase Phase, detail string) error {
@@ -171,8 +173,8 @@ func (r *run) enterPhase(phase Phase, detail string) error {
 // the fault the drill continues, because the fault must be undone, and the first write error is added to the
 // outcome.
 func (r *run) record(kind Kind, detail string) error {
-	err := r.World.Journal(Event{
-		RunSeconds: r.elapsed().Seconds(), Mode: r.Mode.Name, Round: r.Round, Target: r.out.Target,
+	err := r.world.Journal(Event{
+		RunSeconds: r.elapsed().Seconds(), Mode: r.drill.Mode.Name, Round: r.drill.Round, Target: r.out.Target,
 		Phase: r.out.Phase, Kind: kind, Detail: detail, Predicted: r.out.Predicted,
 	})
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 func withSecondState(owner string, err error) func(*Drill) {
 	return func(d *Drill) {
 		queried := false
-		d.World.Look = func(context.Context) (State, error) {
+		d.World.Collect = func(context.Context) (State, error) {
 			if queried {
 				return stateWithOwner(owner), err
 			}
@@ -517,7 +517,7 @@ func TestDrillReportsTransientSplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeEnv{takeover: time.Second, boot: 5 * time.Second}
 		d := w.drill()
-		d.World.Whole = func(ctx context.Context, before State, target string, rebooted bool) (State, error) {
+		d.World.CheckRecovered = func(ctx context.Context, before State, target string, rebooted bool) (State, error) {
 			now, err := w.checkRecovered(ctx, before, target, rebooted)
 			if err != nil {
 				err = fmt.Errorf("cp-1 and cp-2: %w", ErrSplitBrain)

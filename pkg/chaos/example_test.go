@@ -64,11 +64,11 @@ func ExampleDrill() {
 		},
 		World: chaos.World{
 			VIP: netip.MustParseAddr("192.0.2.50"), Start: s.start,
-			Look:  s.collect,
-			Guard: func(chaos.State, string) error { return nil }, // checks.Assessment has a guard for real clusters
-			Whole: func(ctx context.Context, _ chaos.State, _ string, _ bool) (chaos.State, error) { return s.collect(ctx) },
-			Talos: func(cluster.Node) chaos.TalosAPI { return nil }, // this fault does not use the Talos API
-			StandBy: func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
+			Collect:        s.collect,
+			Guard:          func(chaos.State, string) error { return nil }, // checks.Assessment has a guard for real clusters
+			CheckRecovered: func(ctx context.Context, _ chaos.State, _ string, _ bool) (chaos.State, error) { return s.collect(ctx) },
+			Talos:          func(cluster.Node) chaos.TalosAPI { return nil }, // this fault does not use the Talos API
+			ArmRecovery: func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
 				return func() {}, nil // a real implementation must undo the fault even if this process exits
 			},
 			Observe: func(context.Context, chaos.State, string) chaos.Observation {

@@ -33,13 +33,13 @@ func (e *poweredOffError) Hint() string {
 // useOperator turns a drill that cuts power into a manual drill.
 func (r *run) useOperator() {
 	r.isManual = true
-	r.Mode.NeedsPower, r.Mode.CutsPower = false, false // there is no power controller to guard
-	r.out.Mode = r.Mode
-	r.Mode.Doing = fmt.Sprintf("Cut the power of the VIP owner (%s) within %s: unplug it or force-stop its VM. Do not shut it down",
-		r.target.At(), text.ExactDuration(r.Outage))
+	r.drill.Mode.NeedsPower, r.drill.Mode.CutsPower = false, false // there is no power controller to guard
+	r.out.Mode = r.drill.Mode
+	r.drill.Mode.Doing = fmt.Sprintf("Cut the power of the VIP owner (%s) within %s: unplug it or force-stop its VM. Do not shut it down",
+		r.target.At(), text.ExactDuration(r.limits.Outage))
 }
 
-// clusterQuery is a result of World.Look.
+// clusterQuery is a result of World.Collect.
 type clusterQuery struct {
 	now State
 	err error
@@ -52,7 +52,7 @@ func (r *run) awaitManualCut(ctx context.Context) bool {
 	defer stop()
 	queries := r.queryRepeatedly(querying)
 	requestedAt := r.elapsed()
-	detectionTime := outage.Apart + r.Timeout + minOutageProbes*Pace("", r.target.Name, r.target.Name, r.Interval)
+	detectionTime := outage.Apart + r.limits.Timeout + minOutageProbes*Pace("", r.target.Name, r.target.Name, r.limits.Interval)
 	var (
 		blocker   error
 		blockedAt time.Duration
@@ -69,8 +69,8 @@ func (r *run) awaitManualCut(ctx context.Context) bool {
 			time.Sleep(detectionTime - outage.Apart) // nodes that share a power strip are not detected at the same instant
 			return r.recordManualFault(requestedAt, isShuttingDown)
 		}
-		if blocker == nil && r.elapsed()-requestedAt > r.Outage {
-			blocker = &RefusedError{Reason: "no node lost power within " + text.ExactDuration(r.Outage), Remedy: "for more time, increase --drill-timeout"}
+		if blocker == nil && r.elapsed()-requestedAt > r.limits.Outage {
+			blocker = &RefusedError{Reason: "no node lost power within " + text.ExactDuration(r.limits.Outage), Remedy: "for more time, increase --drill-timeout"}
 		}
 		if blocker = cmp.Or(blocker, ctx.Err()); blocker == nil {
 			blockedAt = 0
@@ -92,7 +92,7 @@ func (r *run) queryRepeatedly(ctx context.Context) <-chan clusterQuery {
 	queries := make(chan clusterQuery)
 	go func() {
 		for pause.For(ctx, manualCheckInterval) == nil {
-			now, err := r.World.Look(ctx)
+			now, err := r.world.Collect(ctx)
 			select {
 			case queries <- clusterQuery{now: now, err: err}:
 			case <-ctx.Done():
@@ -167,7 +167,7 @@ func (r *run) awaitManualPowerOn(ctx context.Context) error {
 		if len(off) == 0 && (hasEnded || r.out.AckAt == 0 || r.hasTargetReturned(ctx)) {
 			return nil //nolint:nilerr // every node has power, even if ctx has ended
 		}
-		r.observation.Compact(r.out, r.Limits, r.elapsed())
+		r.observation.Compact(r.out, r.limits, r.elapsed())
 		r.pause(ctx, recoveryPollInterval)
 	}
 }
@@ -186,7 +186,7 @@ func (r *run) requestPowerOn() []string {
 
 // hasTargetReturned reports whether the target is running again. It records a failure if the target never lost power.
 func (r *run) hasTargetReturned(ctx context.Context) bool {
-	now, _ := r.World.Whole(ctx, r.before, r.target.Name, false)
+	now, _ := r.world.CheckRecovered(ctx, r.before, r.target.Name, false)
 	if now.Snapshot == nil || r.isTargetShuttingDown(now) {
 		return false
 	}
@@ -195,7 +195,7 @@ func (r *run) hasTargetReturned(ctx context.Context) bool {
 		return false
 	}
 	if !n.BootedSince(&r.target) {
-		r.Mode.Reboots = false
+		r.drill.Mode.Reboots = false
 		r.recordFailure(fmt.Errorf("%s lost its network connection, but not its power", n.Name))
 	}
 	return true
@@ -218,7 +218,7 @@ func (r *run) lastResponse(node string) (last outage.Sample, isOff bool) {
 	if i < 0 {
 		return last, false
 	}
-	lost, pace := 0, Pace("", node, r.target.Name, r.Interval)
+	lost, pace := 0, Pace("", node, r.target.Name, r.limits.Interval)
 	for _, s := range slices.Backward(r.observation.Probers[i].Samples(0)) {
 		switch {
 		case s.Suspect:

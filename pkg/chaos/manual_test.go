@@ -72,14 +72,14 @@ func (o *operator) drill() *Drill {
 	d := o.w.drill()
 	d.Mode, _ = ModeNamed("hard")
 	d.World.IsManual, d.World.Journal = func(cluster.Node) bool { return true }, o.read
-	d.World.Look = func(context.Context) (State, error) { return state("first"), nil }
+	d.World.Collect = func(context.Context) (State, error) { return state("first"), nil }
 	d.World.Guard = func(State, string) error {
 		if (o.becomesUnsafe || len(o.unplugs) > 0) && o.offFrom > 0 && o.w.now() >= o.offFrom {
 			return errGuard
 		}
 		return nil
 	}
-	d.World.Whole = func(context.Context, State, string, bool) (State, error) {
+	d.World.CheckRecovered = func(context.Context, State, string, bool) (State, error) {
 		if o.pullsCable {
 			return state("first"), nil
 		}

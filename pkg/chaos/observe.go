@@ -53,15 +53,15 @@ func (r *run) awaitFailover(undoCtx context.Context) {
 		}
 		if owner := r.observation.latestOwner(); owner != noted {
 			noted = owner
-			_ = r.record(KindMoved, fmt.Sprintf("%s acquired %s", owner, r.World.VIP))
+			_ = r.record(KindMoved, fmt.Sprintf("%s acquired %s", owner, r.world.VIP))
 		}
 		r.recordReachability()
-		if r.elapsed()-r.out.FaultAt >= r.Outage {
+		if r.elapsed()-r.out.FaultAt >= r.limits.Outage {
 			if isServing && !r.probeFailed { // the VIP was never down; the settle time is merely longer than Limits.Outage
 				break
 			}
 			r.out.TimedOut = true
-			_ = r.record(KindTimedOut, fmt.Sprintf("Timed out waiting for the Kubernetes API at %s after %s", r.World.VIP, text.ExactDuration(r.Outage)))
+			_ = r.record(KindTimedOut, fmt.Sprintf("Timed out waiting for the Kubernetes API at %s after %s", r.world.VIP, text.ExactDuration(r.limits.Outage)))
 			return
 		}
 		r.pause(undoCtx, samplePollInterval)
@@ -85,14 +85,14 @@ func (r *run) recordReachability() {
 	}
 	r.down = down
 	if down {
-		_ = r.record(KindDown, fmt.Sprintf("%s is down", r.World.VIP))
+		_ = r.record(KindDown, fmt.Sprintf("%s is down", r.world.VIP))
 		return
 	}
 	where := ""
 	if owner := r.observation.latestOwner(); owner != "" {
 		where = " on " + owner
 	}
-	_ = r.record(KindBack, fmt.Sprintf("%s is up%s", r.World.VIP, where))
+	_ = r.record(KindBack, fmt.Sprintf("%s is up%s", r.world.VIP, where))
 }
 
 // hasRecentFailure reports whether a recent probe of the VIP failed after the fault.
@@ -105,7 +105,7 @@ func (r *run) hasRecentFailure() bool {
 // isVIPRestored reports whether the VIP has been reachable long enough to undo the fault. If no probe has
 // failed yet, the full settle time is required, because the fault may still take effect.
 func (r *run) isVIPRestored() bool {
-	steady := r.Settle
+	steady := r.limits.Settle
 	if r.probeFailed {
 		steady = min(steady, minUptime)
 	}
@@ -116,7 +116,7 @@ func (r *run) isVIPRestored() bool {
 // since do not count. A failure is detected only after the probe timeout, so the required period is extended
 // by one timeout and one interval.
 func (r *run) isStableFor(steady, since time.Duration) bool {
-	return outage.Lasting(r.recentSamples(), since, steady+r.Timeout+r.Interval, r.elapsed())
+	return outage.Lasting(r.recentSamples(), since, steady+r.limits.Timeout+r.limits.Interval, r.elapsed())
 }
 
 // isAPIServerReady reports whether the kube-apiserver behind the VIP has been ready for minUptime. It also
@@ -135,12 +135,14 @@ func wasUpBefore(samples []outage.Sample, fault time.Duration) bool {
 }
 
 // recentSamples returns the VIP samples that are recent enough to determine whether the VIP is stable.
-func (r *run) recentSamples() []outage.Sample { return r.vipSamples(r.elapsed() - r.recentPeriod()) }
+func (r *run) recentSamples() []outage.Sample {
+	return r.vipSamples(r.elapsed() - r.limits.recentPeriod())
+}
 
 // vipSamples returns the samples of the VIP since the given time. As in Measure, the failures that are not an outage of the
 // VIP are marked as suspect.
 func (r *run) vipSamples(since time.Duration) []outage.Sample {
-	disconnected := findDisconnections(r.observation.probesSince(since), r.target.Name, outage.Config{Fault: since, Interval: r.Interval})
+	disconnected := findDisconnections(r.observation.probesSince(since), r.target.Name, outage.Config{Fault: since, Interval: r.limits.Interval})
 	samples, _ := excludeDisconnections(r.vipProber.Samples(since), disconnected)
 	samples, _ = excludePacketLoss(samples, Moved(r.observation.Moments()))
 	return samples

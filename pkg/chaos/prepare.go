@@ -20,7 +20,7 @@ func (r *run) plan(ctx context.Context) (err error) {
 	if err := r.enterPhase(Planned, ""); err != nil {
 		return err
 	}
-	if r.before, err = r.World.Look(ctx); err != nil {
+	if r.before, err = r.world.Collect(ctx); err != nil {
 		return err
 	}
 	if err := r.checkTarget(); err != nil {
@@ -38,17 +38,17 @@ func (r *run) plan(ctx context.Context) (err error) {
 
 // checkTarget selects the target in the current cluster state, and refuses the drill unless the target is safe to disrupt.
 func (r *run) checkTarget() error {
-	target, err := SelectTarget(r.Drill, r.before)
+	target, err := SelectTarget(r.drill, r.before)
 	if err != nil {
 		return err
 	}
-	if r.Confirmed != "" && target.Name != r.Confirmed {
-		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s after the drill was confirmed", r.Confirmed, target.Name), Remedy: "run the command again"}
+	if r.drill.Confirmed != "" && target.Name != r.drill.Confirmed {
+		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s after the drill was confirmed", r.drill.Confirmed, target.Name), Remedy: "run the command again"}
 	}
 	r.target, r.out.Target = target, target.Name
 	r.out.SetInitialState(r.before)
-	r.out.Predicted = Predict(r.Drill, r.before)
-	return r.World.Guard(r.before, target.Name)
+	r.out.Predicted = Predict(r.drill, r.before)
+	return r.world.Guard(r.before, target.Name)
 }
 
 // SelectTarget returns the node that the drill would disrupt in the given cluster state.
@@ -91,9 +91,9 @@ func Predict(d Drill, now State) vip.Prediction {
 func (r *run) requiredLeader() string {
 	ownerLeads := r.before.Leader == r.before.Owner
 	switch {
-	case r.Leader == LeaderOwner && !ownerLeads:
+	case r.drill.Leader == LeaderOwner && !ownerLeads:
 		return r.before.Owner
-	case r.Leader == LeaderOther && (ownerLeads || r.before.Leader == ""):
+	case r.drill.Leader == LeaderOther && (ownerLeads || r.before.Leader == ""):
 		for _, n := range slices.Backward(r.before.Snapshot.Nodes) {
 			if n.Name != r.before.Owner {
 				return n.Name
@@ -106,13 +106,13 @@ func (r *run) requiredLeader() string {
 // transferLeadership makes a node the etcd leader and verifies the result. The transfer does not move the
 // VIP.
 func (r *run) transferLeadership(ctx context.Context, to string) error {
-	if r.DryRun {
+	if r.drill.DryRun {
 		return r.record(KindArranged, "Would transfer etcd leadership to "+to)
 	}
-	if err := r.World.MoveLeader(ctx, r.before, to); err != nil {
+	if err := r.world.MoveLeader(ctx, r.before, to); err != nil {
 		return err
 	}
-	now, err := r.World.Look(ctx)
+	now, err := r.world.Collect(ctx)
 	if err != nil {
 		return err
 	}
@@ -128,22 +128,22 @@ func (r *run) prepareFault(ctx context.Context) (err error) {
 	if err := r.enterPhase(Guarded, ""); err != nil {
 		return err
 	}
-	if r.Mode.CutsPower && r.World.IsManual != nil && r.World.IsManual(r.target) {
+	if r.drill.Mode.CutsPower && r.world.IsManual != nil && r.world.IsManual(r.target) {
 		r.useOperator()
 		return nil
 	}
-	if r.Mode.NeedsPower {
-		power, err := r.World.Power(ctx, r.target)
+	if r.drill.Mode.NeedsPower {
+		power, err := r.world.Power(ctx, r.target)
 		if err != nil {
 			return err
 		}
 		r.power = asTrackedSwitch(power)
 	}
-	target := Target{Node: r.target, Talos: r.World.Talos(r.target)}
+	target := Target{Node: r.target, Talos: r.world.Talos(r.target)}
 	if r.power != nil { // a nil pointer would make the interface non-nil
 		target.Power = r.power
 	}
-	r.fault, err = r.Mode.New(target)
+	r.fault, err = r.drill.Mode.New(target)
 	return err
 }
 
@@ -151,9 +151,9 @@ func (r *run) prepareFault(ctx context.Context) (err error) {
 // checks and starts the power restorer. If runBaseline returns nil, the journal records that a fault is about
 // to be injected.
 func (r *run) runBaseline(ctx, observing context.Context) error {
-	r.observation = r.World.Observe(observing, r.before, r.target.Name)
+	r.observation = r.world.Observe(observing, r.before, r.target.Name)
 	r.vipProber = r.observation.Probers[0]
-	if err := r.enterPhase(Baseline, fmt.Sprintf("Preflight checks passed. Probing %s on %s for a %s baseline", r.World.VIP, r.before.Owner, text.ExactDuration(r.Baseline))); err != nil {
+	if err := r.enterPhase(Baseline, fmt.Sprintf("Preflight checks passed. Probing %s on %s for a %s baseline", r.world.VIP, r.before.Owner, text.ExactDuration(r.limits.Baseline))); err != nil {
 		return err
 	}
 	if err := r.awaitBaseline(ctx); err != nil {
@@ -165,19 +165,19 @@ func (r *run) runBaseline(ctx, observing context.Context) error {
 	// The power restorer must act only after the drill has ended, so its context ignores the user's
 	// interrupt.
 	var err error
-	if r.release, err = r.World.StandBy(observing, r.Drill, r.before, r.target); err != nil {
+	if r.release, err = r.world.ArmRecovery(observing, r.drill, r.before, r.target); err != nil {
 		return err
 	}
 	if r.observation.RefreshWatch != nil {
 		r.observation.RefreshWatch(ctx)
 	}
-	return r.record(KindInjecting, r.Mode.progressMessage(r.target.Name))
+	return r.record(KindInjecting, r.drill.Mode.progressMessage(r.target.Name))
 }
 
 // recheckCluster refuses the drill if the cluster changed during the baseline. For a dry run that passes the
 // checks, it returns errDryRun.
 func (r *run) recheckCluster(ctx context.Context) error {
-	now, err := r.World.Look(ctx)
+	now, err := r.world.Collect(ctx)
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (r *run) recheckCluster(ctx context.Context) error {
 	if last, _ := r.lastResponse(r.target.Name); r.isManual && last.Result == "" {
 		return &RefusedError{Guard: GuardBaseline, Reason: "cannot detect a power cut, because " + r.target.Name + " does not respond to probes"}
 	}
-	if r.DryRun {
+	if r.drill.DryRun {
 		return errDryRun
 	}
 	return nil
@@ -195,12 +195,12 @@ func (r *run) recheckCluster(ctx context.Context) error {
 
 // requireUnchanged updates r.before if the target is still safe to disrupt, and has the same role.
 func (r *run) requireUnchanged(now State) error {
-	switch err := r.World.Guard(now, r.target.Name); {
+	switch err := r.world.Guard(now, r.target.Name); {
 	case err != nil:
 		return err
 	case now.Owner != r.before.Owner:
 		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s before the fault", r.before.Owner, now.Owner), Remedy: "run the command again"}
-	case r.Leader != "" && now.Leader != r.before.Leader:
+	case r.drill.Leader != "" && now.Leader != r.before.Leader:
 		return &RefusedError{Guard: "leader", Reason: "the etcd leader changed before the fault", Remedy: "run the command again"}
 	}
 	r.before = now
@@ -211,20 +211,20 @@ func (r *run) requireUnchanged(now State) error {
 // had an outage or too few probes succeeded.
 func (r *run) awaitBaseline(ctx context.Context) error {
 	from := r.elapsed()
-	if err := pause.For(ctx, r.Baseline+r.Timeout+r.Interval); err != nil {
+	if err := pause.For(ctx, r.limits.Baseline+r.limits.Timeout+r.limits.Interval); err != nil {
 		return err
 	}
 	var good, failed int
 	for _, s := range r.vipSamples(from) {
 		switch {
-		case s.Suspect || s.Sent >= from+r.Baseline:
+		case s.Suspect || s.Sent >= from+r.limits.Baseline:
 		case s.Result == outage.OK:
 			good++
 		default:
 			failed++
 		}
 	}
-	switch due := int(r.Baseline / r.Interval); {
+	switch due := int(r.limits.Baseline / r.limits.Interval); {
 	case failed > 0:
 		return &RefusedError{
 			Guard:  GuardBaseline,
@@ -234,7 +234,7 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 	case good == 0 || good < due/2:
 		return &RefusedError{
 			Guard:  GuardBaseline,
-			Reason: fmt.Sprintf("this host cannot probe every %s: only %d of %d probes succeeded on time", text.ExactDuration(r.Interval), good, due),
+			Reason: fmt.Sprintf("this host cannot probe every %s: only %d of %d probes succeeded on time", text.ExactDuration(r.limits.Interval), good, due),
 			Remedy: "increase --interval, or check the CPU load and the network of this host",
 		}
 	}

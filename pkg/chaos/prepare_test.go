@@ -15,7 +15,7 @@ func TestLeadershipTransferChecksOnlyTheTarget(t *testing.T) {
 		leader := "cp-1"
 		d := env.drill()
 		d.Leader = LeaderOther
-		d.World.Look = func(context.Context) (State, error) {
+		d.World.Collect = func(context.Context) (State, error) {
 			now := stateWithOwner("cp-1")
 			now.Leader = leader
 			return now, nil

@@ -13,7 +13,7 @@ import (
 // recoverAndVerify undoes the fault and waits up to Limits.Recovery for the cluster to recover. It returns
 // early if undoCtx is canceled, which means that the drill was abandoned.
 func (r *run) recoverAndVerify(undoCtx context.Context) {
-	recoveryCtx, cancel := context.WithTimeout(undoCtx, r.Recovery)
+	recoveryCtx, cancel := context.WithTimeout(undoCtx, r.limits.Recovery)
 	defer cancel()
 	if r.isManual {
 		_ = r.enterPhase(Recovering, "")
@@ -47,11 +47,11 @@ func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 	stageStarts, lastProgress := map[string]time.Duration{}, ""
 	for recoveryCtx.Err() == nil {
 		r.ensurePoweredOn(recoveryCtx)
-		mustHaveBooted := r.Mode.Reboots && r.out.AckAt > 0 // a failed Inject may not have caused a reboot
-		now, err := r.World.Whole(recoveryCtx, r.before, r.target.Name, mustHaveBooted)
+		mustHaveBooted := r.drill.Mode.Reboots && r.out.AckAt > 0 // a failed Inject may not have caused a reboot
+		now, err := r.world.CheckRecovered(recoveryCtx, r.before, r.target.Name, mustHaveBooted)
 		r.recordBootProgress(now)
-		if err == nil && !r.isStableFor(r.Settle, r.out.FaultAt) {
-			err = fmt.Errorf("the VIP has not been stable for %s", text.ExactDuration(r.Settle))
+		if err == nil && !r.isStableFor(r.limits.Settle, r.out.FaultAt) {
+			err = fmt.Errorf("the VIP has not been stable for %s", text.ExactDuration(r.limits.Settle))
 		}
 		if err == nil && !r.isAPIServerReady() {
 			err = errors.New("kube-apiserver on the VIP is not ready")
@@ -70,10 +70,10 @@ func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 				_ = r.record(KindWaiting, progress)
 			}
 		}
-		r.observation.Compact(r.out, r.Limits, r.elapsed())
+		r.observation.Compact(r.out, r.limits, r.elapsed())
 		r.pause(recoveryCtx, recoveryPollInterval)
 	}
-	why := fmt.Errorf("the cluster did not recover within %s", text.ExactDuration(r.Recovery))
+	why := fmt.Errorf("the cluster did not recover within %s", text.ExactDuration(r.limits.Recovery))
 	if undoCtx.Err() != nil {
 		why = errAbandoned
 	}
@@ -96,7 +96,7 @@ func (r *run) otherRebootedNodes(now State) (names []string) {
 // RebootLimit is how long a planned reboot may take before its symptoms are diagnosed: 5 minutes.
 const RebootLimit = bootTimeout
 
-// StageError is an error of World.Whole that is expected while the cluster recovers from a planned fault.
+// StageError is an error of World.CheckRecovered that is expected while the cluster recovers from a planned fault.
 type StageError struct {
 	// Stage is the progress message, such as "etcd is starting on cp-1". It replaces Err until the stage has lasted
 	// for Limit.

@@ -35,10 +35,10 @@ type PowerRestorer struct {
 	Note func(kind Kind, text string)
 }
 
-// StandBy monitors a drill and restores power if necessary. It returns when nothing is left to undo. The
+// Run monitors a drill and restores power if necessary. It returns when nothing is left to undo. The
 // caller must forward the drill's messages, and close the channel when the drill exits. recovered reports
 // whether the drill saw the cluster recover.
-func (r PowerRestorer) StandBy(messages <-chan string) (recovered bool, err error) {
+func (r PowerRestorer) Run(messages <-chan string) (recovered bool, err error) {
 	last, reason := r.awaitFinalMessage(messages)
 	if last == MessageDone {
 		return true, nil

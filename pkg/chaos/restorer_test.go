@@ -34,8 +34,8 @@ func TestRestorerTimeoutIsIndependentOfDrillDuration(t *testing.T) {
 			}
 			close(messages)
 		}()
-		if _, err := restorer.StandBy(messages); err != nil || !power.on {
-			t.Errorf("StandBy = %v, on %t, journaled %q; want the node on", err, power.on, *journaled)
+		if _, err := restorer.Run(messages); err != nil || !power.on {
+			t.Errorf("ArmRecovery = %v, on %t, journaled %q; want the node on", err, power.on, *journaled)
 		}
 	})
 }
@@ -47,10 +47,10 @@ func TestRestorerWaitsForSlowShutdown(t *testing.T) {
 		time.AfterFunc(9*time.Minute, power.losePower)
 		close(messages)
 		restorer, _ := newTestRestorer("shutdown", power, time.Time{})
-		_, err := restorer.StandBy(messages)
+		_, err := restorer.Run(messages)
 		time.Sleep(time.Hour)
 		if err != nil || !power.on {
-			t.Errorf("StandBy = %v, on %t; want the node on", err, power.on)
+			t.Errorf("ArmRecovery = %v, on %t; want the node on", err, power.on)
 		}
 	})
 }
@@ -72,10 +72,10 @@ func TestRestorerAwaitsLateCutDespiteClockChange(t *testing.T) {
 		time.AfterFunc(time.Minute, power.losePower)
 		close(messages)
 		restorer, _ := newTestRestorer("hard", power, time.Now().Add(-time.Hour))
-		_, err := restorer.StandBy(messages)
+		_, err := restorer.Run(messages)
 		time.Sleep(time.Hour)
 		if err != nil || !power.on {
-			t.Errorf("StandBy = %v, on %t; want the node on", err, power.on)
+			t.Errorf("ArmRecovery = %v, on %t; want the node on", err, power.on)
 		}
 	})
 }
@@ -87,7 +87,7 @@ func TestNoPowerButtonHintForReachableNode(t *testing.T) {
 			w := &fakeEnv{injectErr: errInject}
 			d := w.drill()
 			d.Recovery = 2 * bootTimeout
-			d.World.Whole = func(context.Context, State, string, bool) (State, error) {
+			d.World.CheckRecovered = func(context.Context, State, string, bool) (State, error) {
 				now := stateWithOwner("cp-2")
 				if reachable {
 					now.Snapshot.Nodes[0].Reachable = cluster.Got(true)
@@ -107,12 +107,12 @@ func TestRestorerTakesOverOnlyAfterDrillEnds(t *testing.T) {
 		w := &fakeEnv{boot: time.Minute, takeover: time.Second}
 		d := w.drill()
 		var restorerCtx context.Context
-		d.World.StandBy = func(ctx context.Context, _ Drill, _ State, _ cluster.Node) (func(), error) {
+		d.World.ArmRecovery = func(ctx context.Context, _ Drill, _ State, _ cluster.Node) (func(), error) {
 			restorerCtx = ctx
 			return func() {}, nil
 		}
-		checkRecovered := d.World.Whole
-		d.World.Whole = func(ctx context.Context, before State, target string, reboots bool) (State, error) {
+		checkRecovered := d.World.CheckRecovered
+		d.World.CheckRecovered = func(ctx context.Context, before State, target string, reboots bool) (State, error) {
 			if restorerCtx.Err() != nil {
 				t.Error("the restorer's context ended while the drill was waiting for the cluster")
 			}

@@ -127,7 +127,7 @@ func (p *scenario) startRestorer() chan string {
 	p.restorer = restorer
 	tracked := NewTrackedSwitch(restorer, p.requestedAt)
 	go func() {
-		_, _ = PowerRestorer{Mode: "hard", Target: "cp-1", Power: tracked, Note: func(Kind, string) {}}.StandBy(messages)
+		_, _ = PowerRestorer{Mode: "hard", Target: "cp-1", Power: tracked, Note: func(Kind, string) {}}.Run(messages)
 	}()
 	return messages
 }
@@ -223,7 +223,7 @@ func TestPowerIsRestoredAfterDrill(t *testing.T) {
 				tracked = NewTrackedSwitch(p.vipctl, time.Time{})
 				return tracked, nil
 			}
-			d.World.StandBy = func(context.Context, Drill, State, cluster.Node) (func(), error) {
+			d.World.ArmRecovery = func(context.Context, Drill, State, cluster.Node) (func(), error) {
 				finish := p.superviseRestorer(tracked)
 				return func() {
 					if tracked.MayCutUntil().IsZero() {
@@ -233,7 +233,7 @@ func TestPowerIsRestoredAfterDrill(t *testing.T) {
 					}
 				}, nil
 			}
-			d.World.Whole = func(context.Context, State, string, bool) (State, error) {
+			d.World.CheckRecovered = func(context.Context, State, string, bool) (State, error) {
 				if booted := time.Since(time.Unix(0, p.machine.since.Load())) > 5*time.Second; !p.machine.on.Load() || !booted {
 					return State{}, errNodeDown
 				}

@@ -111,8 +111,8 @@ func TestDisruptionOfAnotherNodeIsInconclusive(t *testing.T) {
 				return now
 			}
 			booted := time.Now().Add(-time.Hour)
-			d.World.Look = func(context.Context) (State, error) { return withBoot(stateWithOwner("cp-1"), booted), nil }
-			d.World.Whole = func(ctx context.Context, before State, target string, reboots bool) (State, error) {
+			d.World.Collect = func(context.Context) (State, error) { return withBoot(stateWithOwner("cp-1"), booted), nil }
+			d.World.CheckRecovered = func(ctx context.Context, before State, target string, reboots bool) (State, error) {
 				now, err := w.checkRecovered(ctx, before, target, reboots)
 				if tt.isRebooted {
 					return withBoot(now, time.Now()), err

@@ -11,18 +11,18 @@ import (
 )
 
 // World is the environment of a drill: the functions through which the drill queries the cluster, injects
-// faults and writes its journal. All fields but IsManual are required.
+// faults and writes its journal. All fields but IsManual and the deprecated ones are required.
 type World struct {
 	VIP netip.Addr
 	// Start is the start time of the run. All timestamps of a drill are relative to Start.
 	Start time.Time
-	// Look collects the current cluster state. It returns an error unless the VIP has exactly one owner.
-	Look func(context.Context) (State, error)
+	// Collect queries the cluster state. It returns an error unless the VIP has exactly one owner.
+	Collect func(context.Context) (State, error)
 	// Guard returns an error if it is not safe to disrupt the named node.
 	Guard func(now State, target string) error
-	// Whole is the recovery check. It collects the cluster state, and returns an error until the cluster is as
+	// CheckRecovered collects the cluster state, and returns an error until the cluster is as
 	// healthy as in before. If reboots is true, the target must also have rebooted.
-	Whole func(ctx context.Context, before State, target string, reboots bool) (State, error)
+	CheckRecovered func(ctx context.Context, before State, target string, reboots bool) (State, error)
 	// MoveLeader transfers etcd leadership to the named node.
 	MoveLeader func(ctx context.Context, now State, to string) error
 	// Talos returns the Talos API of a node, and Power returns the node's power controller. Power returns an
@@ -31,16 +31,23 @@ type World struct {
 	Power func(context.Context, cluster.Node) (PowerSwitch, error)
 	// IsManual reports whether a person cuts and restores the node's power when the journal requests it.
 	IsManual func(cluster.Node) bool
-	// StandBy ensures that the fault is undone if this process exits or hangs. The drill calls release once
+	// ArmRecovery ensures that the fault is undone if this process exits or hangs. The drill calls release once
 	// the cluster has recovered, or if no fault was injected.
-	StandBy func(ctx context.Context, d Drill, before State, target cluster.Node) (release func(), err error)
+	ArmRecovery func(ctx context.Context, d Drill, before State, target cluster.Node) (release func(), err error)
 	// Observe probes the VIP and watches its ownership until ctx is done.
 	Observe func(ctx context.Context, before State, target string) Observation
 	// Journal writes an event and syncs it to disk before returning.
 	Journal func(Event) error
+
+	// Deprecated: use Collect.
+	Look func(context.Context) (State, error)
+	// Deprecated: use CheckRecovered.
+	Whole func(ctx context.Context, before State, target string, reboots bool) (State, error)
+	// Deprecated: use ArmRecovery.
+	StandBy func(ctx context.Context, d Drill, before State, target cluster.Node) (release func(), err error)
 }
 
-// ErrSplitBrain is wrapped by the error of World.Look if two nodes own the VIP for longer than a handover
+// ErrSplitBrain is wrapped by the error of World.Collect if two nodes own the VIP for longer than a handover
 // takes.
 var ErrSplitBrain = errors.New("two nodes own the VIP")
 

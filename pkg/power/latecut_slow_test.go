@@ -119,7 +119,7 @@ func checkPowerRestored(test context.Context, sw drillSwitch, stopped bool) erro
 		messages := make(chan string, 1)
 		messages <- chaos.MessageCutPending
 		restorer := chaos.PowerRestorer{Mode: "hard", Target: "cp-1", Power: chaos.NewTrackedSwitch(sw, requestedAt), Note: func(chaos.Kind, string) {}}
-		if _, err := restorer.StandBy(messages); err != nil {
+		if _, err := restorer.Run(messages); err != nil {
 			return err
 		}
 	}

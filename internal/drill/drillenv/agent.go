@@ -23,7 +23,7 @@ func (e *Env) FindAgentMove(ctx context.Context, snapshot *cluster.Snapshot, out
 		if !n.Agent.Value {
 			continue
 		}
-		moves, _ := e.Talos.AgentMoves(ctx, n)
+		moves, _ := e.Observer.Talos.AgentMoves(ctx, n)
 		if m, ok := agentlog.FindClosestMove(agentlog.MovesSince(moves, faultAt.Add(-margin)), e.VIP, out.Owner, faultAt); ok {
 			return &chaos.AgentMove{Node: n.Name, Gone: m.Gone, Reason: m.Reason}
 		}

@@ -19,7 +19,7 @@ import (
 
 // Options are shared by every command that disrupts nodes.
 type Options struct {
-	chaos.Limits
+	Limits      chaos.Limits
 	DryRun      bool
 	Yes         bool
 	Accept      []string // IDs of the blockers to override
@@ -33,8 +33,8 @@ type Options struct {
 
 // Env is the cluster on which drills run.
 type Env struct {
-	*observer.Observer
-	Options
+	Observer *observer.Observer
+	Options  Options
 
 	// VIP is invalid if a roll has found no VIP.
 	VIP netip.Addr
@@ -66,13 +66,13 @@ func New(o *observer.Observer, namedNodes []string) *Env {
 // SelectVIPs queries the cluster and sets VIP and OtherVIPs. Unless allVIPs is true, the cluster must have exactly one VIP,
 // or --vip must select one.
 func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
-	assessment, err := e.Collect(ctx)
+	assessment, err := e.Observer.Collect(ctx)
 	if err != nil {
 		return err
 	}
 	var vips []netip.Addr
 	for _, v := range assessment.VIPs {
-		if len(e.NamedVIPs) == 0 || slices.Contains(e.NamedVIPs, v.Addr) {
+		if len(e.Observer.NamedVIPs) == 0 || slices.Contains(e.Observer.NamedVIPs, v.Addr) {
 			vips = append(vips, v.Addr)
 		}
 	}
@@ -100,12 +100,12 @@ func (e *Env) AllVIPs() []netip.Addr {
 // LockCluster acquires the cluster lock, or in a dry run only checks that it is available. leaseFailure is the reason
 // why runs on other hosts are not excluded, or "".
 func (e *Env) LockCluster(ctx context.Context, snapshot *cluster.Snapshot) (unlock func(), leaseFailure string, err error) {
-	e.Kube.LeaseDuration = e.LeaseDuration
-	if e.DryRun {
-		leaseFailure, err = clusterlock.CheckAvailable(ctx, e.Kube, snapshot, e.VIP)
+	e.Observer.Kube.LeaseDuration = e.Options.LeaseDuration
+	if e.Options.DryRun {
+		leaseFailure, err = clusterlock.CheckAvailable(ctx, e.Observer.Kube, snapshot, e.VIP)
 		return func() {}, leaseFailure, err
 	}
-	if e.Lock, err = clusterlock.Acquire(ctx, e.Kube, snapshot, e.VIP); err != nil {
+	if e.Lock, err = clusterlock.Acquire(ctx, e.Observer.Kube, snapshot, e.VIP); err != nil {
 		return nil, "", err
 	}
 	return e.Lock.Release, e.Lock.LeaseFailure, nil

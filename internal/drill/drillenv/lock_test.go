@@ -131,7 +131,7 @@ func TestDrillThatLostItsLease(t *testing.T) {
 	}
 	defer func() { _ = run.Close() }()
 	standBy := func() error {
-		release, err := d.World(Recorder{Run: run}).StandBy(t.Context(), chaos.Drill{}, chaos.State{Snapshot: snapshot}, snapshot.Nodes[0])
+		release, err := d.World(Recorder{Run: run}).ArmRecovery(t.Context(), chaos.Drill{}, chaos.State{Snapshot: snapshot}, snapshot.Nodes[0])
 		release()
 		return err
 	}
@@ -139,7 +139,7 @@ func TestDrillThatLostItsLease(t *testing.T) {
 		t.Errorf("the drill holds its Lease: %v; want nil", err)
 	}
 	server.setHolder("bob@desk (PID 7)")
-	_, collectErr := d.World(Recorder{Run: run}).Look(t.Context())
+	_, collectErr := d.World(Recorder{Run: run}).Collect(t.Context())
 	for _, err := range []error{collectErr, standBy()} {
 		if cli.CodeOf(err) != cli.ExitRefused || !strings.Contains(err.Error(), "bob@desk (PID 7)") {
 			t.Errorf("another drill holds the Lease: %v; want a refusal that names the holder", err)
@@ -162,7 +162,7 @@ func TestDryRunChangesNoLock(t *testing.T) {
 	defer func() { _ = os.Remove(file) }()
 	for leaseHolder, code := range map[string]cli.ExitCode{deadHolder: 0, sameNameHolder: cli.ExitRefused, "": 0} {
 		server.setHolder(leaseHolder)
-		_, err := clusterlock.CheckAvailable(t.Context(), d.Kube, snapshot, d.VIP)
+		_, err := clusterlock.CheckAvailable(t.Context(), d.Observer.Kube, snapshot, d.VIP)
 		if last, _ := os.ReadFile(file); cli.CodeOf(err) != code || server.holder() != leaseHolder || string(last) != deadHolder {
 			t.Errorf("Lease held by %q: got %v, holder %q and lock file %q; want code %d and no change", leaseHolder, err, server.holder(), last, code)
 		}
@@ -180,11 +180,11 @@ func TestDryRunChangesNoLock(t *testing.T) {
 // The Lease reveals a running drill to other processes. A command run by a roll need not wait for that roll.
 func TestRunning(t *testing.T) {
 	d, server, snapshot := newLockTestEnv(t)
-	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Kube, snapshot); err != nil {
+	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Observer.Kube, snapshot); err != nil {
 		t.Errorf("the Lease is free: %v; want nil", err)
 	}
 	server.setHolder("bob@desk (PID 7)")
-	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Kube, snapshot); err == nil || !strings.Contains(err.Error(), "bob@desk (PID 7)") {
+	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Observer.Kube, snapshot); err == nil || !strings.Contains(err.Error(), "bob@desk (PID 7)") {
 		t.Errorf("bob holds the Lease: %v; want an error that names the holder", err)
 	}
 	lock := filepath.Join("/tmp", "vipctl-cluster_of_"+t.Name()+".lock")
@@ -192,14 +192,14 @@ func TestRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = os.Remove(lock) }()
-	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Kube, snapshot); err == nil {
+	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Observer.Kube, snapshot); err == nil {
 		t.Error("bob holds the Lease, and the host lock cannot be read; want an error")
 	}
-	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Kube, &cluster.Snapshot{}); err != nil {
+	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Observer.Kube, &cluster.Snapshot{}); err != nil {
 		t.Errorf("the Lease cannot be read: %v; want nil", err)
 	}
 	t.Setenv(clusterlock.RollVariable, "1")
-	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Kube, snapshot); err != nil {
+	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Observer.Kube, snapshot); err != nil {
 		t.Errorf("inside a roll's command: %v; want nil", err)
 	}
 }
@@ -221,7 +221,7 @@ func TestRollCommandOfAnOlderRelease(t *testing.T) {
 	if isLocked, err := lock.TryLock(); err != nil || !isLocked {
 		t.Fatal("not locked", err)
 	}
-	_, dryErr := clusterlock.CheckAvailable(t.Context(), d.Kube, snapshot, d.VIP)
+	_, dryErr := clusterlock.CheckAvailable(t.Context(), d.Observer.Kube, snapshot, d.VIP)
 	_, _, err = d.LockCluster(t.Context(), snapshot)
 	for _, err := range []error{dryErr, err} {
 		if cli.CodeOf(err) != cli.ExitRefused || !strings.Contains(err.Error(), "cp-1") {

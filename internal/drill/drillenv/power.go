@@ -14,14 +14,14 @@ import (
 
 // IsManual reports whether the user cuts the power of the node, because the node has no power controller.
 func (e *Env) IsManual(node cluster.Node) bool {
-	return e.HasOperator && e.Settings.Nodes[node.Name].Power == nil
+	return e.Options.HasOperator && e.Observer.Settings.Nodes[node.Name].Power == nil
 }
 
 // openPowerController opens the node's power controller, and verifies that the controller can power that node
 // off and on again. The controller is stored in e.powerControllers, because the heartbeat to the power
 // restorer reports its pending cut.
 func (e *Env) openPowerController(ctx context.Context, node cluster.Node) (chaos.PowerSwitch, error) {
-	p := e.Settings.Nodes[node.Name].Power
+	p := e.Observer.Settings.Nodes[node.Name].Power
 	if p == nil {
 		return nil, usererr.WithHint(usererr.Refusef("no power controller is configured for %s", node.Name),
 			"add nodes.%s.power to the config file (--config). To cut the power by hand, run --mode hard in a terminal and without --yes", node.Name)
@@ -40,7 +40,7 @@ func (e *Env) openPowerController(ctx context.Context, node cluster.Node) (chaos
 	switch verdict, reason := powerctl.Verify(state, p.Verified, node); {
 	case verdict == powerctl.Fail:
 		return nil, powerctl.VerificationError(node.Name, reason)
-	case verdict == powerctl.Unknown && e.Yes: // no user is present to verify the controller
+	case verdict == powerctl.Unknown && e.Options.Yes: // no user is present to verify the controller
 		return nil, usererr.WithHint(usererr.Refusef("cannot verify that the power controller belongs to %s: %s", node.Name, reason),
 			"omit --yes to confirm interactively, or check the controller manually and set nodes.%s.power.verified to true in the config file", node.Name)
 	case verdict == powerctl.Unknown:

@@ -29,13 +29,13 @@ func (e *Env) policyRequest(target, owner string) checks.Request {
 // InitialState queries the cluster at the start of a run. If the VIP has no owner, and the drill therefore no target, the refusal
 // lists the cluster-wide blockers.
 func (e *Env) InitialState(ctx context.Context) (chaos.State, error) {
-	assessment, err := e.CollectAndConfirm(ctx)
+	assessment, err := e.Observer.CollectAndConfirm(ctx)
 	if err != nil {
 		return chaos.State{}, err
 	}
 	now, err := e.stateFromAssessment(assessment)
 	if _, isRefused := errors.AsType[*usererr.RefusedError](err); isRefused {
-		_, remaining := checks.Override(assessment.Blockers(e.policyRequest("", "")), e.Accept)
+		_, remaining := checks.Override(assessment.Blockers(e.policyRequest("", "")), e.Options.Accept)
 		return now, ErrorForBlockers(remaining) // never nil: the owner blocker is not overridable
 	}
 	return now, err
@@ -46,7 +46,7 @@ func (e *Env) checkTarget(now chaos.State, target string) error {
 	if err := e.CheckTargetInNodesFlag(now, target); err != nil {
 		return err
 	}
-	return ErrorForBlockers(e.Overrides.Scope.Remaining(e.blockersOf(now, target), e.Accept))
+	return ErrorForBlockers(e.Overrides.Scope.Remaining(e.blockersOf(now, target), e.Options.Accept))
 }
 
 func (e *Env) blockersOf(now chaos.State, targets ...string) []checks.Blocker {
@@ -91,7 +91,7 @@ func (e *Env) CheckTargetInNodesFlag(now chaos.State, target string) error {
 		return nil
 	}
 	selection := "--target NODE"
-	if e.IsRoll {
+	if e.Options.IsRoll {
 		selection = `"vipctl roll NODE..."`
 	}
 	return usererr.WithHint(usererr.Refusef("this would disrupt %s, which --nodes does not allow", n.Name), "%s. Omit it, or select a node with %s", NodesFlagMeaning, selection)
@@ -124,8 +124,8 @@ func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.D
 			}
 		}
 	}
-	accepted := e.Overrides.Bind(e.blockersOf(now, possibleTargets...), e.Accept)
-	if remaining := e.Overrides.Scope.Remaining(e.blockersOf(now, targets...), e.Accept); len(remaining) > 0 {
+	accepted := e.Overrides.Bind(e.blockersOf(now, possibleTargets...), e.Options.Accept)
+	if remaining := e.Overrides.Scope.Remaining(e.blockersOf(now, targets...), e.Options.Accept); len(remaining) > 0 {
 		return nil, ErrorForBlockers(remaining)
 	}
 	for _, name := range needPower {
@@ -138,9 +138,9 @@ func (e *Env) CheckDrills(ctx context.Context, now chaos.State, drills []chaos.D
 
 // CheckRole refuses drills that the talosconfig does not allow.
 func (e *Env) CheckRole(drills []chaos.Drill) error {
-	isAdmin, movesLeader := observer.HasRole(e.Talosconfig, "os:admin"), func(d chaos.Drill) bool { return d.Mode.OnLeader }
-	switch roles := strings.Join(e.Talosconfig.Roles(), ", "); {
-	case !isAdmin && !observer.HasRole(e.Talosconfig, "os:operator"):
+	isAdmin, movesLeader := observer.HasRole(e.Observer.Talosconfig, "os:admin"), func(d chaos.Drill) bool { return d.Mode.OnLeader }
+	switch roles := strings.Join(e.Observer.Talosconfig.Roles(), ", "); {
+	case !isAdmin && !observer.HasRole(e.Observer.Talosconfig, "os:operator"):
 		return usererr.WithCommandHint(usererr.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
 			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:operator")
 	case !isAdmin && slices.ContainsFunc(drills, movesLeader):

@@ -16,7 +16,7 @@ import (
 
 // CollectState queries the cluster. It returns an error if two nodes own the VIP, or if a drill finds no owner.
 func (e *Env) CollectState(ctx context.Context) (chaos.State, error) {
-	now, err := e.CollectAndConfirm(ctx)
+	now, err := e.Observer.CollectAndConfirm(ctx)
 	if err != nil {
 		return chaos.State{}, err
 	}
@@ -36,7 +36,7 @@ func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
 	case v.Verdict == vip.SplitBrain:
 		err := fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)
 		return chaos.State{}, usererr.WithCommandHint(err, "for details, run", "vipctl owner")
-	case v.Verdict == vip.Owned || e.IsRoll:
+	case v.Verdict == vip.Owned || e.Options.IsRoll:
 		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(e.VIP)}, nil
 	default:
 		return chaos.State{}, usererr.WithCommandHint(usererr.Refusef("%s: %s", e.VIP, v.Reason), "for details, run", "vipctl owner")
@@ -60,7 +60,7 @@ func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target str
 		return now, err
 	}
 	assessment := checks.Assess(now.Snapshot)
-	aim := checks.DrillTarget{VIP: e.VIP, Target: target, Accept: e.Accept, MayChangeMembers: e.MayChangeMembers}
+	aim := checks.DrillTarget{VIP: e.VIP, Target: target, Accept: e.Options.Accept, MayChangeMembers: e.MayChangeMembers}
 	if err := assessment.Recovered(cmp.Or(before.Snapshot, now.Snapshot), aim, rebooted); err != nil {
 		return now, withStage(err, assessment, before.Snapshot, target, rebooted)
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/arp"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -21,10 +22,14 @@ import (
 
 // watcher observes a drill. It probes the VIPs and each node, and watches VIP ownership and the VIP election.
 type watcher struct {
-	*Env
-	nodes    []cluster.Node
-	target   string                              // the node that the drill disrupts
-	onSample func(probe string, s outage.Sample) // called from many goroutines
+	observer  *observer.Observer
+	limits    chaos.Limits
+	clock     probe.Clock
+	vip       netip.Addr
+	otherVIPs []netip.Addr
+	nodes     []cluster.Node
+	target    string                              // the node that the drill disrupts
+	onSample  func(probe string, s outage.Sample) // called from many goroutines
 
 	running sync.WaitGroup
 
@@ -42,30 +47,30 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 		hosts   probe.Hosts
 	)
 	startProber := func(name, node string, at netip.AddrPort, prober probe.Prober) {
-		pacer := probe.Pacer{Interval: chaos.Pace(name, node, w.target, w.Interval), Timeout: chaos.ProbeTimeout(name, w.Timeout)}
+		pacer := probe.Pacer{Interval: chaos.Pace(name, node, w.target, w.limits.Interval), Timeout: chaos.ProbeTimeout(name, w.limits.Timeout)}
 		var samples probe.Recorder
 		probers = append(probers, chaos.Prober{Name: name, Target: at.String(), Node: node, Samples: samples.Samples, Thin: samples.Thin})
 		w.running.Go(func() {
-			probe.Run(ctx, w.Clock, pacer, prober, func(s outage.Sample) { samples.Add(s); w.onSample(name, s) })
+			probe.Run(ctx, w.clock, pacer, prober, func(s outage.Sample) { samples.Add(s); w.onSample(name, s) })
 		})
 	}
-	at := w.Kube.At(w.VIP)
-	config, _ := w.Kube.ProbeTLS()
-	busy, idle := probe.NewReusedWithToken(at, config, w.Kube), probe.NewReusedWithToken(at, config, w.Kube)
+	at := w.observer.Kube.At(w.vip)
+	config, _ := w.observer.Kube.ProbeTLS()
+	busy, idle := probe.NewReusedWithToken(at, config, w.observer.Kube), probe.NewReusedWithToken(at, config, w.observer.Kube)
 	startProber("tcp", "", at, probe.TCP{Addr: at}) // chaos.Observation requires this order
-	startProber(chaos.HTTPS, "", at, probe.HTTPS{Addr: at, Hosts: &hosts, TLS: config, Token: w.Kube, Authenticated: w.IsAuthenticated(w.nodes)})
+	startProber(chaos.HTTPS, "", at, probe.HTTPS{Addr: at, Hosts: &hosts, TLS: config, Token: w.observer.Kube, Authenticated: w.observer.IsAuthenticated(w.nodes)})
 	startProber(chaos.Reused, "", at, busy)
-	for _, other := range w.OtherVIPs {
-		at := w.Kube.At(other)
+	for _, other := range w.otherVIPs {
+		at := w.observer.Kube.At(other)
 		startProber("tcp "+other.String(), "", at, probe.TCP{Addr: at})
 	}
 	w.runIdleWatch(ctx, idle)
 	for _, n := range w.nodes {
-		at := w.Kube.At(n.Addr)
+		at := w.observer.Kube.At(n.Addr)
 		startProber("tcp "+n.Name, n.Name, at, probe.TCP{Addr: at})
 		w.running.Go(func() { // identifies the certificate that this node serves
-			pacer := probe.Pacer{Interval: time.Second, Timeout: chaos.ProbeTimeout(chaos.HTTPS, w.Timeout)}
-			probe.Run(ctx, w.Clock, pacer, probe.HTTPS{Addr: at, Hosts: &hosts, Node: n.Name}, func(outage.Sample) {})
+			pacer := probe.Pacer{Interval: time.Second, Timeout: chaos.ProbeTimeout(chaos.HTTPS, w.limits.Timeout)}
+			probe.Run(ctx, w.clock, pacer, probe.HTTPS{Addr: at, Hosts: &hosts, Node: n.Name}, func(outage.Sample) {})
 		})
 		w.running.Go(func() { w.watchAddress(ctx, n) })
 	}
@@ -73,7 +78,7 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 	return chaos.Observation{
 		Probers: probers, Unwatched: w.unobservedEvents,
 		RefreshWatch: func(ctx context.Context) {
-			ctx, cancel := context.WithTimeout(ctx, w.Timeout)
+			ctx, cancel := context.WithTimeout(ctx, w.limits.Timeout)
 			defer cancel()
 			idle.Probe(ctx) // a late response restarts the ping timer as well
 		},
@@ -101,10 +106,10 @@ func (w *watcher) runIdleWatch(ctx context.Context, connection *probe.Reused) {
 		opened := false
 		err := connection.Watch(ctx, func() {
 			opened = true
-			w.recordEvent(chaos.WatchOpen, "", w.Clock.Now())
+			w.recordEvent(chaos.WatchOpen, "", w.clock.Now())
 		})
 		if opened && ctx.Err() == nil {
-			w.recordEvent(chaos.WatchEnded, "", w.Clock.Now())
+			w.recordEvent(chaos.WatchEnded, "", w.clock.Now())
 		}
 		return err
 	})
@@ -112,16 +117,16 @@ func (w *watcher) runIdleWatch(ctx context.Context, connection *probe.Reused) {
 
 // watchAddress records when the Talos API reports that the node acquired or released the VIP.
 func (w *watcher) watchAddress(ctx context.Context, n cluster.Node) {
-	_, holds := n.Holds(w.VIP)
+	_, holds := n.Holds(w.vip)
 	wasGap := false
-	w.Talos.Watch(ctx, n, func(c talos.AddressChange) {
+	w.observer.Talos.Watch(ctx, n, func(c talos.AddressChange) {
 		gap := c.Gap != nil
-		if !gap && c.Holds(w.VIP) != holds {
+		if !gap && c.Holds(w.vip) != holds {
 			holds = !holds
 			if holds {
-				w.recordEvent(chaos.AddressAdded, n.Name, outage.Elapsed(w.Clock.Start, c.At))
+				w.recordEvent(chaos.AddressAdded, n.Name, outage.Elapsed(w.clock.Start, c.At))
 			} else if !wasGap { // after a gap, the time is unknown
-				w.recordEvent(chaos.AddressGone, n.Name, outage.Elapsed(w.Clock.Start, c.At))
+				w.recordEvent(chaos.AddressGone, n.Name, outage.Elapsed(w.clock.Start, c.At))
 			}
 		}
 		wasGap = gap
@@ -143,18 +148,18 @@ func (w *watcher) watchElection(ctx context.Context) {
 		return ""
 	}
 	w.keepWatching(ctx, chaos.LeadsEtcd, func() error {
-		return w.Talos.Leaders(ctx, source, func(member string) {
+		return w.observer.Talos.Leaders(ctx, source, func(member string) {
 			w.recordEventIfChanged(chaos.LeadsEtcd, nameOf(func(n cluster.Node) bool { return n.Etcd.Value.MemberID == member }))
 		})
 	})
 	w.keepWatching(ctx, chaos.ElectionWon, func() error {
-		return w.Etcd().Winners(ctx, source.Addr, w.VIP, func(hostname string) {
+		return w.observer.Etcd().Winners(ctx, source.Addr, w.vip, func(hostname string) {
 			w.recordEventIfChanged(chaos.ElectionWon, nameOf(func(n cluster.Node) bool { return n.Hostname.Value == hostname }))
 		})
 	})
 	for _, n := range others {
 		w.keepWatching(ctx, chaos.Announced, func() error {
-			return w.Talos.Announcements(ctx, n, w.VIP, func(hw net.HardwareAddr) {
+			return w.observer.Talos.Announcements(ctx, n, w.vip, func(hw net.HardwareAddr) {
 				sender := nodeWithMAC(hw, w.nodes)
 				if sender == n.Name { // a node seeing its own ARP does not prove that other nodes receive it
 					sender = ""
@@ -164,7 +169,7 @@ func (w *watcher) watchElection(ctx context.Context) {
 		})
 	}
 	w.keepWatching(ctx, chaos.NeighbourMoved, func() error {
-		return arp.New(arp.Options{}).Moves(ctx, w.VIP, func(hw net.HardwareAddr) { w.recordEventIfChanged(chaos.NeighbourMoved, nodeWithMAC(hw, w.nodes)) })
+		return arp.New(arp.Options{}).Moves(ctx, w.vip, func(hw net.HardwareAddr) { w.recordEventIfChanged(chaos.NeighbourMoved, nodeWithMAC(hw, w.nodes)) })
 	})
 }
 
@@ -218,7 +223,7 @@ func (w *watcher) recordEventIfChanged(what, node string) {
 		}
 	}
 	if node != "" && node != last {
-		w.moments = append(w.moments, chaos.Moment{What: what, Node: node, At: w.Clock.Now()})
+		w.moments = append(w.moments, chaos.Moment{What: what, Node: node, At: w.clock.Now()})
 	}
 }
 

@@ -34,7 +34,7 @@ func TestNodeWithMAC(t *testing.T) {
 // A failed watch is retried unless it was unauthorized. Events that could not be observed are reported.
 func TestKeepWatching(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &watcher{Env: &Env{Clock: probe.NewClock()}, watched: map[string]bool{}, failed: map[string]error{}}
+		w := &watcher{clock: probe.NewClock(), watched: map[string]bool{}, failed: map[string]error{}}
 		ctx, cancel := context.WithTimeout(t.Context(), 9500*time.Millisecond)
 		defer cancel()
 		var unauthorizedCalls, failingCalls int

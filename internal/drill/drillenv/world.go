@@ -29,26 +29,30 @@ type Recorder struct {
 // World returns the chaos.World for one drill.
 func (e *Env) World(r Recorder) chaos.World {
 	return chaos.World{
-		VIP:        e.VIP,
-		Start:      e.Clock.Start,
-		Guard:      e.checkTarget,
-		Whole:      e.CheckRecovered,
-		MoveLeader: e.moveLeader,
-		Power:      e.openPowerController,
-		IsManual:   e.IsManual,
-		Look: func(ctx context.Context) (chaos.State, error) {
+		VIP:            e.VIP,
+		Start:          e.Clock.Start,
+		Guard:          e.checkTarget,
+		CheckRecovered: e.CheckRecovered,
+		MoveLeader:     e.moveLeader,
+		Power:          e.openPowerController,
+		IsManual:       e.IsManual,
+		Collect: func(ctx context.Context) (chaos.State, error) {
 			now, err := e.CollectState(ctx)
 			return now, cmp.Or(e.Lock.Renew(ctx), err) // a lost lock takes precedence: another drill may have caused err
 		},
-		Talos: func(n cluster.Node) chaos.TalosAPI { return talosNode{api: e.Talos.Node(n)} },
-		StandBy: func(ctx context.Context, drill chaos.Drill, before chaos.State, target cluster.Node) (func(), error) {
+		Talos: func(n cluster.Node) chaos.TalosAPI { return talosNode{api: e.Observer.Talos.Node(n)} },
+		ArmRecovery: func(ctx context.Context, drill chaos.Drill, before chaos.State, target cluster.Node) (func(), error) {
 			return e.armFaultRecovery(ctx, r.Run, drill.Mode, before.Snapshot, target.Name)
 		},
 		Observe: func(ctx context.Context, before chaos.State, target string) chaos.Observation {
 			if !e.VIP.IsValid() {
 				return chaos.Observation{Moments: func() []chaos.Moment { return nil }}
 			}
-			return (&watcher{Env: e, nodes: before.Snapshot.Nodes, target: target, onSample: r.OnSample}).start(ctx)
+			w := &watcher{
+				observer: e.Observer, limits: e.Options.Limits, clock: e.Clock, vip: e.VIP, otherVIPs: e.OtherVIPs,
+				nodes: before.Snapshot.Nodes, target: target, onSample: r.OnSample,
+			}
+			return w.start(ctx)
 		},
 		Journal: func(event chaos.Event) error {
 			event.Cluster = r.ClusterID
@@ -65,7 +69,7 @@ func (e *Env) moveLeader(ctx context.Context, now chaos.State, to string) error 
 	if leader == nil {
 		return usererr.Refusef("cannot determine the etcd leader")
 	}
-	if err := e.Etcd().MoveLeader(ctx, leader.Addr, now.Snapshot.Node(to).Etcd.Value.MemberID); err != nil {
+	if err := e.Observer.Etcd().MoveLeader(ctx, leader.Addr, now.Snapshot.Node(to).Etcd.Value.MemberID); err != nil {
 		return usererr.WithHint(usererr.Refusef("cannot transfer etcd leadership to %s: %w", to, err), "--leader requires the os:admin role and access to port 2379 on the nodes")
 	}
 	return nil
@@ -81,18 +85,18 @@ func (e *Env) armFaultRecovery(ctx context.Context, run *runs.Run, mode chaos.Mo
 		VIP:         e.VIP,
 		Cluster:     runstate.ClusterID(before),
 		Target:      target,
-		Talosconfig: e.Talosconfig.Path,
-		Config:      e.Settings.Path,
-		Accept:      e.Accept,
+		Talosconfig: e.Observer.Talosconfig.Path,
+		Config:      e.Observer.Settings.Path,
+		Accept:      e.Options.Accept,
 		Before:      before,
 	}
 	if mode.NeedsPower {
-		u.Power = e.Settings.Nodes[target].Power
+		u.Power = e.Observer.Settings.Nodes[target].Power
 	}
 	if mode.CutsPower {
 		u.CutRequested = time.Now()
 	}
-	finish, err := restorer.ArmRecovery(ctx, u, run, e.powerControllers[target], powerctl.PasswordEnvVars(e.Settings))
+	finish, err := restorer.ArmRecovery(ctx, u, run, e.powerControllers[target], powerctl.PasswordEnvVars(e.Observer.Settings))
 	if err != nil {
 		return nil, err
 	}

@@ -82,7 +82,7 @@ func (r Recoverer) undo(ctx context.Context, run *runs.Run, u runstate.Undo) err
 	if err != nil {
 		return err
 	}
-	env.VIP, env.Accept = u.VIP, u.Accept
+	env.VIP, env.Options.Accept = u.VIP, u.Accept
 	env.MayChangeMembers = true // a node may have been replaced since
 	lock, err := clusterlock.AcquireHostLock(u.Before, u.VIP)
 	if err != nil {
@@ -101,7 +101,7 @@ func (r Recoverer) undo(ctx context.Context, run *runs.Run, u runstate.Undo) err
 
 // requestPowerOn names the nodes that a manual drill may have left off. The user may have unplugged the wrong node.
 func (r Recoverer) requestPowerOn(ctx context.Context, env *drillenv.Env) {
-	now, err := env.Collect(ctx)
+	now, err := env.Observer.Collect(ctx)
 	if err != nil {
 		return // recoverDrill reports the error
 	}
@@ -122,13 +122,13 @@ func (r Recoverer) undoFromJournal(ctx context.Context, run *runs.Run, fault run
 	if err := env.SelectVIPs(ctx, false); err != nil {
 		return runstate.Undo{}, err
 	}
-	assessment, err := env.Collect(ctx)
+	assessment, err := env.Observer.Collect(ctx)
 	if err != nil {
 		return runstate.Undo{}, err
 	}
 	return runstate.Undo{
 		Start: run.Began(), Mode: fault.Mode, VIP: env.VIP, Target: fault.Target,
-		Power: env.Settings.Nodes[fault.Target].Power, Before: assessment.Snapshot,
+		Power: env.Observer.Settings.Nodes[fault.Target].Power, Before: assessment.Snapshot,
 	}, nil
 }
 
@@ -213,7 +213,7 @@ func (r Recoverer) markRecovered(env *drillenv.Env, run *runs.Run, u runstate.Un
 		note(chaos.Recovering, "The cluster of the current context is healthy")
 		return nil
 	}
-	env.Kube.DropLease(runstate.NodeAddresses(u.Before), u.Holder)
+	env.Observer.Kube.DropLease(runstate.NodeAddresses(u.Before), u.Holder)
 	note(chaos.Recovered, "Cluster recovered")
 	return run.DropUndo()
 }

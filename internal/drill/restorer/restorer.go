@@ -91,7 +91,7 @@ func (r PowerRestorer) Run(sw power.Switch, fromParent io.Reader) error {
 		})
 	}
 	controller := chaos.NewTrackedSwitch(leaveOffSwitch{PowerSwitch: powerctl.AsChaosSwitch(sw), run: run}, r.Undo.CutRequested)
-	recovered, err := chaos.PowerRestorer{Mode: r.Undo.Mode, Target: r.Undo.Target, Power: controller, Note: note}.StandBy(heartbeats)
+	recovered, err := chaos.PowerRestorer{Mode: r.Undo.Mode, Target: r.Undo.Target, Power: controller, Note: note}.Run(heartbeats)
 	if err != nil || openErr != nil {
 		return err
 	}

@@ -185,7 +185,7 @@ func TestCommandKeepsRunningOnceTheTargetIsGoingDown(t *testing.T) {
 	simulate(t, "another node reboots", func(t *testing.T, c *simulation) {
 		s := c.stepAfter(reboot, nil, nil)
 		c.during(0, forever, together(shuttingDown(2), newBoot(3)))
-		s.probes = s.Env.Observe(t.Context(), s.latest.State, "cp-2")
+		s.probes = s.Env.World.Observe(t.Context(), s.latest.State, "cp-2")
 		s.exited, s.terminate = make(chan error), func() { t.Error("the command was terminated") }
 		s.poll(t.Context())
 		s.poll(t.Context())

@@ -38,9 +38,9 @@ type Roll struct {
 
 // Env connects a roll to the cluster and to its caller.
 type Env struct {
-	// World provides what a roll shares with a drill: Start, Talos, StandBy, Observe and Journal.
-	chaos.World
-	VIPs []netip.Addr
+	// World provides what a roll shares with a drill: Start, Talos, ArmRecovery, Observe and Journal.
+	World chaos.World
+	VIPs  []netip.Addr
 	// Roles are those of the talosconfig that the command receives.
 	Roles []string
 	// Collect queries the cluster. The VIP need not have an owner.

@@ -209,7 +209,7 @@ func (c *simulation) env() Env {
 		World: chaos.World{
 			Start: time.Now(),
 			Talos: func(n cluster.Node) chaos.TalosAPI { return simulatedNode{c: c, i: numberOf(n)} },
-			StandBy: func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
+			ArmRecovery: func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
 				if isNow(c.unrenewable) {
 					return func() {}, clusterlock.ErrNotRenewed
 				}

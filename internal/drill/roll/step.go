@@ -47,7 +47,7 @@ func (r *Roll) newStep(node string, round int) *step {
 	if len(r.Command) > 0 {
 		mode.Name = "command"
 	}
-	out := chaos.Outcome{Mode: mode, Round: round, Target: node, Phase: chaos.Planned, Resolution: r.Interval + r.Timeout}
+	out := chaos.Outcome{Mode: mode, Round: round, Target: node, Phase: chaos.Planned, Resolution: r.Limits.Interval + r.Limits.Timeout}
 	return &step{Roll: r, out: out, stages: map[string]period{}}
 }
 
@@ -59,7 +59,7 @@ func (s *step) run(ctx context.Context) {
 		return
 	}
 	detached, cancel := context.WithCancel(context.WithoutCancel(ctx)) // Ctrl-C does not affect a node in progress
-	s.probes = s.Env.Observe(detached, s.latest.State, s.out.Target)
+	s.probes = s.Env.World.Observe(detached, s.latest.State, s.out.Target)
 	defer s.measure()
 	defer cancel()
 	go func() {
@@ -94,7 +94,7 @@ func (s *step) prepare(ctx, detached context.Context) (release func(), err error
 		if err := s.check(ctx); err != nil {
 			return nil, err
 		}
-		release, err = s.Env.StandBy(detached, chaos.Drill{Mode: s.out.Mode}, s.before.State, *s.node)
+		release, err = s.Env.World.ArmRecovery(detached, chaos.Drill{Mode: s.out.Mode}, s.before.State, *s.node)
 		if !errors.Is(err, clusterlock.ErrNotRenewed) || s.showStage("Waiting to renew the Kubernetes Lease") >= min(s.NodeTimeout, restartLimit) {
 			return release, err
 		}
@@ -145,7 +145,7 @@ func (s *step) act(ctx context.Context) (err error) {
 	if len(s.Command) > 0 {
 		s.exited, err = s.Env.StartCommand(ctx, *s.node)
 	} else {
-		err = s.Env.Talos(*s.node).Reboot(ctx, "default")
+		err = s.Env.World.Talos(*s.node).Reboot(ctx, "default")
 	}
 	if _, isRejected := errors.AsType[*chaos.RejectedError](err); isRejected {
 		return err
@@ -241,10 +241,10 @@ func (s *step) showStage(stage string) time.Duration {
 
 // record writes an event to the journal. Once the node is disrupted, callers ignore the error and keep watching the node.
 func (s *step) record(kind chaos.Kind, detail string) error {
-	return s.Env.Journal(chaos.Event{
+	return s.Env.World.Journal(chaos.Event{
 		RunSeconds: s.elapsed().Seconds(), Mode: s.out.Mode.Name, Round: s.out.Round, Target: s.out.Target,
 		Phase: s.out.Phase, Kind: kind, Detail: detail,
 	})
 }
 
-func (s *step) elapsed() time.Duration { return outage.Elapsed(s.Env.Start, time.Now()) }
+func (s *step) elapsed() time.Duration { return outage.Elapsed(s.Env.World.Start, time.Now()) }

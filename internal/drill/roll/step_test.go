@@ -31,7 +31,7 @@ func TestRollStopsWhenItsEnvironmentFails(t *testing.T) {
 	}
 	failJournal := func(kind chaos.Kind) func(*Env) {
 		return func(env *Env) {
-			env.Journal = func(e chaos.Event) error {
+			env.World.Journal = func(e chaos.Event) error {
 				if e.Kind == kind {
 					return errInjected
 				}
@@ -44,8 +44,8 @@ func TestRollStopsWhenItsEnvironmentFails(t *testing.T) {
 			env.StartCommand = func(context.Context, cluster.Node) (<-chan error, error) { return nil, err }
 		}
 	}
-	failStandBy := func(env *Env) {
-		env.StandBy = func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) { return nil, errInjected }
+	failArmRecovery := func(env *Env) {
+		env.World.ArmRecovery = func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) { return nil, errInjected }
 	}
 	failQuery := func(env *Env) {
 		env.Collect = func(context.Context) (chaos.State, error) { return chaos.State{}, errInjected }
@@ -61,7 +61,7 @@ func TestRollStopsWhenItsEnvironmentFails(t *testing.T) {
 		"save after the node":       {inject: failSave(4), want: chaos.ResultInterrupted, wantActed: "cp-2"},
 		"journal before the check":  {inject: failJournal(chaos.KindPhase), want: chaos.ResultRefused},
 		"journal before the action": {inject: failJournal(chaos.KindInjecting), want: chaos.ResultRefused},
-		"stand-by":                  {inject: failStandBy, want: chaos.ResultRefused},
+		"stand-by":                  {inject: failArmRecovery, want: chaos.ResultRefused},
 		"action is rejected":        {inject: failStart(&chaos.RejectedError{Err: errInjected}), want: chaos.ResultRefused},
 		"action may have begun":     {inject: failStart(errInjected), want: chaos.ResultStopped},
 	} {
@@ -83,7 +83,7 @@ func TestInterruptBeforeTheActionSparesTheNode(t *testing.T) {
 		time.AfterFunc(pollInterval/2, interrupt)
 		r := c.newRoll("")
 		r.Env.Collect = func(context.Context) (chaos.State, error) { return c.stateWith().State, nil }
-		r.Env.StandBy = func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
+		r.Env.World.ArmRecovery = func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
 			t.Error("the roll prepared the action")
 			return func() {}, nil
 		}
@@ -105,7 +105,7 @@ func TestStandByIsReleasedOnlyAfterRecovery(t *testing.T) {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			r, isReleased := c.newRoll(patch), false
 			c.command, r.NodeTimeout = causes(tt.effect), 10*time.Second
-			r.Env.StandBy = func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
+			r.Env.World.ArmRecovery = func(context.Context, chaos.Drill, chaos.State, cluster.Node) (func(), error) {
 				return func() { isReleased = true }, nil
 			}
 			c.run(t.Context(), r)
@@ -124,11 +124,11 @@ func TestRollRecordsEachStep(t *testing.T) {
 		r.Versions = []runstate.NodeVersions{{Node: "cp-3"}, {Node: "cp-1"}}
 		const watchRefreshed chaos.Kind = "watch refreshed"
 		var events []chaos.Kind
-		r.Env.Journal = func(e chaos.Event) error {
+		r.Env.World.Journal = func(e chaos.Event) error {
 			events = append(events, e.Kind)
 			return nil
 		}
-		r.Env.Observe = func(context.Context, chaos.State, string) chaos.Observation {
+		r.Env.World.Observe = func(context.Context, chaos.State, string) chaos.Observation {
 			return chaos.Observation{
 				Moments:      func() []chaos.Moment { return nil },
 				RefreshWatch: func(context.Context) { events = append(events, watchRefreshed) },
@@ -210,7 +210,7 @@ func TestStablePeriodRestartsAfterAFailure(t *testing.T) {
 	simulate(t, "etcd restarts", func(t *testing.T, c *simulation) {
 		const recovered = 4 * time.Second
 		s := c.stepAfter(patch, nil, nil)
-		s.probes = s.Env.Observe(t.Context(), s.latest.State, "cp-2")
+		s.probes = s.Env.World.Observe(t.Context(), s.latest.State, "cp-2")
 		c.during(2*time.Second, recovered, snap.EtcdStopped(2))
 		unmet := s.await(t.Context(), nil)
 		if took := time.Since(snap.TestTime); unmet != nil || took != recovered+stablePeriod {
@@ -222,7 +222,7 @@ func TestStablePeriodRestartsAfterAFailure(t *testing.T) {
 func TestFailedStepStillWaitsForAReboot(t *testing.T) {
 	simulate(t, "first failure is retained", func(t *testing.T, c *simulation) {
 		s := c.stepAfter(reboot, nil, nil)
-		s.probes, s.failure = s.Env.Observe(t.Context(), s.latest.State, "cp-2"), errInjected
+		s.probes, s.failure = s.Env.World.Observe(t.Context(), s.latest.State, "cp-2"), errInjected
 		c.during(0, forever, together(snap.PoweredOff(2), newBoot(3)))
 		s.poll(t.Context())
 		if unmet := s.poll(t.Context()); unmet == nil || unmet.limit != 0 || !errors.Is(s.failure, errInjected) {
@@ -295,7 +295,7 @@ func TestDowntimeIsPredictedExceptForAPatchedOwner(t *testing.T) {
 func TestPollCompactsTheSamples(t *testing.T) {
 	simulate(t, "one prober", func(t *testing.T, c *simulation) {
 		s, isCompacted := c.stepAfter(reboot, nil, nil), false
-		s.probes = s.Env.Observe(t.Context(), s.latest.State, "cp-2")
+		s.probes = s.Env.World.Observe(t.Context(), s.latest.State, "cp-2")
 		s.probes.Probers = []chaos.Prober{{Thin: func(time.Duration, outage.Config) { isCompacted = true }}}
 		s.poll(t.Context())
 		if !isCompacted {

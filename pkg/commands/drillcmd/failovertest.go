@@ -27,7 +27,7 @@ import (
 
 // failoverOptions are the flags of failover-test.
 type failoverOptions struct {
-	drillenv.Options
+	Session    drillenv.Options // the flags that roll has too
 	ModeNames  []string
 	Modes      []chaos.Mode // parsed from ModeNames
 	Rounds     int
@@ -79,8 +79,8 @@ requires a terminal and no --yes. See docs/drills.md for the other safeguards.`,
   vipctl failover-test --mode hard --rounds 3 --max-outage 65s`,
 		Args: cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			opts.HasOperator = f.Streams.Interactive && !opts.Yes
-			showsPlanFirst := !opts.Yes && (f.Streams.Interactive || opts.DryRun)
+			opts.Session.HasOperator = f.Streams.Interactive && !opts.Session.Yes
+			showsPlanFirst := !opts.Session.Yes && (f.Streams.Interactive || opts.Session.DryRun)
 			if showsPlanFirst && !cmd.Flags().Changed("mode") {
 				opts.ModeNames = []string{"graceful"}
 			}
@@ -98,22 +98,22 @@ requires a terminal and no --yes. See docs/drills.md for the other safeguards.`,
 }
 
 func (o *failoverOptions) registerFlags(cmd *cobra.Command, f *factory.Factory) {
-	fs := cmd.Flags()
+	fs, limits := cmd.Flags(), &o.Session.Limits
 	fs.StringSliceVarP(&o.ModeNames, "mode", "m", nil, "modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", ")+" (default: graceful, but required with --yes)")
 	fs.IntVar(&o.Rounds, "rounds", 1, "number of times to run each mode")
-	fs.DurationVar(&o.Interval, "interval", 20*time.Millisecond, "interval between probes")
-	fs.DurationVar(&o.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each TCP probe")
-	fs.DurationVar(&o.Baseline, "baseline", 5*time.Second, "how long the VIP must be reachable before the fault")
-	fs.DurationVar(&o.Settle, "settle", 15*time.Second, "how long the VIP must stay reachable after the last outage. Use 50s to wait until idle watches recover")
-	fs.DurationVar(&o.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again, and for a manual power cut")
-	fs.DurationVar(&o.Recovery, "recovery-timeout", 30*time.Minute, "how long to wait for the cluster to recover")
+	fs.DurationVar(&limits.Interval, "interval", 20*time.Millisecond, "interval between probes")
+	fs.DurationVar(&limits.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each TCP probe")
+	fs.DurationVar(&limits.Baseline, "baseline", 5*time.Second, "how long the VIP must be reachable before the fault")
+	fs.DurationVar(&limits.Settle, "settle", 15*time.Second, "how long the VIP must stay reachable after the last outage. Use 50s to wait until idle watches recover")
+	fs.DurationVar(&limits.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again, and for a manual power cut")
+	fs.DurationVar(&limits.Recovery, "recovery-timeout", 30*time.Minute, "how long to wait for the cluster to recover")
 	fs.StringSliceVar(&o.MaxOutages, "max-outage", nil, "maximum allowed downtime, as DURATION for all modes or MODE=DURATION for one mode (default: the objectives in the config file, if any)")
-	fs.BoolVar(&o.DryRun, "dry-run", false, "run the checks without injecting a fault")
-	fs.BoolVarP(&o.Yes, "yes", "y", false, "skip the confirmation prompt")
+	fs.BoolVar(&o.Session.DryRun, "dry-run", false, "run the checks without injecting a fault")
+	fs.BoolVarP(&o.Session.Yes, "yes", "y", false, "skip the confirmation prompt")
 	fs.StringVar(&o.Target, "target", "", "node to disrupt (default: the VIP owner)")
 	fs.StringVar(&o.Leader, "leader", anyLeader, "move etcd leadership before the fault to the VIP owner (owner), to another node (other), or not at all (any). Moving requires the os:admin role")
 	fs.DurationVar(&o.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the VIP owner's etcd lease)")
-	fs.StringSliceVar(&o.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
+	fs.StringSliceVar(&o.Session.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
 	_ = cmd.RegisterFlagCompletionFunc("mode", cobrautil.CompleteList(modeCompletions))
 	_ = cmd.RegisterFlagCompletionFunc("target", cobrautil.CompleteList(f.CompleteNodeNames))
 	_ = cmd.RegisterFlagCompletionFunc("leader", cobrautil.CompleteWord(chaos.LeaderOwner, chaos.LeaderOther, anyLeader))
@@ -140,19 +140,20 @@ func (o *failoverOptions) validateAndDerive() error {
 	if o.Rounds < 1 {
 		return usererr.WithHint(usererr.Usagef("--rounds must be at least 1, got %d", o.Rounds), "for example, --rounds 3")
 	}
+	limits := o.Session.Limits
 	for _, d := range []struct {
 		flag         string
 		value, least time.Duration
 	}{
-		{"interval", o.Interval, time.Millisecond}, {"probe-timeout", o.Timeout, time.Millisecond},
-		{"baseline", o.Baseline, o.Interval}, {"settle", o.Settle, o.Interval},
-		{"drill-timeout", o.Outage, time.Second}, {"recovery-timeout", o.Recovery, time.Second},
+		{"interval", limits.Interval, time.Millisecond}, {"probe-timeout", limits.Timeout, time.Millisecond},
+		{"baseline", limits.Baseline, limits.Interval}, {"settle", limits.Settle, limits.Interval},
+		{"drill-timeout", limits.Outage, time.Second}, {"recovery-timeout", limits.Recovery, time.Second},
 	} {
 		if d.value < d.least {
 			return usererr.WithHint(usererr.Usagef("--%s: %s is too short", d.flag, text.ExactDuration(d.value)), "the minimum is %s", text.ExactDuration(d.least))
 		}
 	}
-	if err := validateAcceptFlag(o.Accept, checks.Acceptable()); err != nil {
+	if err := validateAcceptFlag(o.Session.Accept, checks.Acceptable()); err != nil {
 		return err
 	}
 	switch o.Leader {
@@ -197,14 +198,14 @@ func unknownModeError(flag, name string) error {
 // runFailoverTest runs the drills in sequence until all are done or a result stops the run. Between faults it
 // waits for the cooldown, so that the lease of a crashed node expires and cannot delay the next election.
 func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOptions) error {
-	if err := requireTerminalOrYesFlag(opts.Options, f.Streams); err != nil {
+	if err := requireTerminalOrYesFlag(opts.Session, f.Streams); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(opts.Modes, func(m chaos.Mode) bool { return m.CutsPower }) {
-		opts.LeaseDuration = chaos.CutLimit
+		opts.Session.LeaseDuration = chaos.CutLimit
 	}
-	return runSession(ctx, f, opts.Options, func(ctx context.Context, d *session) error {
-		drills := opts.buildDrills(d.Settings)
+	return runSession(ctx, f, opts.Session, func(ctx context.Context, d *session) error {
+		drills := opts.buildDrills(d.env.Observer.Settings)
 		if err := d.confirmDrills(ctx, drills); err != nil {
 			return err
 		}
@@ -219,7 +220,7 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 			}
 			drill.World, drill.Abandon = d.newWorld(), d.abandon
 			out := drill.Run(ctx)
-			out.Agent = d.FindAgentMove(ctx, d.initial.Snapshot, out)
+			out.Agent = d.env.FindAgentMove(ctx, d.initial.Snapshot, out)
 			d.recordOutcome(out)
 			if isLast := i == len(drills)-1; isLast || out.Result.Stops() {
 				return nil
@@ -227,7 +228,7 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 			if drill.DryRun {
 				continue
 			}
-			if err := d.coolDown(ctx, out.FaultAt+cooldown-d.Clock.Now()); err != nil {
+			if err := d.coolDown(ctx, out.FaultAt+cooldown-d.env.Clock.Now()); err != nil {
 				return err
 			}
 		}
@@ -238,18 +239,18 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 // confirmDrills runs the preflight checks, and has the user confirm the plan.
 func (d *session) confirmDrills(ctx context.Context, drills []chaos.Drill) error {
 	stop := d.streams.Waiting("Running preflight checks")
-	accepted, err := d.CheckDrills(ctx, d.initial, drills)
+	accepted, err := d.env.CheckDrills(ctx, d.initial, drills)
 	stop()
 	if err != nil {
 		return err
 	}
 	target, _ := chaos.SelectTarget(drills[0], d.initial) // CheckDrills has found the target
-	if !d.Yes && !d.DryRun {
+	if !d.env.Options.Yes && !d.env.Options.DryRun {
 		drills[0].Confirmed = target.Name
 	}
 	plan := report.Plan(d.doc.VIP, d.initial, drills)
 	cutsPower := slices.ContainsFunc(drills, func(drill chaos.Drill) bool { return drill.Mode.CutsPower })
-	if cutsPower && slices.ContainsFunc(d.initial.Snapshot.Nodes, d.IsManual) {
+	if cutsPower && slices.ContainsFunc(d.initial.Snapshot.Nodes, d.env.IsManual) {
 		plan = append(plan, "You cut and restore the power of a node that has no power controller. Wait for the prompt.")
 	}
 	return d.confirmPlan(ctx, target.Name, plan, accepted)
@@ -269,7 +270,7 @@ func (o *failoverOptions) buildDrills(cfg *config.Config) (drills []chaos.Drill)
 	for _, mode := range o.Modes {
 		for round := range o.Rounds {
 			drills = append(drills, chaos.Drill{
-				Mode: mode, Round: round + 1, Limits: o.Limits, DryRun: o.DryRun,
+				Mode: mode, Round: round + 1, Limits: o.Session.Limits, DryRun: o.Session.DryRun,
 				Target: o.Target, Leader: o.Leader,
 				Objective: cmp.Or(o.Objectives[mode.Name], o.Objectives[""], time.Duration(cfg.Objectives[mode.Name])),
 			})

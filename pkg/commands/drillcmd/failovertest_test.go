@@ -103,19 +103,19 @@ func TestFlagDefaultsAreStable(t *testing.T) {
 		name      string
 		got, want time.Duration
 	}{
-		{name: "interval", got: o.Interval, want: 20 * time.Millisecond},
-		{name: "probe-timeout", got: o.Timeout, want: 200 * time.Millisecond},
-		{name: "baseline", got: o.Baseline, want: 5 * time.Second},
-		{name: "settle", got: o.Settle, want: 15 * time.Second},
-		{name: "drill-timeout", got: o.Outage, want: 150 * time.Second},
-		{name: "recovery-timeout", got: o.Recovery, want: 30 * time.Minute},
+		{name: "interval", got: o.Session.Limits.Interval, want: 20 * time.Millisecond},
+		{name: "probe-timeout", got: o.Session.Limits.Timeout, want: 200 * time.Millisecond},
+		{name: "baseline", got: o.Session.Limits.Baseline, want: 5 * time.Second},
+		{name: "settle", got: o.Session.Limits.Settle, want: 15 * time.Second},
+		{name: "drill-timeout", got: o.Session.Limits.Outage, want: 150 * time.Second},
+		{name: "recovery-timeout", got: o.Session.Limits.Recovery, want: 30 * time.Minute},
 	} {
 		if d.got != d.want {
 			t.Errorf("--%s = %s; want %s", d.name, d.got, d.want)
 		}
 	}
-	if o.Rounds != 1 || o.Yes || o.DryRun {
-		t.Errorf("rounds, yes, dry-run = %d, %t, %t; want 1, false, false", o.Rounds, o.Yes, o.DryRun)
+	if o.Rounds != 1 || o.Session.Yes || o.Session.DryRun {
+		t.Errorf("rounds, yes, dry-run = %d, %t, %t; want 1, false, false", o.Rounds, o.Session.Yes, o.Session.DryRun)
 	}
 }
 
@@ -182,8 +182,8 @@ func TestDrillWithAgents(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.VIP, w.Facts = netip.MustParseAddr(factorytest.TheVIP), talos.Agents
-	assessment, err := w.Collect(t.Context())
+	w.VIP, w.Observer.Facts = netip.MustParseAddr(factorytest.TheVIP), talos.Agents
+	assessment, err := w.Observer.Collect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -117,8 +117,8 @@ func (c *powerCut) assessCluster(ctx context.Context) (*checks.Assessment, error
 	if err != nil {
 		return nil, err
 	}
-	c.kube = env.Kube
-	return env.CollectAndConfirm(ctx)
+	c.kube = env.Observer.Kube
+	return env.Observer.CollectAndConfirm(ctx)
 }
 
 // lockCluster locks the cluster for the power cut. If the cluster is unreachable, nothing is locked.

@@ -67,15 +67,15 @@ const noKubeContext = "vipctl-found-no-context-for-this-cluster"
 
 // connect sets the environment of the roll. It returns a warning if the command's kubectl has no context for this cluster.
 func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []string) {
-	command := &roll.Command{Args: o.Command, Directory: o.Directory, RunDirectory: d.run.Path, Talosconfig: d.Talosconfig}
+	command := &roll.Command{Args: o.Command, Directory: o.Directory, RunDirectory: d.run.Path, Talosconfig: d.env.Observer.Talosconfig}
 	if !o.DryRun {
-		command.Lock = d.Lock.Host
+		command.Lock = d.env.Lock.Host
 	}
 	o.Env = roll.Env{
 		World:          d.newWorld(),
-		VIPs:           d.AllVIPs(),
-		Roles:          d.Talosconfig.Roles(),
-		Collect:        d.CollectState,
+		VIPs:           d.env.AllVIPs(),
+		Roles:          d.env.Observer.Talosconfig.Roles(),
+		Collect:        d.env.CollectState,
 		StartCommand:   command.Start,
 		SuspendCommand: command.Suspend,
 		Save:           func(p runstate.Progress) error { return d.run.KeepRoll(p) },
@@ -86,7 +86,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []strin
 		return nil
 	}
 	var isForeign bool
-	command.Kubeconfig, command.KubeContext, isForeign = d.Kube.Context(ctx, observer.ReachableAPIServers(d.initial.Snapshot))
+	command.Kubeconfig, command.KubeContext, isForeign = d.env.Observer.Kube.Context(ctx, observer.ReachableAPIServers(d.initial.Snapshot))
 	if isForeign {
 		command.KubeContext = noKubeContext
 		return []string{"warning: the current kubeconfig context is not for this cluster. kubectl in the command requires --context."}
@@ -99,7 +99,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []strin
 
 // confirm plans the roll, and has the user confirm the plan.
 func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string) error {
-	if err := d.CheckRole(nil); err != nil {
+	if err := d.env.CheckRole(nil); err != nil {
 		return err
 	}
 	now, accepted, err := o.Plan(ctx)
@@ -109,7 +109,7 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 		return o.withQuorumHint(err)
 	}
 	for _, node := range o.Left {
-		if err := d.CheckTargetInNodesFlag(now, node); err != nil {
+		if err := d.env.CheckTargetInNodesFlag(now, node); err != nil {
 			return err
 		}
 	}

@@ -24,7 +24,7 @@ import (
 
 // session is one run of failover-test or roll, during which the cluster is locked.
 type session struct {
-	*drillenv.Env
+	env          *drillenv.Env
 	streams      *cli.Streams
 	abandon      <-chan struct{} // closed by the second Ctrl-C, which exits without waiting for recovery
 	run          *runs.Run
@@ -73,10 +73,10 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 	vip, _ := env.VIP.MarshalText() // empty if the cluster has no VIP
 	doc := report.NewDrillReport(string(vip), run.ID, run.Path, opts.DryRun,
 		report.Anchor{Wall: env.Clock.Start, MonotonicNanoseconds: env.Clock.Monotonic.Nanoseconds()})
-	doc.Context, doc.Version = env.Talosconfig.Context, f.Version
-	doc.Probing = &report.Probing{IntervalSeconds: opts.Interval.Seconds(), TimeoutSeconds: opts.Timeout.Seconds(), SettleSeconds: opts.Settle.Seconds()}
+	doc.Context, doc.Version = env.Observer.Talosconfig.Context, f.Version
+	doc.Probing = &report.Probing{IntervalSeconds: opts.Limits.Interval.Seconds(), TimeoutSeconds: opts.Limits.Timeout.Seconds(), SettleSeconds: opts.Limits.Settle.Seconds()}
 	d := &session{
-		Env: env, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc,
+		env: env, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc,
 		progress: &progressPrinter{streams: f.Streams, start: env.Clock.Start, stop: func() {}},
 	}
 	err = d.withClusterLock(ctx, do)
@@ -89,11 +89,11 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 func (d *session) withClusterLock(ctx context.Context, do func(context.Context, *session) error) (err error) {
 	stop := d.streams.Waiting("Checking the cluster")
 	defer stop()
-	if d.initial, err = d.InitialState(ctx); err != nil {
+	if d.initial, err = d.env.InitialState(ctx); err != nil {
 		return err
 	}
 	var unlock func()
-	if unlock, d.leaseFailure, err = d.LockCluster(ctx, d.initial.Snapshot); err != nil {
+	if unlock, d.leaseFailure, err = d.env.LockCluster(ctx, d.initial.Snapshot); err != nil {
 		return err
 	}
 	defer unlock()
@@ -127,18 +127,18 @@ func (d *session) confirmPlan(ctx context.Context, target string, plan []string,
 	if slices.ContainsFunc(accepted, func(b checks.Blocker) bool { return b.ID == checks.BlockerSuccessor }) {
 		d.streams.Errorf("warning: the next VIP owner may not serve the Kubernetes API. The outage can last much longer than expected.")
 	}
-	for _, node := range d.UnverifiedNodes {
+	for _, node := range d.env.UnverifiedNodes {
 		d.streams.Errorf("warning: the power controller for %s reports no machine identity. Check that the config file points to the correct machine.", node)
 	}
-	if hint := d.KubeconfigHint(d.initial.Snapshot, "prevent concurrent drills and measure watch stalls"); hint != nil {
+	if hint := d.env.Observer.KubeconfigHint(d.initial.Snapshot, "prevent concurrent drills and measure watch stalls"); hint != nil {
 		d.streams.WriteLines(hint)
 	} else if d.leaseFailure != "" {
 		d.streams.Errorf("warning: cannot acquire the Kubernetes Lease: %s. Drills and rolls started on other hosts are not blocked.", d.leaseFailure)
 	}
-	if d.Yes || d.DryRun {
+	if d.env.Options.Yes || d.env.Options.DryRun {
 		return nil
 	}
-	for _, node := range text.AppendUnique([]string{target}, d.UnverifiedNodes...) {
+	for _, node := range text.AppendUnique([]string{target}, d.env.UnverifiedNodes...) {
 		if err := confirmNode(ctx, d.streams, node); err != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func (d *session) confirmPlan(ctx context.Context, target string, plan []string,
 
 // newWorld connects drills and rolls to the cluster, the run directory and the progress output.
 func (d *session) newWorld() chaos.World {
-	return d.World(drillenv.Recorder{
+	return d.env.World(drillenv.Recorder{
 		Run:       d.run,
 		ClusterID: runstate.ClusterID(d.initial.Snapshot),
 		// The probes of a drill end before its outcome is added to the report.
@@ -159,7 +159,7 @@ func (d *session) newWorld() chaos.World {
 
 // prepare waits for any pending power cuts of earlier drills, and opens the file for the probe samples.
 func (d *session) prepare(ctx context.Context) (err error) {
-	if !d.DryRun {
+	if !d.env.Options.DryRun {
 		if err := recovery.AwaitPendingCuts(ctx, d.streams.Errorf, d.initial.Snapshot); err != nil {
 			return err
 		}
