@@ -97,18 +97,10 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 		if mayBecomeYes && waitForRetry(ctx, f.Streams, deadline, doc.Items[i].Node+": "+doc.Items[i].Reason, &lastReason) {
 			continue
 		}
-		doc.Blocking = map[string][]string{}
-		var (
-			budgetErr error
-			codes     []cli.ExitCode
-		)
-		for _, p := range doc.Items {
-			codes = append(codes, map[string]cli.ExitCode{checks.Yes: cli.ExitOK, checks.No: cli.ExitProblemFound, checks.CannotSay: cli.ExitInconclusive}[p.Answer])
-			n := assessment.Snapshot.Node(p.Node)                    // nil if the node is only an etcd member
-			if action.Name == "upgrade" && n != nil && live != nil { // live is nil with --from
-				names, err := live.Kube.Blocking(ctx, observer.ReachableAPIServers(assessment.Snapshot), n.InKubernetes())
-				doc.Blocking[p.Node], budgetErr = names, cmp.Or(budgetErr, err)
-			}
+		var budgetErr error
+		checksBudgets := action.Name == safety.Upgrade.Name && live != nil // live is nil with --from
+		if checksBudgets {
+			doc.Blocking, budgetErr = findBlockingBudgets(ctx, live, assessment.Snapshot, doc.Items)
 		}
 		stop()
 		if budgetErr != nil {
@@ -117,11 +109,33 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 		writeErr := f.WriteDocument(doc)
 		if running != nil {
 			f.Streams.Errorf("hint: %s", usererr.HintOf(running))
-		} else if action.Name == "upgrade" && live != nil {
+		} else if checksBudgets {
 			f.Streams.WriteLines(live.KubeconfigHint(assessment.Snapshot, "check PodDisruptionBudgets"))
 		}
-		return cmp.Or(writeErr, saveErr, cli.Exit(cli.WorstExitCode(codes...)))
+		return cmp.Or(writeErr, saveErr, cli.Exit(canIExitCode(doc.Items)))
 	}
+}
+
+// findBlockingBudgets returns the PodDisruptionBudgets that would block the drain of each node.
+func findBlockingBudgets(
+	ctx context.Context, live *observer.Observer, snapshot *cluster.Snapshot, items []checks.Permission,
+) (budgets map[string][]string, firstErr error) {
+	budgets = map[string][]string{}
+	for _, p := range items {
+		if n := snapshot.Node(p.Node); n != nil { // nil if the node is only an etcd member
+			names, err := live.Kube.Blocking(ctx, observer.ReachableAPIServers(snapshot), n.InKubernetes())
+			budgets[p.Node], firstErr = names, cmp.Or(firstErr, err)
+		}
+	}
+	return budgets, firstErr
+}
+
+func canIExitCode(items []checks.Permission) (worst cli.ExitCode) {
+	codes := map[string]cli.ExitCode{checks.Yes: cli.ExitOK, checks.No: cli.ExitProblemFound, checks.CannotSay: cli.ExitInconclusive}
+	for _, p := range items {
+		worst = cli.WorstExitCode(worst, codes[p.Answer])
+	}
+	return worst
 }
 
 // refuseDuringDrill adds a blocker to every item if a drill or roll is running. The returned error identifies the run. The check is skipped if no item is

@@ -46,7 +46,7 @@ func (l *Lab) VerifyAgainstEventLog(doc report.DrillReport) {
 		if d.NewOwner != by || d.NewOwner == d.OldOwner {
 			l.T.Errorf("%s: owner %q, then %q; in truth then %q", d.Mode, d.OldOwner, d.NewOwner, by)
 		}
-		if d.Outage.UpperSeconds == nil || d.Outage.Seconds == nil || longest < d.Outage.LowerSeconds || shortest > *d.Outage.UpperSeconds {
+		if !overlapsBounds(d.Outage, shortest, longest) {
 			l.T.Errorf("%s: measured %s; the truth is %.6f to %.6fs (%+v to %v, fault %v), outside its bounds",
 				d.Mode, d.Outage, shortest, longest, lost, back, fault)
 		}
@@ -62,6 +62,12 @@ func (l *Lab) VerifyAgainstEventLog(doc report.DrillReport) {
 			l.T.Errorf("resolution %v s; want %v, an interval and a timeout", d.ResolutionSeconds, want)
 		}
 	}
+}
+
+// overlapsBounds reports whether an outage was measured, and its bounds overlap a range of seconds.
+func overlapsBounds(o *report.Outage, shortest, longest float64) bool {
+	isMeasured := o.UpperSeconds != nil && o.Seconds != nil
+	return isMeasured && longest >= o.LowerSeconds && shortest <= *o.UpperSeconds
 }
 
 // ActualOutage returns the event in which the owner lost the VIP, the time of the first response from the next

@@ -101,23 +101,26 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes, dryRun bool) error {
 	if len(moves) == 0 {
 		return usererr.Refusef("no node has a VIP configured")
 	}
-	doc, will := report.NewFailover(), "will"
+	preview, will := report.NewFailover(), "will"
 	if dryRun {
-		doc.DryRun, will = true, "would"
+		preview.DryRun, will = true, "would"
 	}
 	for _, m := range moves {
 		to := cmp.Or(m.To, "another node")
 		f.Streams.Errorf("This %s move %s from %s to %s. Open connections to the VIP %[1]s be dropped.", will, m.VIP.Addr(), m.From, to)
-		if dryRun {
-			doc.Moves = append(doc.Moves, report.Move{VIP: m.VIP.Addr().String(), From: m.From, To: m.To})
-		}
+		preview.Moves = append(preview.Moves, report.Move{VIP: m.VIP.Addr().String(), From: m.From, To: m.To})
 		if len(m.AlsoOn) > 0 {
 			f.Streams.Errorf("warning: the VIP is also assigned to %s and will not be removed from there. Run \"vipctl doctor\" for details.", text.List(m.AlsoOn))
 		}
 	}
 	if dryRun {
-		return f.WriteDocument(doc)
+		return f.WriteDocument(preview)
 	}
+	return executeMoves(ctx, f, moves, yes)
+}
+
+// executeMoves prompts for confirmation unless yes is set, and then moves each VIP.
+func executeMoves(ctx context.Context, f *factory.Factory, moves []*vipmove.Move, yes bool) (err error) {
 	if !yes {
 		answer, err := promptLine(ctx, f.Streams, "Continue? [y/N] ")
 		if err != nil {
@@ -127,6 +130,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes, dryRun bool) error {
 			return usererr.WithHint(usererr.Refusef("not confirmed"), "no changes were made. To move the VIP, run the command again and type yes")
 		}
 	}
+	doc := report.NewFailover()
 	for i, m := range moves {
 		stop := f.Streams.Waiting("Moving " + m.VIP.Addr().String())
 		var done vipmove.Result

@@ -85,33 +85,14 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 	if dash >= 0 {
 		o.Left, o.Command = args[:dash], args[dash:]
 	}
-	named, hasCommand := len(o.Left) > 0, len(o.Command) > 0
-	selectsNothing := !o.All && !named && !o.Continue
-	for _, wrong := range []struct {
-		applies       bool
-		message, hint string
-	}{
-		{o.Continue && (len(o.Left) > 1 || o.All || dash >= 0 || o.NoReboot), "--continue cannot be combined with nodes, --all, --no-reboot or a command", "the nodes and command come from the earlier roll: vipctl roll --continue [RUN]"},
-		{o.All && named, "--all cannot be combined with node names", "to run a command, put it after --: vipctl roll --all -- talosctl -n {} upgrade --image IMAGE"},
-		{
-			selectsNothing && len(o.nodesFlag) > 0, drillenv.NodesFlagMeaning + ", and selects none",
-			`pass the nodes as arguments, as in "vipctl roll ` + text.ShellJoin(o.nodesFlag) + `", or use --all`,
-		},
-		{selectsNothing, "no nodes specified", "list the nodes, as in \"vipctl roll cp-1 cp-3\", or use --all"},
-		{dash >= 0 && !hasCommand, "no command specified after --", "omit -- to reboot the nodes"},
-		{hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"), "the command must contain the {} placeholder", "use {} for the node's address, as in: talosctl -n {} upgrade --image IMAGE"},
-		{o.NoReboot && !hasCommand, "--no-reboot requires a command", "put the command after --: vipctl roll --all --no-reboot -- COMMAND {}"},
-		{o.NodeTimeout < time.Second, "--node-timeout must be at least 1s", "for example, --node-timeout 30m"},
-	} {
-		if wrong.applies {
-			return usererr.WithHint(usererr.Usagef("%s", wrong.message), "%s", wrong.hint)
-		}
+	err := o.rejectConflicts(dash >= 0)
+	if err != nil {
+		return err
 	}
-	var err error
 	if o.WindowEnd, err = parseUntil(o.Until, time.Now()); err != nil {
 		return err
 	}
-	if hasCommand {
+	if len(o.Command) > 0 {
 		if _, err := exec.LookPath(o.Command[0]); err != nil {
 			return usererr.WithHint(usererr.Usagef("cannot run the command: %v", err), "to use shell syntax, write: -- sh -c '...'")
 		}
@@ -120,4 +101,31 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 		o.runIDs, o.Left = o.Left, nil
 	}
 	return validateAcceptFlag(o.Accept, safety.RollOverridableBlockerIDs())
+}
+
+// rejectConflicts rejects flags and arguments that are missing or contradict each other.
+func (o *rollOptions) rejectConflicts(hasDash bool) error {
+	named, hasCommand := len(o.Left) > 0, len(o.Command) > 0
+	selectsNothing := !o.All && !named && !o.Continue
+	for _, wrong := range []struct {
+		applies       bool
+		message, hint string
+	}{
+		{o.Continue && (len(o.Left) > 1 || o.All || hasDash || o.NoReboot), "--continue cannot be combined with nodes, --all, --no-reboot or a command", "the nodes and command come from the earlier roll: vipctl roll --continue [RUN]"},
+		{o.All && named, "--all cannot be combined with node names", "to run a command, put it after --: vipctl roll --all -- talosctl -n {} upgrade --image IMAGE"},
+		{
+			selectsNothing && len(o.nodesFlag) > 0, drillenv.NodesFlagMeaning + ", and selects none",
+			`pass the nodes as arguments, as in "vipctl roll ` + text.ShellJoin(o.nodesFlag) + `", or use --all`,
+		},
+		{selectsNothing, "no nodes specified", "list the nodes, as in \"vipctl roll cp-1 cp-3\", or use --all"},
+		{hasDash && !hasCommand, "no command specified after --", "omit -- to reboot the nodes"},
+		{hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"), "the command must contain the {} placeholder", "use {} for the node's address, as in: talosctl -n {} upgrade --image IMAGE"},
+		{o.NoReboot && !hasCommand, "--no-reboot requires a command", "put the command after --: vipctl roll --all --no-reboot -- COMMAND {}"},
+		{o.NodeTimeout < time.Second, "--node-timeout must be at least 1s", "for example, --node-timeout 30m"},
+	} {
+		if wrong.applies {
+			return usererr.WithHint(usererr.Usagef("%s", wrong.message), "%s", wrong.hint)
+		}
+	}
+	return nil
 }

@@ -83,7 +83,7 @@ func checkTalosControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 func markNeededForBoot(d *diagnosis.Diagnosis, s *diagnosis.Symptom, controller string) {
 	s.Severity, s.Blocks = diagnosis.Fail, diagnosis.WithBoot
 	s.Impact = "After a reboot, {nodes} may be unable to start what this controller manages. Correct the error first."
-	missing := ""
+	var missing string
 	switch n := s.FirstNode(); {
 	case strings.HasPrefix(controller, "network."):
 		return
