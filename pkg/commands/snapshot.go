@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -171,7 +171,7 @@ func readSnapshot(ctx context.Context, stdin io.Reader, path string) (*cluster.S
 	if err != nil {
 		return nil, invalidSnapshotError(fmt.Errorf("--from: %s: %w", path, err))
 	}
-	logline.RedactSnapshot(snap)
+	redact.Snapshot(snap)
 	return snap, nil
 }
 

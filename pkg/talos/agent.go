@@ -10,7 +10,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -86,7 +86,7 @@ func (c *Client) AgentMoves(ctx context.Context, n cluster.Node) (moves []agentl
 	}
 	add := func(line []byte) {
 		if m, ok := agentlog.Parse(string(line)); ok {
-			m.Reason = logline.Redact(m.Reason)
+			m.Reason = redact.Text(m.Reason)
 			moves = append(moves, m)
 		}
 	}

@@ -9,7 +9,8 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/logline"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -51,7 +52,7 @@ func (c *Client) ReadLogs(ctx context.Context, n cluster.Node) []cluster.LogDige
 	for _, store := range stores {
 		store()
 	}
-	return logline.RedactNode(read).Digests
+	return redact.Node(read).Digests
 }
 
 // digestQueries returns the queries for every log except that of etcd.

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -74,13 +74,13 @@ func (c *connection) classifyError(err error) error {
 	}
 	switch code := status.Code(err); {
 	case state.IsNotFoundError(err) && !strings.Contains(message, "doesn't exist"): // this error comes from a proxy that does not have the cluster
-		return newMissingError(cluster.Absent, logline.Redact(message))
+		return newMissingError(cluster.Absent, redact.Text(message))
 	case state.IsNotFoundError(err):
 		return newMissingError(cluster.Absent, "the Talos resource does not exist on the node yet")
 	case errors.Is(err, context.Canceled) || code == codes.Canceled:
 		return newMissingError(cluster.Silent, "interrupted")
 	case code == codes.Unimplemented && !strings.Contains(message, "unknown "): // a worker rejects calls that only control plane nodes serve
-		return newMissingError(cluster.Unsupported, logline.Redact(message))
+		return newMissingError(cluster.Unsupported, redact.Text(message))
 	case code == codes.PermissionDenied && strings.Contains(message, "is not supported"), code == codes.Unimplemented:
 		return newMissingError(cluster.Unsupported, "not supported by this Talos version")
 	case code == codes.PermissionDenied:
@@ -88,7 +88,7 @@ func (c *connection) classifyError(err error) error {
 	case code == codes.Unauthenticated:
 		return newMissingError(cluster.Unauthorized, "the proxy rejected the credentials")
 	case code != codes.Unavailable && !isTimeout(err):
-		return newMissingError(cluster.Failed, logline.Redact(message))
+		return newMissingError(cluster.Failed, redact.Text(message))
 	}
 	return &connectError{c.classifyConnectError(text.OneLine(message))}
 }

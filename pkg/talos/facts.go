@@ -33,7 +33,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -337,7 +337,7 @@ func classifyEtcdError(err error) error {
 	case isTimeout(err):
 		return newMissingError(cluster.Silent, "the etcd request timed out")
 	case ok && of >= 0:
-		return newMissingError(cluster.Failed, logline.Redact(message[of:]))
+		return newMissingError(cluster.Failed, redact.Text(message[of:]))
 	case ok && strings.Contains(message, ":"+strconv.Itoa(constants.EtcdClientPort)):
 		return newMissingError(cluster.Absent, "etcd is not running (connection failed)")
 	default:

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -106,7 +106,7 @@ type queryResult struct {
 // redactedReading returns the current reading. Queries store text as the node sent it, so every reading must pass through here.
 func (r *reader) redactedReading() Reading {
 	reading := r.reading
-	reading.Node = logline.RedactNode(reading.Node)
+	reading.Node = redact.Node(reading.Node)
 	return reading
 }
 

@@ -3,7 +3,7 @@ package talos
 import (
 	"context"
 
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -19,7 +19,7 @@ func (c *Client) ResampleEtcd(ctx context.Context, n *cluster.Node) {
 	defer conn.close()
 	store, _ := secondEtcdStatusQuery(n).run(ctx, conn) // store records the error too
 	store()
-	n.EtcdLater = logline.RedactNode(cluster.Node{EtcdLater: n.EtcdLater}).EtcdLater
+	n.EtcdLater = redact.Node(cluster.Node{EtcdLater: n.EtcdLater}).EtcdLater
 }
 
 // secondEtcdStatusQuery returns the query for the second sample of an etcd member's status.

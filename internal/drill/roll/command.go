@@ -15,7 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/internal/util/child"
 	"github.com/vipctl/vipctl/internal/util/statefile"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -124,5 +124,5 @@ func quoteError(output string) string {
 	if heading := errorHeading.FindStringIndex(output); heading != nil {
 		reason = output[heading[0]:]
 	}
-	return cmp.Or(text.Truncate(logline.Redact(reason), 400), "no output")
+	return cmp.Or(text.Truncate(redact.Text(reason), 400), "no output")
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/blang/semver/v4"
 
-	"github.com/vipctl/vipctl/internal/health/etcdflags"
+	"github.com/vipctl/vipctl/internal/etcdflags"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

@@ -24,7 +24,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 

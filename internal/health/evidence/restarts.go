@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/logline"
 )
 
 // manyServiceExits is the notable number of exits of a service other than etcd and the kubelet.

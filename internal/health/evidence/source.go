@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )

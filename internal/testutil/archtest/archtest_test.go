@@ -115,6 +115,9 @@ func TestImportTableRespectsLayers(t *testing.T) {
 			if !ok || !slices.Contains(allowedLayers[r.layer], target.layer) {
 				t.Errorf("%s (%s) may not import %s (%s)", name, r.layer, to, target.layer)
 			}
+			if (r.layer == "adapter" || r.layer == "collector") && strings.HasPrefix(to, "internal/health/") {
+				t.Errorf("%s collects facts, and may not import %s, which evaluates them", name, to)
+			}
 		}
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/etcdflags"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
-	"github.com/vipctl/vipctl/internal/health/etcdflags"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )

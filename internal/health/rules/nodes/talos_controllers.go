@@ -7,7 +7,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
-	"github.com/vipctl/vipctl/internal/health/logline"
+	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )

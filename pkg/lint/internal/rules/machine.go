@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/health/etcdflags"
+	"github.com/vipctl/vipctl/internal/etcdflags"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"

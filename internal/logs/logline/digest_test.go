@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/vipctl/vipctl/internal/logs/logparse"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -70,7 +71,7 @@ func TestDigest(t *testing.T) {
 			log: etcdLine(1, "info", etcdStopping, "") + etcdLine(1, "error", "serving failed", "") +
 				etcdLine(5, "info", EtcdStarting, "") + etcdLine(5, "fatal", "failed to open WAL", "") +
 				etcdLine(9, "info", EtcdStarting, "") + etcdLine(9, "warn", "simple token is not cryptographically signed", "") +
-				etcdLine(10, "info", EtcdReady, ""),
+				etcdLine(10, "info", logparse.EtcdReady, ""),
 			want: []string{"1x fatal failed to open WAL"},
 		},
 		{
@@ -314,5 +315,14 @@ func TestDropNoise(t *testing.T) {
 		if got := describeGroups(tt.nodes[0].Digests...); !slices.Equal(got, tt.want) {
 			t.Errorf("%s:\ngot  %q\nwant %q", tt.name, got, tt.want)
 		}
+	}
+}
+
+func TestGroupKeyDoesNotDependOnSecrets(t *testing.T) {
+	key := func(secret string) string {
+		return Digest(Source{Name: "kubelet"}, "login failed: token="+secret+"\n").Groups[0].Key
+	}
+	if a, b := key("plum"), key("pear"); a != b {
+		t.Errorf("the keys are %s and %s; want equal keys", a, b)
 	}
 }

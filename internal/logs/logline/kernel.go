@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/vipctl/vipctl/internal/logs/logparse"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 )
 
 const (
@@ -38,21 +41,21 @@ func IsResetReason(message string) bool { return resetReason.MatchString(message
 
 // parseKernelLog parses the output of Dmesg, whose lines have the form "facility: level: [time]: message". It
 // joins the lines of a multi-line Talos message.
-func parseKernelLog(log string) (entries []entry) {
+func parseKernelLog(log string) (entries []logparse.Entry) {
 	for line := range strings.Lines(log) {
 		var facility, level string
-		e := entry{message: strings.TrimRight(stripColors(line), "\r\n")}
-		if header, message, ok := strings.Cut(e.message, "]: "); ok {
+		e := logparse.Entry{Message: strings.TrimRight(logparse.StripColors(line), "\r\n")}
+		if header, message, ok := strings.Cut(e.Message, "]: "); ok {
 			if parts := strings.Fields(header); len(parts) == 3 && strings.HasPrefix(parts[2], "[") {
-				facility, level, e.at, e.message = parts[0], parts[1], parseTime(parts[2][1:]), message
+				facility, level, e.At, e.Message = parts[0], parts[1], logparse.Time(parts[2][1:]), message
 			}
 		}
 		switch last := len(entries) - 1; {
 		case facility == "kern:":
-			e.severity = kernelSeverity(level, e.message)
-		case isContinuationLine(facility, e.message):
-			if last >= 0 && IsFromTalos(entries[last].message) {
-				entries[last].appendLine(e.message)
+			e.Severity = kernelSeverity(level, e.Message)
+		case isContinuationLine(facility, e.Message):
+			if last >= 0 && IsFromTalos(entries[last].Message) {
+				entries[last].AppendLine(e.Message)
 			}
 			continue
 		default:
@@ -78,18 +81,18 @@ func IsFromTalos(message string) bool { return strings.HasPrefix(message, talosP
 
 // kernelSeverity returns the severity of a kernel message. Drivers report failures at any level, and the kernel
 // prints stack traces and register dumps as warnings.
-func kernelSeverity(level, message string) severity {
+func kernelSeverity(level, message string) logparse.Severity {
 	switch {
 	case level == "debug:" || strings.HasPrefix(message, " "):
-		return info
-	case slices.Contains([]string{"emerg:", "alert:", "crit:", "err:"}, level), failureSeverity(message) == failure:
-		return failure
+		return logparse.Info
+	case slices.Contains([]string{"emerg:", "alert:", "crit:", "err:"}, level), failureSeverity(message) == logparse.Failure:
+		return logparse.Failure
 	case level == "warning:" && IsDiskError(message):
-		return failure
+		return logparse.Failure
 	case level == "warning:" && isProse(message), IsResetReason(message), strings.Contains(strings.ToLower(message), " down"):
-		return warning
+		return logparse.Warning
 	default:
-		return info
+		return logparse.Info
 	}
 }
 
@@ -104,32 +107,11 @@ func isProse(message string) bool {
 	return words >= 2
 }
 
-// controllerError captures the error in the fields of a Talos message. The kernel truncates long messages, so the
-// closing quotation mark can be missing.
-var controllerError = regexp.MustCompile(`"error": "((?:\\.|[^"\\])*)`)
-
-var unescape = strings.NewReplacer(`\"`, `"`, `\n`, "\n", `\t`, "\t", `\\`, `\`)
-
-// splitFields splits the JSON fields from a message, and appends the error in those fields to the message. A message with
-// an error is a failure.
-func splitFields(e entry) entry {
-	i := strings.Index(e.message, ` {"`)
-	if i < 0 {
-		return e
-	}
-	e.message, e.fields = strings.TrimSuffix(e.message[:i], ":"), e.message[i+1:]
-	if m := controllerError.FindStringSubmatch(e.fields); m != nil && m[1] != "" {
-		cause, _, _ := strings.Cut(m[1], `\n\n`) // a stack trace follows
-		e.message, e.severity = withCause(e.message, unescape.Replace(cause)), failure
-	}
-	return e
-}
-
 // parseUserMessage parses a message that Talos or another program wrote to the kernel log.
-func parseUserMessage(e entry) entry {
-	e = splitFields(e)
-	if e.severity = max(e.severity, failureSeverity(e.message)); e.severity == failure && strings.HasPrefix(e.message, talosPrefix+"task ") {
-		e.severity = fatal
+func parseUserMessage(e logparse.Entry) logparse.Entry {
+	e = logparse.SplitFields(e)
+	if e.Severity = max(e.Severity, failureSeverity(e.Message)); e.Severity == logparse.Failure && strings.HasPrefix(e.Message, talosPrefix+"task ") {
+		e.Severity = logparse.Fatal
 	}
 	return e
 }
@@ -144,21 +126,21 @@ func KernelFaultBeforeRelease(log string, at time.Time) string {
 	entries := parseKernelLog(log)
 	released, drift := at, maxKernelClockDrift
 	for _, e := range entries {
-		if distance := e.at.Sub(at).Abs(); distance < drift && strings.HasSuffix(e.message, "removing shared IP") {
-			released, drift = e.at, distance
+		if distance := e.At.Sub(at).Abs(); distance < drift && strings.HasSuffix(e.Message, "removing shared IP") {
+			released, drift = e.At, distance
 		}
 	}
-	var worst entry
+	var worst logparse.Entry
 	for _, e := range entries {
-		if e.severity < warning || IsFromTalos(e.message) || harmless().MatchString(e.message) {
+		if e.Severity < logparse.Warning || IsFromTalos(e.Message) || harmless().MatchString(e.Message) {
 			continue
 		}
-		if IsDiskError(e.message) {
-			e.severity = fatal
+		if IsDiskError(e.Message) {
+			e.Severity = logparse.Fatal
 		}
-		if age := released.Sub(e.at); age >= 0 && age <= 2*time.Minute && e.severity > worst.severity {
+		if age := released.Sub(e.At); age >= 0 && age <= 2*time.Minute && e.Severity > worst.Severity {
 			worst = e
 		}
 	}
-	return redactLine(worst.message)
+	return redact.Line(worst.Message)
 }

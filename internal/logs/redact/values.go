@@ -1,4 +1,4 @@
-package logline
+package redact
 
 import (
 	"cmp"
@@ -60,8 +60,8 @@ var (
 	quotationStart = text.LazyRegexp(`^(\\*["'\x60]|\(?\[)`)
 )
 
-// isPublicField reports whether the value of a structured field can be kept. Unknown fields are not public.
-func isPublicField(name, value string) bool {
+// IsPublicField reports whether the value of a structured field can be kept. Unknown fields are not public.
+func IsPublicField(name, value string) bool {
 	if credentialName().MatchString(name) {
 		return false
 	}
@@ -138,7 +138,7 @@ func assignedSecretLength(name, word, quotation string) int {
 	if quotation != "" {
 		value, length = strings.Trim(quotation, `\"'`), len(quotation)
 	}
-	if isPublicField(name, value) {
+	if IsPublicField(name, value) {
 		return 0
 	}
 	return length

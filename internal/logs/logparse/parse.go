@@ -1,4 +1,4 @@
-package logline
+package logparse
 
 import (
 	"cmp"
@@ -28,9 +28,9 @@ var (
 // usagePrefix starts the help text that a program prints after it has rejected its arguments.
 const usagePrefix = "Usage:"
 
-// parseProgramLog parses the log of a service or container. It omits usage text and stack traces, and joins the lines
+// ProgramLog parses the log of a service or container. It omits usage text and stack traces, and joins the lines
 // of a multi-line message.
-func parseProgramLog(log string) (entries []entry) {
+func ProgramLog(log string) (entries []Entry) {
 	isHelp, isSplit := false, false
 	var previous time.Time
 	for line := range strings.Lines(log) {
@@ -42,30 +42,30 @@ func parseProgramLog(log string) (entries []entry) {
 		if isRemainder {
 			continue
 		}
-		e := parse(line)
-		if e.at.Year() == 0 {
-			e.at = inferYear(e.at, previous)
+		e := Line(line)
+		if e.At.Year() == 0 {
+			e.At = inferYear(e.At, previous)
 		}
-		if e.isBare && e.at.IsZero() {
-			e.at = previous
+		if e.isBare && e.At.IsZero() {
+			e.At = previous
 		}
-		previous = e.at
+		previous = e.At
 		switch {
 		case !e.isBare, strings.HasPrefix(content, "Error: "): // the error can follow the usage text
 			isHelp = false
 		case isHelp:
 			continue
-		case strings.HasPrefix(e.message, usagePrefix): // the previous line has the error
-			isHelp, e.message = true, ""
-			if len(entries) > 0 && entries[len(entries)-1].severity != info {
-				entries[len(entries)-1].severity = fatal
+		case strings.HasPrefix(e.Message, usagePrefix): // the previous line has the error
+			isHelp, e.Message = true, ""
+			if len(entries) > 0 && entries[len(entries)-1].Severity != Info {
+				entries[len(entries)-1].Severity = Fatal
 			}
-		case strings.HasPrefix(e.message, "panic: "):
+		case strings.HasPrefix(e.Message, "panic: "):
 			isHelp = true
-		case strings.HasPrefix(e.message, "goroutine "): // a stack trace
-			isHelp, e.message = true, ""
-		case e.severity < fatal && len(entries) > 0 && continuesMessage(entries[len(entries)-1].message, content):
-			entries[len(entries)-1].appendLine(strings.TrimRight(content, "\r\n"))
+		case strings.HasPrefix(e.Message, "goroutine "): // a stack trace
+			isHelp, e.Message = true, ""
+		case e.Severity < Fatal && len(entries) > 0 && continuesMessage(entries[len(entries)-1].Message, content):
+			entries[len(entries)-1].AppendLine(strings.TrimRight(content, "\r\n"))
 			continue
 		}
 		entries = append(entries, e)
@@ -94,17 +94,17 @@ func continuesMessage(previous, line string) bool {
 	return strings.HasSuffix(previous, ":") || strings.IndexAny(line, " \t") == 0 || !strings.Contains(line, " ")
 }
 
-// parse splits a log line into its severity, time and message.
-func parse(line string) entry {
+// Line splits a log line into its severity, time and message.
+func Line(line string) Entry {
 	if strings.HasPrefix(line, `{"level":"info"`) { // most of an etcd log, which is too long to decode twice
-		return entry{severity: info, message: rawField(line, `"msg":"`), at: parseTime(cmp.Or(rawField(line, `"ts":"`), rawField(line, `"time":"`)))}
+		return Entry{Severity: Info, Message: rawField(line, `"msg":"`), At: Time(cmp.Or(rawField(line, `"ts":"`), rawField(line, `"time":"`)))}
 	}
 	var receivedAt time.Time
 	if m := runtimeHeader.FindStringSubmatch(line); m != nil {
-		receivedAt, line = parseTime(m[1]), line[len(m[0]):]
+		receivedAt, line = Time(m[1]), line[len(m[0]):]
 	}
-	line = strings.TrimSpace(stripColors(line))
-	var e entry
+	line = strings.TrimSpace(StripColors(line))
+	var e Entry
 	switch {
 	case strings.HasPrefix(line, "{"):
 		e = parseJSON(line)
@@ -113,18 +113,19 @@ func parse(line string) entry {
 	default:
 		e = parseText(line)
 	}
-	e.at = cmp.Or(receivedAt, e.at)
-	if fatalMessage.MatchString(e.message) || strings.Contains(e.message, "permanently removed from the cluster") {
-		e.severity = fatal
+	e.At = cmp.Or(receivedAt, e.At)
+	if fatalMessage.MatchString(e.Message) || strings.Contains(e.Message, "permanently removed from the cluster") {
+		e.Severity = Fatal
 	}
-	if m := quoted.FindStringSubmatch(e.message); m != nil {
-		e.message = unquote(m[1]) + ": " + unquote(m[2])
+	if m := quoted.FindStringSubmatch(e.Message); m != nil {
+		e.Message = Unquote(m[1]) + ": " + Unquote(m[2])
 	}
-	e.message = strings.TrimSpace(prefixes.ReplaceAllString(e.message, ""))
+	e.Message = strings.TrimSpace(prefixes.ReplaceAllString(e.Message, ""))
 	return e
 }
 
-func stripColors(line string) string {
+// StripColors removes ANSI color codes.
+func StripColors(line string) string {
 	if !strings.Contains(line, "\x1b") {
 		return line
 	}
@@ -138,8 +139,8 @@ func rawField(line, prefix string) string {
 	return value
 }
 
-// parseTime parses a timestamp in one of the formats of the supported logs. It returns the zero time for other text.
-func parseTime(value string) time.Time {
+// Time parses a timestamp in one of the formats of the supported logs. It returns the zero time for other text.
+func Time(value string) time.Time {
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700", time.DateTime, "2006/01/02 15:04:05", "0102 15:04:05"} {
 		if at, err := time.Parse(layout, value); err == nil {
 			return at.UTC()
@@ -148,57 +149,57 @@ func parseTime(value string) time.Time {
 	return time.Time{}
 }
 
-var levels = map[string]severity{
-	"panic": fatal, "fatal": fatal, "error": failure, "warn": warning, "warning": warning,
-	"F": fatal, "C": fatal, "E": failure, "W": warning,
+var levels = map[string]Severity{
+	"panic": Fatal, "fatal": Fatal, "error": Failure, "warn": Warning, "warning": Warning,
+	"F": Fatal, "C": Fatal, "E": Failure, "W": Warning,
 }
 
 // parseText parses the formats of klog, etcd 3.4, zap's console encoder and Go's log package, and lines without a header.
-func parseText(line string) entry {
+func parseText(line string) Entry {
 	if m := klogHeader.FindStringSubmatch(line); m != nil {
-		return entry{severity: levels[m[1]], message: line[len(m[0]):], at: parseTime(m[2])}
+		return Entry{Severity: levels[m[1]], Message: line[len(m[0]):], At: Time(m[2])}
 	}
 	if m := etcd34Header.FindStringSubmatch(line); m != nil {
-		return entry{severity: levels[m[1]], message: line[len(m[0]):], at: leadingTime(line)}
+		return Entry{Severity: levels[m[1]], Message: line[len(m[0]):], At: leadingTime(line)}
 	}
 	if m := zapHeader.FindStringSubmatch(line); m != nil {
-		e := splitFields(entry{message: strings.ReplaceAll(line[len(m[0]):], "\t", " "), at: parseTime(m[1])})
-		e.severity = levels[strings.ToLower(m[2])]
+		e := SplitFields(Entry{Message: strings.ReplaceAll(line[len(m[0]):], "\t", " "), At: Time(m[1])})
+		e.Severity = levels[strings.ToLower(m[2])]
 		return e
 	}
 	if header := goLogHeader.FindString(line); header != "" {
-		return entry{severity: plain, message: line[len(header):], at: leadingTime(line)}
+		return Entry{Severity: Plain, Message: line[len(header):], At: leadingTime(line)}
 	}
-	return entry{severity: plain, message: line, isBare: true}
+	return Entry{Severity: Plain, Message: line, isBare: true}
 }
 
-func leadingTime(line string) time.Time { return parseTime(line[:min(len(line), len(time.DateTime))]) }
+func leadingTime(line string) time.Time { return Time(line[:min(len(line), len(time.DateTime))]) }
 
-func parseJSON(line string) entry {
+func parseJSON(line string) Entry {
 	var fields struct {
 		Level, Msg, Error, Err string
 		TS, Time               any
 		V                      *int
 	}
 	if json.Unmarshal([]byte(line), &fields) != nil {
-		return entry{severity: plain, message: line, isBare: true}
+		return Entry{Severity: Plain, Message: line, isBare: true}
 	}
-	e := entry{severity: levels[fields.Level], message: withCause(fields.Msg, cmp.Or(fields.Error, fields.Err)), fields: line}
-	if m := staticPodField.FindStringSubmatch(line); m != nil && !strings.Contains(e.message, m[1]) {
-		e.message = "pod " + m[1] + ": " + e.message // keeps the message apart from those about workloads
+	e := Entry{Severity: levels[fields.Level], Message: withCause(fields.Msg, cmp.Or(fields.Error, fields.Err)), Fields: line}
+	if m := staticPodField.FindStringSubmatch(line); m != nil && !strings.Contains(e.Message, m[1]) {
+		e.Message = "pod " + m[1] + ": " + e.Message // keeps the message apart from those about workloads
 	}
 	if fields.Level == "" && fields.V == nil { // the kubelet logs no level, and its errors have no verbosity
-		e.severity = failure
+		e.Severity = Failure
 	}
 	if fields.TS == nil {
 		fields.TS = fields.Time
 	}
 	switch ts := fields.TS.(type) {
 	case string:
-		e.at = parseTime(ts)
+		e.At = Time(ts)
 	case float64: // the kubelet logs milliseconds
 		if ts > 0 && ts < maxUnixMilli {
-			e.at = time.UnixMilli(int64(ts)).UTC()
+			e.At = time.UnixMilli(int64(ts)).UTC()
 		}
 	}
 	return e
@@ -207,13 +208,13 @@ func parseJSON(line string) entry {
 // maxUnixMilli excludes years that a snapshot cannot encode.
 const maxUnixMilli = 1e14
 
-func parseLogfmt(line string) entry {
+func parseLogfmt(line string) Entry {
 	fields := map[string]string{}
 	for _, m := range field.FindAllStringSubmatch(line, -1) {
-		fields[m[1]] = unquote(m[2])
+		fields[m[1]] = Unquote(m[2])
 	}
 	message := withCause(fields["msg"], cmp.Or(fields["error"], fields["err"]))
-	return entry{severity: levels[fields["level"]], message: message, at: parseTime(fields["time"])}
+	return Entry{Severity: levels[fields["level"]], Message: message, At: Time(fields["time"])}
 }
 
 func withCause(message, cause string) string {
@@ -223,10 +224,31 @@ func withCause(message, cause string) string {
 	return message + ": " + cause
 }
 
-// unquote removes Go quotes from a string. It returns any other string unchanged.
-func unquote(message string) string {
+// Unquote removes Go quotes from a string. It returns any other string unchanged.
+func Unquote(message string) string {
 	if bare, err := strconv.Unquote(message); err == nil {
 		return bare
 	}
 	return message
+}
+
+// controllerError captures the error in the fields of a Talos message. The kernel truncates long messages, so the
+// closing quotation mark can be missing.
+var controllerError = regexp.MustCompile(`"error": "((?:\\.|[^"\\])*)`)
+
+var unescape = strings.NewReplacer(`\"`, `"`, `\n`, "\n", `\t`, "\t", `\\`, `\`)
+
+// SplitFields splits the JSON fields from a message, and appends the error in those fields to the message. A message with
+// an error is a failure.
+func SplitFields(e Entry) Entry {
+	i := strings.Index(e.Message, ` {"`)
+	if i < 0 {
+		return e
+	}
+	e.Message, e.Fields = strings.TrimSuffix(e.Message[:i], ":"), e.Message[i+1:]
+	if m := controllerError.FindStringSubmatch(e.Fields); m != nil && m[1] != "" {
+		cause, _, _ := strings.Cut(m[1], `\n\n`) // a stack trace follows
+		e.Message, e.Severity = withCause(e.Message, unescape.Replace(cause)), Failure
+	}
+	return e
 }

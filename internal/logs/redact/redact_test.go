@@ -1,4 +1,4 @@
-package logline
+package redact
 
 import (
 	"os"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/vipctl/vipctl/internal/logs/logparse"
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -86,10 +87,10 @@ var redactTests = []struct{ name, text, want string }{
 func TestRedact(t *testing.T) {
 	for _, tt := range redactTests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := Redact(tt.text); got != tt.want {
+			if got := Text(tt.text); got != tt.want {
 				t.Errorf("Redact(%q)\ngot  %q\nwant %q", tt.text, got, tt.want)
 			}
-			if got := Redact(tt.want); got != tt.want { // --from redacts a snapshot again
+			if got := Text(tt.want); got != tt.want { // --from redacts a snapshot again
 				t.Errorf("a second pass changed %q to %q", tt.want, got)
 			}
 		})
@@ -118,7 +119,7 @@ func TestRedactKeepsErrors(t *testing.T) {
 		"member 4e8d454852097618 at [fd00::a]:2380 is unreachable (took=1m2.5s, controller=secrets.APICertSANsController)",
 		"oom-kill:constraint=CONSTRAINT_NONE,nodemask=(null),task_memcg=/system/runtime,task=udevd,pid=1448 total-vm:12914336kB",
 	}, readLines(t, "testdata/harmless.txt")...) {
-		if got := Redact(line); got != line {
+		if got := Text(line); got != line {
 			t.Errorf("Redact changed an error:\ngot  %q\nwant %q", got, line)
 		}
 	}
@@ -128,7 +129,7 @@ func TestRedactRemovesSecrets(t *testing.T) {
 	secrets := []string{"plumtree", "Hunter2024", "S3cr3t!x", "xk29fj3ls0qp7zmv81", "blue-fox-run", "MY_BIG_PLUM", "talosnode01"}
 	for _, template := range readLines(t, "testdata/secret-positions.txt") {
 		for _, secret := range secrets {
-			if got := Redact(strings.Replace(template, "@@", secret, 1)); strings.Contains(got, secret) {
+			if got := Text(strings.Replace(template, "@@", secret, 1)); strings.Contains(got, secret) {
 				t.Errorf("Redact kept %q: %s", secret, got)
 			}
 		}
@@ -149,19 +150,10 @@ func FuzzRedact(f *testing.F) {
 		f.Add(tt.text)
 	}
 	f.Fuzz(func(t *testing.T, message string) {
-		if got := Redact(message); strings.ContainsAny(got, "\n\r\x1b") || len(got) > maxTextLength+len("...") {
+		if got := Text(message); strings.ContainsAny(got, "\n\r\x1b") || len(got) > logparse.MaxMessageLength+len("...") {
 			t.Errorf("Redact(%q) = %q; want one printable line of limited length", message, got)
 		}
 	})
-}
-
-func TestGroupKeyDoesNotDependOnSecrets(t *testing.T) {
-	key := func(secret string) string {
-		return Digest(Source{Name: "kubelet"}, "login failed: token="+secret+"\n").Groups[0].Key
-	}
-	if a, b := key("plum"), key("pear"); a != b {
-		t.Errorf("the keys are %s and %s; want equal keys", a, b)
-	}
 }
 
 // visitStrings calls visit for each string below v, after giving each empty list one element.
@@ -184,12 +176,12 @@ func visitStrings(v reflect.Value, path string, visit func(path string, s reflec
 	}
 }
 
-// A new string field of cluster.Node fails this test until RedactNode handles it or the golden file lists it.
+// A new string field of cluster.Node fails this test until Node handles it or the golden file lists it.
 func TestRedactNodeKeepsOnlyIdentifiers(t *testing.T) {
 	const address = "https://bob:plum@example.org"
 	var original cluster.Node
 	visitStrings(reflect.ValueOf(&original).Elem(), "Node", func(_ string, s reflect.Value) { s.SetString(address) })
-	node := RedactNode(original)
+	node := Node(original)
 	var kept []string
 	visitStrings(reflect.ValueOf(&node).Elem(), "Node", func(path string, s reflect.Value) {
 		if s.String() == address && s.Type() == reflect.TypeFor[string]() {

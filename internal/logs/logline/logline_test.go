@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"github.com/vipctl/vipctl/internal/logs/redact"
 )
 
 // Each log ends at the point where the program exited.
@@ -101,8 +103,8 @@ func TestExitReason(t *testing.T) {
 			t.Errorf("%s: %q; want %q", tt.name, got, tt.want)
 		}
 	}
-	if got, isFatal := ExitReason("Error: " + strings.Repeat("long ", 200)); !isFatal || len(got) > maxLineLength+3 {
-		t.Errorf("a long line has %d bytes (fatal: %t); want at most %d", len(got), isFatal, maxLineLength)
+	if got, isFatal := ExitReason("Error: " + strings.Repeat("long ", 200)); !isFatal || len(got) > redact.MaxLineLength+3 {
+		t.Errorf("a long line has %d bytes (fatal: %t); want at most %d", len(got), isFatal, redact.MaxLineLength)
 	}
 }
 
@@ -144,8 +146,8 @@ func TestLongLineKeepsTheOriginalError(t *testing.T) {
 	if !strings.HasPrefix(got, "cannot start: ") || !strings.HasSuffix(got, "no such host") {
 		t.Errorf("got %q, want both ends of the line", got)
 	}
-	if len(got) > maxLineLength || !utf8.ValidString(got) {
-		t.Errorf("got %d bytes, want at most %d bytes of valid UTF-8", len(got), maxLineLength)
+	if len(got) > redact.MaxLineLength || !utf8.ValidString(got) {
+		t.Errorf("got %d bytes, want at most %d bytes of valid UTF-8", len(got), redact.MaxLineLength)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/vipctl/vipctl/internal/logs/logparse"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -41,65 +43,65 @@ type Source struct {
 func Digest(source Source, log string) cluster.LogDigest {
 	digest := cluster.LogDigest{Log: source.Name}
 	isKernel := source.Name == cluster.KernelLog
-	var entries []entry
+	var entries []logparse.Entry
 	if isKernel {
 		entries = parseKernelLog(log)
 	} else {
-		entries = parseProgramLog(log)
+		entries = logparse.ProgramLog(log)
 		classifyPlainText(entries, source.HasExited)
 		demoteEtcdStartStopMessages(entries)
 	}
 	for _, e := range entries {
-		digest.From, digest.To = cmp.Or(digest.From, e.at), cmp.Or(e.at, digest.To)
-		if e.message == talosReady || e.message == EtcdReady {
-			digest.ReadyAt = cmp.Or(digest.ReadyAt, e.at)
+		digest.From, digest.To = cmp.Or(digest.From, e.At), cmp.Or(e.At, digest.To)
+		if e.Message == talosReady || e.Message == logparse.EtcdReady {
+			digest.ReadyAt = cmp.Or(digest.ReadyAt, e.At)
 		}
 	}
 	if !source.RecoveredAt.IsZero() {
-		entries = slices.DeleteFunc(entries, func(e entry) bool { return e.at.After(source.RecoveredAt) })
+		entries = slices.DeleteFunc(entries, func(e logparse.Entry) bool { return e.At.After(source.RecoveredAt) })
 	}
 	digest.Groups = groupEntries(entries, isKernel)
 	return limitGroups(digest, maxParsedGroups)
 }
 
 // classifyPlainText assigns a severity to the lines that have no level. The last line before an exit is an error.
-func classifyPlainText(entries []entry, hasExited bool) {
+func classifyPlainText(entries []logparse.Entry, hasExited bool) {
 	isLast := hasExited
 	for i, e := range slices.Backward(entries) {
-		if e.message == "" {
+		if e.Message == "" {
 			continue
 		}
-		if e.severity == plain {
-			entries[i].severity = failureSeverity(e.message)
+		if e.Severity == logparse.Plain {
+			entries[i].Severity = failureSeverity(e.Message)
 			if isLast {
-				entries[i].severity = failure
+				entries[i].Severity = logparse.Failure
 			}
 		}
 		isLast = false
 	}
 }
 
-var logLevels = map[severity]cluster.LogLevel{warning: cluster.LogWarning, failure: cluster.LogError, fatal: cluster.LogFatal}
+var logLevels = map[logparse.Severity]cluster.LogLevel{logparse.Warning: cluster.LogWarning, logparse.Failure: cluster.LogError, logparse.Fatal: cluster.LogFatal}
 
 // unspecific matches the secondary errors that ExitReason accepts: other network errors, and failures without a reason.
 var unspecific = regexp.MustCompile(`connect: |EOF\)$|: timeout$|: failed$|nodes? "\S+" not found|unable to load configmap based|Leaderelection lost`)
 
 // groupEntries groups the warnings and errors, in the order of their first occurrence.
-func groupEntries(entries []entry, isKernelLog bool) (groups []cluster.LogGroup) {
-	var latest []entry // by group: the last or the slowest entry, with the highest severity of the group
+func groupEntries(entries []logparse.Entry, isKernelLog bool) (groups []cluster.LogGroup) {
+	var latest []logparse.Entry // by group: the last or the slowest entry, with the highest severity of the group
 	indexByKey, keyByTemplate := map[string]int{}, map[string]string{}
 	for _, e := range entries {
-		if e.severity < warning || e.message == "" {
+		if e.Severity < logparse.Warning || e.Message == "" {
 			continue
 		}
 		kind := ""
-		if isKernelLog && !IsFromTalos(e.message) && IsDiskError(e.message) { // keep apart from errors of other devices
+		if isKernelLog && !IsFromTalos(e.Message) && IsDiskError(e.Message) { // keep apart from errors of other devices
 			kind = " (disk)"
 		}
-		template := normalize(e.message) + kind
+		template := normalize(e.Message) + kind
 		key, ok := keyByTemplate[template]
 		if !ok { // a short password could be recovered from a hash of the original message
-			key = hash(normalize(Redact(e.message)) + kind)
+			key = hash(normalize(redact.Text(e.Message)) + kind)
 			keyByTemplate[template] = key
 		}
 		i, ok := indexByKey[key]
@@ -107,21 +109,21 @@ func groupEntries(entries []entry, isKernelLog bool) (groups []cluster.LogGroup)
 			i, indexByKey[key] = len(groups), len(groups)
 			groups, latest = append(groups, cluster.LogGroup{Key: key}), append(latest, e)
 		}
-		addOccurrence(&groups[i], e.at)
-		severity := max(e.severity, latest[i].severity)
-		if Took(e.fields) >= Took(latest[i].fields) {
+		addOccurrence(&groups[i], e.At)
+		highest := max(e.Severity, latest[i].Severity)
+		if Took(e.Fields) >= Took(latest[i].Fields) {
 			latest[i] = e
 		}
-		latest[i].severity = severity
+		latest[i].Severity = highest
 	}
 	for i, e := range latest {
 		g := &groups[i]
-		g.Line, g.Level = redactLine(Redact(e.message)+describeFields(e.fields)), logLevels[e.severity]
-		if !isKernelLog || (IsFromTalos(e.message) && e.severity < fatal) { // a hardware timeout or a failed boot task is primary
-			g.Secondary = IsSecondary(e.message)
+		g.Line, g.Level = redact.Line(redact.Text(e.Message)+describeFields(e.Fields)), logLevels[e.Severity]
+		if !isKernelLog || (IsFromTalos(e.Message) && e.Severity < logparse.Fatal) { // a hardware timeout or a failed boot task is primary
+			g.Secondary = IsSecondary(e.Message)
 		}
-		if !e.at.Equal(g.Last) {
-			g.LineAt = e.at
+		if !e.At.Equal(g.Last) {
+			g.LineAt = e.At
 		}
 	}
 	return groups
@@ -189,9 +191,9 @@ func describeFields(object string) string {
 		if err != nil || decoder.Decode(&value) != nil {
 			break
 		}
-		name, text := fmt.Sprint(key), unquote(string(value))
+		name, text := fmt.Sprint(key), logparse.Unquote(string(value))
 		isShort := text != "" && len(text) <= maxFieldLength && !strings.ContainsAny(text, "{[\"\n")
-		if isShort && !slices.Contains(headerFields, name) && isPublicField(name, text) {
+		if isShort && !slices.Contains(headerFields, name) && redact.IsPublicField(name, text) {
 			fields = append(fields, name+"="+text)
 		}
 	}

@@ -4,13 +4,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/logs/logparse"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // The messages that delimit a run of etcd.
 const (
 	EtcdStarting = "starting an etcd server"
-	EtcdReady    = "ready to serve client requests"
 	etcdStopping = "received signal; shutting down"
 )
 
@@ -18,23 +18,23 @@ const (
 const maxTransitionTime = 2 * time.Minute
 
 // demoteEtcdStartStopMessages demotes the warnings and errors of each successful startup and each requested shutdown.
-func demoteEtcdStartStopMessages(entries []entry) {
+func demoteEtcdStartStopMessages(entries []logparse.Entry) {
 	start, stop := -1, -1
 	for i, e := range entries {
 		switch {
-		case e.message == EtcdStarting:
+		case e.Message == EtcdStarting:
 			start, stop = i, -1
-		case e.message == etcdStopping:
+		case e.Message == etcdStopping:
 			stop = i
-		case e.message == EtcdReady && start >= 0:
-			if e.at.Sub(entries[start].at) < maxTransitionTime {
+		case e.Message == logparse.EtcdReady && start >= 0:
+			if e.At.Sub(entries[start].At) < maxTransitionTime {
 				for j := start; j < i; j++ {
-					entries[j].severity = info
+					entries[j].Severity = logparse.Info
 				}
 			}
 			start = -1
-		case stop >= 0 && e.severity < fatal && e.at.Sub(entries[stop].at) < maxTransitionTime:
-			entries[i].severity = info
+		case stop >= 0 && e.Severity < logparse.Fatal && e.At.Sub(entries[stop].At) < maxTransitionTime:
+			entries[i].Severity = logparse.Info
 		}
 	}
 }

@@ -96,11 +96,12 @@ func DropNoise(snap *cluster.Snapshot) {
 		if !n.Reachable.Known() {
 			n.Digests = nil
 		}
-		n.Digests = editCopy(n.Digests, func(d *cluster.LogDigest) {
+		n.Digests = slices.Clone(n.Digests) // earlier readings share the list
+		for i, d := range n.Digests {
 			if d.Log == cluster.KernelLog && n.Kernel.Known() && d.From.Sub(n.Kernel.Value.BootedAt) > time.Minute {
-				d.Truncated = true
+				n.Digests[i].Truncated = true
 			}
-		})
+		}
 	}
 	filter := NewNoiseFilter(snap)
 	for _, n := range snap.Each() {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/logs/logparse"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -31,7 +32,7 @@ func FailingControllers(log string) ([]cluster.ControllerFailure, time.Time) {
 	var from time.Time
 	for line := range strings.Lines(log) {
 		if from.IsZero() {
-			from = parse(line).at
+			from = logparse.Line(line).At
 		}
 		if len(failing) == 0 && !strings.Contains(line, " failed") { // most of the log
 			continue
@@ -41,7 +42,7 @@ func FailingControllers(log string) ([]cluster.ControllerFailure, time.Time) {
 		if event == nil || json.Unmarshal([]byte(event[3]), &fields) != nil {
 			continue
 		}
-		at, key := parseTime(event[1]), fields.Controller+fields.Type+fields.ID+fields.Job
+		at, key := logparse.Time(event[1]), fields.Controller+fields.Type+fields.ID+fields.Job
 		a := failing[key]
 		switch {
 		case strings.HasSuffix(event[2], "failed"):
@@ -68,5 +69,5 @@ func FailingControllers(log string) ([]cluster.ControllerFailure, time.Time) {
 // IsSecondary reports whether an error only reports an unreachable dependency.
 func IsSecondary(message string) bool {
 	message = text.OneLine(message)
-	return (consequences.MatchString(message) || unspecific.MatchString(message)) && !containsAny(message, "pull image", "failed to pull")
+	return (logparse.Consequences.MatchString(message) || unspecific.MatchString(message)) && !containsAny(message, "pull image", "failed to pull")
 }

@@ -1,17 +1,17 @@
-package logline
+// Package redact removes secrets from the text that nodes and commands return, before vipctl prints or stores that text.
+package redact
 
 import (
 	"regexp"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/logs/logparse"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 const (
-	// maxLineLength is the length in bytes at which a log line is truncated.
-	maxLineLength = 500
-	// maxTextLength limits any other text, in bytes. An image pull error can have over 1,000, and ends with its cause.
-	maxTextLength = 4000
+	// MaxLineLength is the length in bytes at which a log line is truncated.
+	MaxLineLength = 500
 	// contextLength limits the text that is examined before a value, in bytes, which keeps the time linear.
 	contextLength = 100
 
@@ -21,34 +21,34 @@ const (
 	lastLogSuffix = `")`
 )
 
-// Redact reduces text from a node to one printable line, without the parts that can hold a secret: payloads, URL
+// Text reduces text from a node to one printable line, without the parts that can hold a secret: payloads, URL
 // credentials and queries, the values of named fields, and random-looking words. The text must still have its line
-// breaks. Redact cannot recognize a secret that looks like an ordinary word and has no name next to it.
-func Redact(message string) string {
+// breaks. Text cannot recognize a secret that looks like an ordinary word and has no name next to it.
+func Text(message string) string {
 	if message == "" {
 		return ""
 	}
-	parts := strings.SplitN(stripColors(message), lastLogPrefix, 3) // vipctl can append a second log to that of Talos
+	parts := strings.SplitN(logparse.StripColors(message), lastLogPrefix, 3) // vipctl can append a second log to that of Talos
 	line := redactMessage(parts[0])
 	for _, part := range parts[1:] {
 		log, isClosed := strings.CutSuffix(strings.TrimSpace(part), lastLogSuffix)
-		line += lastLogPrefix + redactMessage(reduceLastLog(log))
+		line += lastLogPrefix + redactMessage(logparse.ReduceLastLog(log))
 		if isClosed {
 			line += lastLogSuffix
 		}
 	}
-	return text.Truncate(line, maxTextLength)
+	return text.Truncate(line, logparse.MaxMessageLength)
 }
 
-// redactLine is Redact for a log line, which has a lower length limit. It removes the middle of a longer line, because a
+// Line is Text for a log line, which has a lower length limit. It removes the middle of a longer line, because a
 // wrapped error ends with the original error.
-func redactLine(message string) string {
-	line := Redact(message)
-	if len(line) <= maxLineLength {
+func Line(message string) string {
+	line := Text(message)
+	if len(line) <= MaxLineLength {
 		return line
 	}
-	start := text.Truncate(line, maxLineLength/3)
-	return start + " " + strings.ToValidUTF8(line[len(line)-(maxLineLength-len(start)-1):], "")
+	start := text.Truncate(line, MaxLineLength/3)
+	return start + " " + strings.ToValidUTF8(line[len(line)-(MaxLineLength-len(start)-1):], "")
 }
 
 // missingKey matches the kubelet's error about a key that a Secret or ConfigMap lacks. The error has only names.
@@ -59,7 +59,7 @@ func redactMessage(message string) string {
 		return message
 	}
 	line := dropStructures(dropContinuationLines(message))
-	line = text.Printable(text.Truncate(text.OneLine(line), 2*maxTextLength))
+	line = text.Printable(text.Truncate(text.OneLine(line), 2*logparse.MaxMessageLength))
 	line = redactMatches(line, urlSecrets)
 	mentionsCredential := credentialMention().MatchString(line) // the next steps can remove the mention
 	line = redactMatches(line, payloads)
@@ -82,28 +82,6 @@ func replaceGroup(line string, pattern *regexp.Regexp, replace func(before, valu
 		copied = end
 	}
 	return out.String() + line[copied:]
-}
-
-// reduceLastLog returns the line that explains an exit, from the escaped log lines in a service event.
-func reduceLastLog(escaped string) string {
-	log := unescape.Replace(escaped)
-	entries := parseProgramLog(log)
-	if len(entries) == 1 && entries[0].isBare && entries[0].message != "" {
-		return log
-	}
-	if reason := findExitReason(entries); reason.message != "" {
-		return reason.message
-	}
-	if strings.Contains(log, usagePrefix) { // shows that the program rejected its arguments
-		return usagePrefix
-	}
-	last := ""
-	for _, e := range entries {
-		if e.severity >= plain && e.message != "" {
-			last = e.message
-		}
-	}
-	return last
 }
 
 var (

@@ -1,4 +1,4 @@
-package logline
+package redact
 
 import (
 	"maps"
@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/health/etcdflags"
+	"github.com/vipctl/vipctl/internal/etcdflags"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -15,38 +15,38 @@ import (
 // maxDetailLength limits each text of a diagnostic or volume, in bytes. A list of pending CSRs can have thousands of entries.
 const maxDetailLength = 400
 
-// RedactSnapshot redacts a snapshot that was read from a file, because older releases redacted less.
-func RedactSnapshot(snap *cluster.Snapshot) {
+// Snapshot redacts a snapshot that was read from a file, because older releases redacted less.
+func Snapshot(snap *cluster.Snapshot) {
 	for s := snap; s != nil; s = s.Earlier {
 		for i, n := range s.Nodes {
-			s.Nodes[i] = RedactNode(n)
+			s.Nodes[i] = Node(n)
 		}
 		for _, v := range s.VIPs {
 			for i, move := range v.History {
-				v.History[i].Reason = Redact(move.Reason)
+				v.History[i].Reason = Text(move.Reason)
 			}
 		}
 	}
 }
 
-// RedactNode returns a copy of a node in which all free-form text is redacted. It keeps names, addresses and IDs. It does
+// Node returns a copy of a node in which all free-form text is redacted. It keeps names, addresses and IDs. It does
 // not write to the slices and maps of n, which earlier readings share.
-func RedactNode(n cluster.Node) cluster.Node {
+func Node(n cluster.Node) cluster.Node {
 	redactFactErrors(&n)
-	n.AgentTrouble = Redact(n.AgentTrouble)
-	n.EtcdError.Value = redactLine(n.EtcdError.Value)
+	n.AgentTrouble = Text(n.AgentTrouble)
+	n.EtcdError.Value = Line(n.EtcdError.Value)
 	n.Endpoint.Value = stripURL(n.Endpoint.Value)
 	n.EtcdConfig.Value.ExtraArgs = redactEtcdArgs(n.EtcdConfig.Value.ExtraArgs)
-	n.Stage.Value.Unmet = mapStrings(n.Stage.Value.Unmet, Redact)
-	n.Etcd.Value.Errors = mapStrings(n.Etcd.Value.Errors, Redact)
-	n.EtcdLater.Value.Errors = mapStrings(n.EtcdLater.Value.Errors, Redact)
-	n.Services.Value = editCopy(n.Services.Value, func(s *cluster.Service) { s.Why = Redact(s.Why) })
+	n.Stage.Value.Unmet = mapStrings(n.Stage.Value.Unmet, Text)
+	n.Etcd.Value.Errors = mapStrings(n.Etcd.Value.Errors, Text)
+	n.EtcdLater.Value.Errors = mapStrings(n.EtcdLater.Value.Errors, Text)
+	n.Services.Value = editCopy(n.Services.Value, func(s *cluster.Service) { s.Why = Text(s.Why) })
 	n.Volumes.Value = editCopy(n.Volumes.Value, func(v *cluster.Volume) { v.Error = redactDetail(v.Error) })
 	n.StaticPod.Value.Message = redactDetail(n.StaticPod.Value.Message)
 	n.StaticPods.Value = editCopy(n.StaticPods.Value, func(p *cluster.StaticPod) { p.Status.Message = redactDetail(p.Status.Message) })
-	n.FailingControllers.Value = editCopy(n.FailingControllers.Value, func(f *cluster.ControllerFailure) { f.Error = redactLine(f.Error) })
-	n.Logs = editCopy(n.Logs, func(l *cluster.LogLine) { l.Line = redactLine(l.Line) })
-	n.Past.Value = editCopy(n.Past.Value, func(e *cluster.Event) { e.Of, e.Why = redactLine(e.Of), redactLine(e.Why) })
+	n.FailingControllers.Value = editCopy(n.FailingControllers.Value, func(f *cluster.ControllerFailure) { f.Error = Line(f.Error) })
+	n.Logs = editCopy(n.Logs, func(l *cluster.LogLine) { l.Line = Line(l.Line) })
+	n.Past.Value = editCopy(n.Past.Value, func(e *cluster.Event) { e.Of, e.Why = Line(e.Of), Line(e.Why) })
 	n.Members.Value = editCopy(n.Members.Value, func(m *cluster.Member) {
 		m.PeerURLs, m.ClientURLs = mapStrings(m.PeerURLs, stripURL), mapStrings(m.ClientURLs, stripURL)
 	})
@@ -54,13 +54,13 @@ func RedactNode(n cluster.Node) cluster.Node {
 		d.Message, d.Details = redactDetail(d.Message), mapStrings(d.Details, redactDetail)
 	})
 	n.Digests = editCopy(n.Digests, func(d *cluster.LogDigest) {
-		d.Error = Redact(d.Error)
-		d.Groups = editCopy(d.Groups, func(g *cluster.LogGroup) { g.Line = redactLine(g.Line) })
+		d.Error = Text(d.Error)
+		d.Groups = editCopy(d.Groups, func(g *cluster.LogGroup) { g.Line = Line(g.Line) })
 	})
 	return n
 }
 
-func redactDetail(detail string) string { return text.Truncate(Redact(detail), maxDetailLength) }
+func redactDetail(detail string) string { return text.Truncate(Text(detail), maxDetailLength) }
 
 // redactFactErrors redacts the Detail of each cluster.Fact of a node, which can quote an error from the node.
 func redactFactErrors(n *cluster.Node) {
@@ -68,7 +68,7 @@ func redactFactErrors(n *cluster.Node) {
 	for i := range node.NumField() {
 		if field := node.Field(i); strings.HasPrefix(field.Type().Name(), "Fact[") {
 			detail := field.FieldByName("Detail")
-			detail.SetString(Redact(detail.String()))
+			detail.SetString(Text(detail.String()))
 		}
 	}
 }
@@ -79,8 +79,8 @@ func redactEtcdArgs(args map[string]string) map[string]string {
 	for name, value := range args {
 		isOrdinaryFlag := etcdflags.IsKnown(name) && !credentialName().MatchString(name)
 		args[name] = redacted
-		if isOrdinaryFlag || value == "" || isPublicField(name, value) {
-			args[name] = Redact(value)
+		if isOrdinaryFlag || value == "" || IsPublicField(name, value) {
+			args[name] = Text(value)
 		}
 	}
 	return args
