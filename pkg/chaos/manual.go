@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -118,7 +119,7 @@ func (r *run) isTargetShuttingDown(now State) bool {
 		return false
 	}
 	n := now.Snapshot.Node(r.target.Name)
-	return n != nil && (n.Stage.Value.Stage == "shutting down" || n.Stage.Value.Stage == "rebooting")
+	return n != nil && (n.Stage.Value.Stage == cluster.StageShuttingDown || n.Stage.Value.Stage == cluster.StageRebooting)
 }
 
 func (r *run) withdrawRequest() {

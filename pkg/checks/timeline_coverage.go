@@ -70,7 +70,7 @@ func logCoverageOf(n *cluster.Node, hasVIP bool) (logs []LogCoverage) {
 // missingDigestReason returns the reason why a node has no digest of a log. A service has no log until its first start.
 func missingDigestReason(n *cluster.Node, log string) string {
 	wasRequested := len(n.Digests) > 0 && !n.Past.Known() && n.Past.Reason != cluster.NotAsked
-	if log == "etcd" && wasRequested && n.Services.Known() && analysis.Service(n, log).State != "Running" {
+	if log == "etcd" && wasRequested && n.Services.Known() && analysis.Service(n, log).State != cluster.ServiceRunning {
 		return "etcd has not started"
 	}
 	return notCollected

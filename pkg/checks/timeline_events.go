@@ -60,7 +60,7 @@ func (a *Assessment) serviceEntries(n *cluster.Node) (entries []TimelineEntry) {
 			}
 		}
 		followsExit := slices.ContainsFunc(exits, func(at time.Time) bool { return service.Since.Sub(at).Abs() < restartDelay })
-		if service.State == "Running" && !followsExit && a.isAfterStartupPeriod(n, service.Since) {
+		if service.State == cluster.ServiceRunning && !followsExit && a.isAfterStartupPeriod(n, service.Since) {
 			entries = append(entries, a.nodeEntry(EntryRestart, n, service.Since, service.ID+" started"))
 		}
 	}

@@ -108,7 +108,7 @@ func (c *collector) peersLostContact(n *node) (some, all bool) {
 // isConnectionLost reports whether the remote end of a connection has stopped acknowledging packets. The state
 // SYN_SENT alone is no evidence, because every new connection is in that state for one round trip.
 func isConnectionLost(c cluster.Connection) bool {
-	if c.State == "SYN_SENT" {
+	if c.State == cluster.TCPSynSent {
 		return c.Retransmits > 0 // the kernel first retransmits a SYN after one second
 	}
 	return c.Retransmits >= retransmitThreshold

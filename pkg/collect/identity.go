@@ -44,7 +44,7 @@ func (c *collector) identifyNodes() {
 	c.vips = slices.Compact(c.vips)
 	for _, call := range c.calls {
 		call.node = nil
-		if call.responded() && call.reading.Node.Type.Value != "worker" {
+		if call.responded() && call.reading.Node.Type.Value != cluster.TypeWorker {
 			call.node = c.ensureNode(c.responderIdentity(call))
 		}
 	}

@@ -98,8 +98,8 @@ func digestServiceLogs(ctx context.Context, c *connection) ([]cluster.LogDigest,
 	var sources []logline.Source
 	for _, s := range services {
 		switch exits := s.EndedAt.List(); {
-		case s.ID == "etcd" || s.State == "Finished" || s.State == "Skipped":
-		case s.State != "Running":
+		case s.ID == "etcd" || s.State == cluster.ServiceFinished || s.State == cluster.ServiceSkipped:
+		case s.State != cluster.ServiceRunning:
 			sources = append(sources, logline.Source{Name: s.ID, HasExited: true})
 		case s.HealthKnown && !s.Healthy, s.ID == "kubelet" && isNodeOrStaticPodNotReady(ctx, c):
 			sources = append(sources, logline.Source{Name: s.ID})
@@ -137,7 +137,7 @@ func digestStaticPodLogs(ctx context.Context, c *connection) ([]cluster.LogDiges
 		case !isReported && len(statuses) > 0: // without any status, Talos cannot query the kubelet, but the containers can exist
 		case !pod.Ready:
 			sources = append(sources, logline.Source{Name: name})
-		case pod.Ended.Reason != "" && pod.Ended.Reason != "Unknown": // a reboot leaves the reason Unknown
+		case pod.Ended.Reason != "" && pod.Ended.Reason != cluster.ContainerUnknown: // a reboot leaves the reason Unknown
 			sources = append(sources, logline.Source{Name: name, RecoveredAt: exitTime(pod.Ended)})
 		}
 	}

@@ -23,11 +23,11 @@ func etcdLogQuery(n *cluster.Node) query {
 		ctx, cancel := context.WithTimeout(ctx, slowQueryTimeout)
 		defer cancel()
 		services, err := readServices(ctx, c)
-		service := cluster.Service{State: "Running"}
+		service := cluster.Service{State: cluster.ServiceRunning}
 		if i := slices.IndexFunc(services, func(s cluster.Service) bool { return s.ID == "etcd" }); i >= 0 {
 			service = services[i]
 		}
-		isFailing := service.State != "Running" || (service.HealthKnown && !service.Healthy)
+		isFailing := service.State != cluster.ServiceRunning || (service.HealthKnown && !service.Healthy)
 		if err = c.classifyError(err); !isFailing && !c.readsAllLogs {
 			return func() {}, err
 		}

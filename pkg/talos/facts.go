@@ -309,7 +309,7 @@ func convertServiceInfo(s *machineapi.ServiceInfo) cluster.Service {
 	previousState := ""
 	for _, e := range s.GetEvents().GetEvents() { // oldest first; health changes are events too
 		state := e.GetState()
-		exitedUnexpectedly := previousState == "Running" && state == "Waiting" // a requested stop would pass through Stopping
+		exitedUnexpectedly := previousState == cluster.ServiceRunning && state == cluster.ServiceWaiting // a requested stop would pass through Stopping
 		if exitedUnexpectedly && e.GetTs() != nil {
 			service.EndedAt += cluster.TimesOf(e.GetTs().AsTime())
 		}
@@ -318,7 +318,7 @@ func convertServiceInfo(s *machineapi.ServiceInfo) cluster.Service {
 			service.Since, service.Why = time.Time{}, ""
 			continue
 		}
-		if state != "Running" {
+		if state != cluster.ServiceRunning {
 			service.Why = e.GetMsg()
 		}
 		if e.GetTs() != nil && service.Since.IsZero() {

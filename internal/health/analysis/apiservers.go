@@ -56,9 +56,9 @@ func (a *APIServers) LacksPod(n *cluster.Node) bool {
 	isAbsent := n.StaticPod.Reason == cluster.Absent &&
 		!a.cluster.IsKubeletRestarting(n) &&
 		a.cluster.Count(IsAPIServerPodUnreported) < len(a.cluster.nodes)
-	isKubeletUp := kubelet.State == "Running" && !IsUnhealthy(kubelet)
+	isKubeletUp := kubelet.State == cluster.ServiceRunning && !IsUnhealthy(kubelet)
 	isOverdue := isKubeletUp && !a.cluster.Boots.IsStarting(n) && KubeAPILayerReached(n.APIServer) == HostReached
-	return phase == "Failed" || (isOverdue && (isAbsent || phase == "Pending"))
+	return phase == cluster.PodFailed || (isOverdue && (isAbsent || phase == cluster.PodPending))
 }
 
 // IsAPIServerPodUnreported reports whether Talos reports no kube-apiserver pod on a node that is Ready in Kubernetes. If that is

@@ -21,7 +21,7 @@ const bootLimit = 70 * time.Minute
 // returns the time left until Talos reboots the node. The description is "" if there are no such services.
 func (b *Boots) DescribeBlockingServices(n *cluster.Node) (which string, left time.Duration) {
 	for _, service := range FailingServices(n) {
-		if n.Stage.Value.Stage != "booting" || !n.BootTime.Known() || b.IsStarting(n) || service.ID == "etcd" || service.ID == "kubelet" {
+		if n.Stage.Value.Stage != cluster.StageBooting || !n.BootTime.Known() || b.IsStarting(n) || service.ID == "etcd" || service.ID == "kubelet" {
 			return "", 0
 		}
 		which = strings.TrimPrefix(which+"; "+service.ID+": "+cmp.Or(FailureMessage(service), service.State), "; ")
@@ -34,8 +34,8 @@ func (b *Boots) DescribeBlockingServices(n *cluster.Node) (which string, left ti
 // still stopping. Both are zero if the node is not stopping. The kubelet stops first.
 func StoppingSince(n *cluster.Node) (since time.Time, stuckService string) {
 	for _, s := range n.Services.Value {
-		isStopping := s.State == "Stopping"
-		isPartOfShutdown := isStopping || (s.ID == "kubelet" && s.State == "Finished")
+		isStopping := s.State == cluster.ServiceStopping
+		isPartOfShutdown := isStopping || (s.ID == "kubelet" && s.State == cluster.ServiceFinished)
 		if !isPartOfShutdown || s.Since.IsZero() {
 			continue
 		}
@@ -85,7 +85,7 @@ func (b *Boots) RecentlyBootedNodes(except string) []string {
 // IsStarting reports whether a node has just booted. Talos reports the stage "booting" until its services have started
 // once (v1.13.9).
 func (b *Boots) IsStarting(n *cluster.Node) bool {
-	return n.Stage.Value.Stage == "booting" && b.HasBootedWithin(StartingLimit, n)
+	return n.Stage.Value.Stage == cluster.StageBooting && b.HasBootedWithin(StartingLimit, n)
 }
 
 // HasBootedWithin reports whether the node's uptime is known to be below the limit.
@@ -101,12 +101,12 @@ func (b *Boots) LastCrash(n *cluster.Node) (ago time.Duration, crashed bool) {
 	last := n.StaticPod.Value.Ended
 	booted, known := n.BootTime.Get()
 	ago = b.cluster.TakenAt.Sub(booted)
-	return ago, known && last.Reason == "Unknown" && !last.At.Before(n.Kernel.Value.BootedAt) && !n.Drilled
+	return ago, known && last.Reason == cluster.ContainerUnknown && !last.At.Before(n.Kernel.Value.BootedAt) && !n.Drilled
 }
 
 // LastGracefulShutdown reports whether the node shut down gracefully before its last boot, and how long ago. Reboots by drills
 // and rolls do not count.
 func (b *Boots) LastGracefulShutdown(n *cluster.Node) (ago time.Duration, ordered bool) {
 	last, booted := n.StaticPod.Value.Ended, n.Kernel.Value.BootedAt
-	return b.cluster.Clocks.Since(n, last.At), last.Reason == "Completed" && !booted.IsZero() && last.At.Before(booted) && !n.Drilled
+	return b.cluster.Clocks.Since(n, last.At), last.Reason == cluster.ContainerCompleted && !booted.IsZero() && last.At.Before(booted) && !n.Drilled
 }

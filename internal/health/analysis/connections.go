@@ -98,17 +98,17 @@ const (
 
 // These predicates classify a connection by its TCP state. A connection with unacknowledged data stays
 // ESTABLISHED for 15 minutes.
-func isOpening(c cluster.Connection) bool { return c.State == "SYN_SENT" }
-func isClosing(c cluster.Connection) bool { return c.State == "FIN_WAIT1" }
-func isAlive(c cluster.Connection) bool   { return c.State == "ESTABLISHED" && !isStalled(c) }
+func isOpening(c cluster.Connection) bool { return c.State == cluster.TCPSynSent }
+func isClosing(c cluster.Connection) bool { return c.State == cluster.TCPFinWait1 }
+func isAlive(c cluster.Connection) bool   { return c.State == cluster.TCPEstablished && !isStalled(c) }
 func isStalled(c cluster.Connection) bool {
-	return c.State == "ESTABLISHED" && c.Timer == "ON" && c.Retransmits >= manyRetransmits
+	return c.State == cluster.TCPEstablished && c.Timer == cluster.TimerRetransmit && c.Retransmits >= manyRetransmits
 }
 
 // isRetransmitting reports whether data or a close had to be sent again. It is the first sign of a partition. A close
 // alone is not, because connected members close idle connections routinely.
 func isRetransmitting(c cluster.Connection) bool {
-	return (c.State == "ESTABLISHED" || isClosing(c)) && c.Retransmits > 0
+	return (c.State == cluster.TCPEstablished || isClosing(c)) && c.Retransmits > 0
 }
 
 // isAcknowledged reports whether a connection is known not to be stalled. Older snapshots do not record
@@ -116,11 +116,11 @@ func isRetransmitting(c cluster.Connection) bool {
 func isAcknowledged(c cluster.Connection) bool { return isAlive(c) && c.Timer != "" }
 
 // isIdle reports whether all data sent on a connection has been acknowledged.
-func isIdle(c cluster.Connection) bool { return isAlive(c) && c.Timer == "KEEPALIVE" }
+func isIdle(c cluster.Connection) bool { return isAlive(c) && c.Timer == cluster.TimerKeepalive }
 
 // isCloseStalled reports whether the close of a connection is being retransmitted, and began recently.
 func isCloseStalled(c cluster.Connection) bool {
-	return isClosing(c) && c.Timer == "ON" && c.Retransmits >= manyRetransmits && c.Retransmits <= lateRetransmits
+	return isClosing(c) && c.Timer == cluster.TimerRetransmit && c.Retransmits >= manyRetransmits && c.Retransmits <= lateRetransmits
 }
 
 // hasStalledConnection reports whether data is unacknowledged on a connection that both nodes have. A node that has rebooted no
@@ -166,7 +166,7 @@ func (p pair) haveConnectedSince(before pair) bool {
 
 // reverseConnection returns an established connection as the remote node reports it.
 func reverseConnection(c cluster.Connection) cluster.Connection {
-	return cluster.Connection{Local: c.Remote, Remote: c.Local, State: "ESTABLISHED"}
+	return cluster.Connection{Local: c.Remote, Remote: c.Local, State: cluster.TCPEstablished}
 }
 
 // connections returns the connections between the two members that match the predicate, as reported by either

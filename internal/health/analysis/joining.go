@@ -26,7 +26,7 @@ func (s *Etcd) MustRejoin(n *cluster.Node) bool {
 // LacksData reports whether the node's etcd has no data, and is therefore waiting to join the cluster.
 func (s *Etcd) LacksData(n *cluster.Node) bool {
 	service := Service(n, "etcd")
-	hasWaited := service.State == "Preparing" && !service.Since.IsZero() && s.Clocks.Since(n, service.Since) > PreparingLimit
+	hasWaited := service.State == cluster.ServicePreparing && !service.Since.IsZero() && s.Clocks.Since(n, service.Since) > PreparingLimit
 	foundNone := strings.Contains(service.Why, "failed to build initial etcd cluster") // argsForControlPlane in system/services/etcd.go
 	return foundNone || (hasWaited && !s.IsPullingImages(n))
 }
@@ -65,7 +65,7 @@ func (s *Etcd) BestRecoverySource() (best *cluster.Node) {
 		case IsEtcdVolumeUnavailable(n), s.LacksData(n):
 		case s.hasStartedEtcd(n):
 			worth = n.LatestEtcd().Value.Index + 2
-		case n.Services.Known() && Service(n, "etcd").State != "Preparing":
+		case n.Services.Known() && Service(n, "etcd").State != cluster.ServicePreparing:
 			worth = 1
 		}
 		if worth > most {

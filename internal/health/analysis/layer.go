@@ -94,7 +94,7 @@ func Service(n *cluster.Node, id string) cluster.Service {
 	case i >= 0:
 		return n.Services.Value[i]
 	case !n.Services.Known() && hasUnmetCondition(n, id+" not healthy"):
-		return cluster.Service{ID: id, State: "Running", HealthKnown: true}
+		return cluster.Service{ID: id, State: cluster.ServiceRunning, HealthKnown: true}
 	default:
 		return cluster.Service{}
 	}
@@ -116,7 +116,7 @@ func AwaitedService(s cluster.Service) string {
 // another failing service.
 func FailingServices(n *cluster.Node) (held []cluster.Service) {
 	isUp := func(s cluster.Service) bool {
-		return (s.State == "Running" && !IsUnhealthy(s)) || s.State == "Finished" || s.State == "Skipped"
+		return (s.State == cluster.ServiceRunning && !IsUnhealthy(s)) || s.State == cluster.ServiceFinished || s.State == cluster.ServiceSkipped
 	}
 	for _, s := range n.Services.Value {
 		if awaited := Service(n, AwaitedService(s)); !isUp(s) && (awaited.ID == "" || isUp(awaited)) {
@@ -128,7 +128,7 @@ func FailingServices(n *cluster.Node) (held []cluster.Service) {
 
 // HasRun reports whether a service has run since its node booted.
 func HasRun(s cluster.Service) bool {
-	return s.EndedAt != "" || (s.State != "Initialized" && !strings.HasPrefix(s.Why, "Waiting for"))
+	return s.EndedAt != "" || (s.State != cluster.ServiceInitialized && !strings.HasPrefix(s.Why, "Waiting for"))
 }
 
 // IsUnhealthy reports whether a service failed its Talos health check.

@@ -54,9 +54,9 @@ func IsAddressExcludedByTalos(n *cluster.Node) bool {
 // IsExtraDHCPAddress reports whether the node got the address from DHCP and also has a static address in the
 // same subnet.
 func IsExtraDHCPAddress(n *cluster.Node, addr netip.Addr) bool {
-	i := slices.IndexFunc(n.Layers.Value, func(l cluster.Layered) bool { return l.Prefix.Addr() == addr && l.Layer == "operator" })
+	i := slices.IndexFunc(n.Layers.Value, func(l cluster.Layered) bool { return l.Prefix.Addr() == addr && l.Layer == cluster.LayerOperator })
 	isFixed := func(l cluster.Layered) bool {
-		return l.Layer != "operator" && l.Prefix.Masked() == n.Layers.Value[i].Prefix.Masked()
+		return l.Layer != cluster.LayerOperator && l.Prefix.Masked() == n.Layers.Value[i].Prefix.Masked()
 	}
 	return i >= 0 && slices.ContainsFunc(n.Layers.Value, isFixed)
 }

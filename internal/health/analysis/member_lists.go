@@ -133,7 +133,7 @@ func (s *Etcd) findNonMembers() {
 		}
 		o := NonMember{Node: n, Detail: n.LatestEtcd().Value.MemberID}
 		listsOthers := len(n.Members.Value) > 0 && !slices.ContainsFunc(n.Members.Value, func(m cluster.Member) bool { return s.Member(m.ID) != nil })
-		isStoppedDuringBoot := IsEtcdStopped(n) && (n.Stage.Value.Stage == "booting" || IsRequestFailure(n.Stage))
+		isStoppedDuringBoot := IsEtcdStopped(n) && (n.Stage.Value.Stage == cluster.StageBooting || IsRequestFailure(n.Stage))
 		switch state := Service(n, "etcd").State; {
 		case !n.Reachable.Known():
 			o.State = Outside
@@ -141,11 +141,11 @@ func (s *Etcd) findNonMembers() {
 			o.State = Copied
 		case o.Detail != "" && listsOthers, CauseInError(n.EtcdError.Value) == ForeignClusterData:
 			o.State = OwnCluster
-		case CauseInError(n.EtcdError.Value) == RemovedMemberData && state != "Finished": // Talos deletes the data when a node leaves
+		case CauseInError(n.EtcdError.Value) == RemovedMemberData && state != cluster.ServiceFinished: // Talos deletes the data when a node leaves
 			o.State = Removed
-		case state == "Preparing", n.LatestEtcd().Value.Learner, isStoppedDuringBoot:
+		case state == cluster.ServicePreparing, n.LatestEtcd().Value.Learner, isStoppedDuringBoot:
 			o.State = Joining
-		case state == "Finished":
+		case state == cluster.ServiceFinished:
 			o.State = Left
 		default:
 			o.State = Outside

@@ -101,7 +101,7 @@ const (
 )
 
 // shutdownStages are the machine stages that stop the node's etcd, temporarily or permanently.
-var shutdownStages = []string{"rebooting", "shutting down", "resetting", "upgrading"}
+var shutdownStages = []string{cluster.StageRebooting, cluster.StageShuttingDown, cluster.StageResetting, cluster.StageUpgrading}
 
 // stateOf returns the state of a node's member, and the reason. The member's own status takes precedence over Talos's
 // health check, which can keep a failed result for up to 43s (measured with Talos's own code).
@@ -138,7 +138,7 @@ func (s *Etcd) stateOf(n *cluster.Node) (MemberState, string) {
 
 // IsWorker reports whether the node is configured as a worker. A former control plane node can still be an
 // etcd member.
-func IsWorker(n *cluster.Node) bool { return n.Type.Value == "worker" }
+func IsWorker(n *cluster.Node) bool { return n.Type.Value == cluster.TypeWorker }
 
 // IsEtcdStopped reports whether Talos does not run etcd on the node. Older snapshots of vipctl owner have the machine's
 // stage but no services.
@@ -156,7 +156,7 @@ func IsEtcdStopped(n *cluster.Node) bool {
 // IsServiceStopped reports whether Talos does not run a service on the node.
 func IsServiceStopped(n *cluster.Node, id string) bool {
 	if state := Service(n, id).State; state != "" {
-		return state != "Running"
+		return state != cluster.ServiceRunning
 	}
 	return hasUnmetCondition(n, id+" not running")
 }
@@ -169,7 +169,7 @@ func hasUnmetCondition(n *cluster.Node, what string) bool {
 // MayRebootUnnoticed reports whether a node may be about to reboot unnoticed: its stage is unknown, or it is booting and the
 // facts that predict a boot timeout are unknown.
 func MayRebootUnnoticed(n *cluster.Node) bool {
-	isBooting := n.Stage.Value.Stage == "booting"
+	isBooting := n.Stage.Value.Stage == cluster.StageBooting
 	return IsRequestFailure(n.Stage) || (isBooting && (IsRequestFailure(n.BootTime) || IsRequestFailure(n.Services)))
 }
 
@@ -202,7 +202,7 @@ func (s *Etcd) hasStartedEtcd(n *cluster.Node) bool {
 // etcd accepts connections but does not respond (etcd v3.6.12 server/embed/serve.go).
 func (s *Etcd) IsWaitingForQuorum(n *cluster.Node) bool {
 	service := Service(n, "etcd")
-	return service.State == "Running" && IsUnhealthy(service) && !s.hasLeader && n.LatestEtcd().Reason == cluster.Silent
+	return service.State == cluster.ServiceRunning && IsUnhealthy(service) && !s.hasLeader && n.LatestEtcd().Reason == cluster.Silent
 }
 
 // CannotReachLeader reports whether the node's etcd has a leader that does not respond. The member list request then
@@ -224,7 +224,7 @@ func (m *Member) IsHung() bool {
 		return false
 	}
 	n := m.Node
-	if Service(n, "etcd").State != "Running" || n.LatestEtcd().Reason != cluster.Silent {
+	if Service(n, "etcd").State != cluster.ServiceRunning || n.LatestEtcd().Reason != cluster.Silent {
 		return false
 	}
 	if isAPIServerFailing(n) {

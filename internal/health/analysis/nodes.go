@@ -107,7 +107,7 @@ func (s *Nodes) Count(is func(*cluster.Node) bool) (n int) {
 func (s *Nodes) IsPullingImages(n *cluster.Node) bool {
 	kubelet := Service(n, "kubelet")
 	isLate := !kubelet.Since.IsZero() && s.Clocks.Since(n, kubelet.Since) > StartingLimit
-	return isLate && kubelet.State == "Preparing" && Service(n, "etcd").State == "Preparing"
+	return isLate && kubelet.State == cluster.ServicePreparing && Service(n, "etcd").State == cluster.ServicePreparing
 }
 
 // podReportDelay is how long pod status may be missing after the kubelet starts. Talos polls the status every

@@ -124,7 +124,7 @@ func addressOrigin(n *cluster.Node, addr netip.Addr) vip.Origin {
 			another := l.Link != a.Link && slices.ContainsFunc(n.Links.Value, func(link cluster.Link) bool { return link.Name == l.Link })
 			switch {
 			case l.Prefix != a.Prefix || another:
-			case l.Layer == "operator" && l.Prefix.IsSingleIP():
+			case l.Layer == cluster.LayerOperator && l.Prefix.IsSingleIP():
 				by = vip.ByElection
 			case by != vip.ByElection:
 				by = vip.ByConfig

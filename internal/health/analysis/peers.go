@@ -185,21 +185,25 @@ func (pc *PeerConnections) isBlockedByFirewall(from, to *Member) bool {
 
 // acknowledgesLeader reports whether the node acknowledges the heartbeats of the etcd leader.
 func (pc *PeerConnections) acknowledgesLeader(n *cluster.Node) bool {
-	isLate := func(c cluster.Connection) bool { return c.State != "ESTABLISHED" || c.Retransmits > 0 }
+	isLate := func(c cluster.Connection) bool { return c.State != cluster.TCPEstablished || c.Retransmits > 0 }
 	leader := pc.etcd.Leader
 	return leader != nil && leader.Node != nil && len(pc.connectionsOf(leader.Node, n, isAcknowledged)) > 0 && len(pc.connectionsOf(leader.Node, n, isLate)) == 0
 }
 
 // hasClosedPeerConnections reports whether the node's etcd has closed peer connections, which only a running process does.
 func (pc *PeerConnections) hasClosedPeerConnections(n *cluster.Node) bool {
-	isEnded := func(c cluster.Connection) bool { return c.State == "LASTACK" || c.State == "CLOSEWAIT" }
+	isEnded := func(c cluster.Connection) bool {
+		return c.State == cluster.TCPLastAck || c.State == cluster.TCPCloseWait
+	}
 	return slices.ContainsFunc(pc.etcd.index.nodesReportingConnectionTo(n), func(other *cluster.Node) bool { return len(pc.connectionsOf(other, n, isEnded)) > 0 })
 }
 
 // StalledPeers returns the nodes whose peer connections with the given node have had several retransmissions.
 // Unreachable nodes are left out, because they may be the cause themselves.
 func (pc *PeerConnections) StalledPeers(n *cluster.Node) []string {
-	waitsLong := func(c cluster.Connection) bool { return c.Timer == "ON" && c.Retransmits >= manyRetransmits }
+	waitsLong := func(c cluster.Connection) bool {
+		return c.Timer == cluster.TimerRetransmit && c.Retransmits >= manyRetransmits
+	}
 	hasStalled := func(other *cluster.Node) bool { return len(pc.connectionsOf(other, n, waitsLong)) > 0 }
 	if !slices.ContainsFunc(n.Peers.Value, waitsLong) && !slices.ContainsFunc(pc.etcd.index.nodesReportingConnectionTo(n), hasStalled) {
 		return nil
@@ -221,7 +225,9 @@ func directTalosAPITimedOut(n *cluster.Node) bool {
 // PeersAwaitingAcksOnlyFrom returns the other nodes if each has unacknowledged data for the given node and for no other node.
 // Otherwise it returns nil.
 func (pc *PeerConnections) PeersAwaitingAcksOnlyFrom(n *cluster.Node) (names []string) {
-	waits := func(c cluster.Connection) bool { return c.State == "ESTABLISHED" && c.Timer == "ON" }
+	waits := func(c cluster.Connection) bool {
+		return c.State == cluster.TCPEstablished && c.Timer == cluster.TimerRetransmit
+	}
 	for _, other := range pc.etcd.nodes {
 		if other == n {
 			continue

@@ -28,7 +28,7 @@ var releaseBugs = []struct {
 		rare:   []string{"1.12.2", "1.13.0-alpha.1"},
 		shows: func(n *cluster.Node) bool { // Talos sends SIGKILL; OOMKilled means a real memory shortage
 			last := n.StaticPod.Value.Ended
-			return last.ExitCode == 128+9 && last.Reason != "OOMKilled"
+			return last.ExitCode == 128+9 && last.Reason != cluster.ContainerOOMKilled
 		},
 	},
 	// siderolabs/talos#13883. The stale key belongs to a waiting candidate, not to the owner.

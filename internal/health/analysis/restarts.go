@@ -11,7 +11,7 @@ import (
 // IsKubeletHealthy reports whether the kubelet is running and has passed its health check.
 func IsKubeletHealthy(n *cluster.Node) bool {
 	kubelet := Service(n, "kubelet")
-	return kubelet.State == "Running" && kubelet.Healthy
+	return kubelet.State == cluster.ServiceRunning && kubelet.Healthy
 }
 
 // IsShuttingDown reports whether Talos is rebooting, upgrading, resetting or shutting down the node.
@@ -32,7 +32,7 @@ func IsNearPlannedRestart(n *cluster.Node, at time.Time) bool {
 	isNear := func(event time.Time) bool { return event.Sub(at).Abs() < time.Minute }
 	wasReplaced := func(pod cluster.StaticPod) bool { return pod.Name == "kube-apiserver" && isNear(pod.ChangedAt) }
 	kubelet := Service(n, "kubelet")
-	hasCrashed := n.StaticPod.Value.Ended.Reason == "Unknown" || slices.ContainsFunc(kubelet.EndedAt.List(), isNear)
+	hasCrashed := n.StaticPod.Value.Ended.Reason == cluster.ContainerUnknown || slices.ContainsFunc(kubelet.EndedAt.List(), isNear)
 	return slices.ContainsFunc(n.StaticPods.Value, wasReplaced) || (isNear(kubelet.Since) && !hasCrashed)
 }
 
@@ -43,7 +43,7 @@ func (s *Nodes) RecentExits(n *cluster.Node, service cluster.Service) int {
 
 // KeepsExiting reports whether a service has exited repeatedly, and has not become healthy since.
 func (s *Nodes) KeepsExiting(n *cluster.Node, service cluster.Service) bool {
-	return s.RecentExits(n, service) >= CrashLoopRestarts && (service.State != "Running" || !service.Healthy)
+	return s.RecentExits(n, service) >= CrashLoopRestarts && (service.State != cluster.ServiceRunning || !service.Healthy)
 }
 
 // CrashLoopingComponent returns a core service or static pod that is down after exiting repeatedly, or "" if there is none.
@@ -93,7 +93,7 @@ func (s *Nodes) IsRestarting(n *cluster.Node) bool {
 // DescribePod returns a sentence with what the kubelet reports about a failed pod, or "" if that adds nothing.
 func (s *Nodes) DescribePod(n *cluster.Node, pod cluster.APIServerPod) string {
 	switch {
-	case pod.Phase == "Pending", pod.Phase == "Failed":
+	case pod.Phase == cluster.PodPending, pod.Phase == cluster.PodFailed:
 		return "The pod is in the phase " + pod.Phase + "."
 	case s.HasPodCrashedRecently(n, pod):
 		return fmt.Sprintf("The container has restarted %d times, and last exited with code %d (%s).", pod.Restarts, pod.Ended.ExitCode, pod.Ended.Reason)
@@ -106,6 +106,6 @@ func (s *Nodes) DescribePod(n *cluster.Node, pod cluster.APIServerPod) string {
 
 // HasPodCrashedRecently reports whether a pod has restarted repeatedly, and failed again recently.
 func (s *Nodes) HasPodCrashedRecently(n *cluster.Node, pod cluster.APIServerPod) bool {
-	hasFailed := slices.Contains([]string{"Error", "OOMKilled", "StartError"}, pod.Ended.Reason)
+	hasFailed := slices.Contains([]string{cluster.ContainerError, cluster.ContainerOOMKilled, cluster.ContainerStartError}, pod.Ended.Reason)
 	return hasFailed && pod.Restarts > 1 && s.Clocks.Since(n, pod.Ended.At) < CrashLoopWindow
 }

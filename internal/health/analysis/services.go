@@ -220,12 +220,12 @@ func HasOnlyUnmetConditions(n *cluster.Node, words ...string) bool {
 // kubelet run without a default route (services/etcd.go and services/kubelet.go in v1.14.1
 // internal/app/machined/pkg/system).
 func LacksOnlyDefaultRoute(n *cluster.Node) bool {
-	return HasOnlyUnmetConditions(n, "waiting on: connectivity") && (Service(n, "etcd").State == "Running" || Service(n, "kubelet").State == "Running")
+	return HasOnlyUnmetConditions(n, "waiting on: connectivity") && (Service(n, "etcd").State == cluster.ServiceRunning || Service(n, "kubelet").State == cluster.ServiceRunning)
 }
 
 // IsReady reports whether Talos considers the node ready, or would if the node had a default route.
 func IsReady(n *cluster.Node) bool {
-	return (n.Stage.Value.Ready && n.Stage.Value.Stage == "running") || LacksOnlyDefaultRoute(n)
+	return (n.Stage.Value.Ready && n.Stage.Value.Stage == cluster.StageRunning) || LacksOnlyDefaultRoute(n)
 }
 
 // HasServiceStarted reports whether the service has run since its node booted. During a boot, Talos does not list
@@ -239,14 +239,14 @@ func HasServiceStarted(n *cluster.Node, id string) bool {
 // to join a cluster.
 func MayHaveLaunchedProcess(n *cluster.Node, id string) bool {
 	s := Service(n, id)
-	isUnprepared := strings.HasPrefix(s.Why, "Failed to run pre stage") || (id == "etcd" && s.State == "Preparing")
+	isUnprepared := strings.HasPrefix(s.Why, "Failed to run pre stage") || (id == "etcd" && s.State == cluster.ServicePreparing)
 	return HasServiceStarted(n, id) && (s.EndedAt != "" || !isUnprepared)
 }
 
 // IsServiceUnlisted reports whether Talos has not created a service that the node needs. Either the boot has not reached
 // the service, or Talos cannot render its configuration.
 func IsServiceUnlisted(n *cluster.Node, id string) bool {
-	isAwaited := n.Stage.Value.Stage == "booting" || IsServiceStopped(n, id)
+	isAwaited := n.Stage.Value.Stage == cluster.StageBooting || IsServiceStopped(n, id)
 	return Service(n, id).State == "" && n.Services.Known() && isAwaited
 }
 

@@ -90,7 +90,7 @@ func UnsupportedEtcdArgs(n *cluster.Node) map[int][]string {
 }
 
 // IsCorruptAlarm reports whether an alarm means that the data of a member differs from that of the others.
-func IsCorruptAlarm(alarm cluster.Alarm) bool { return alarm.Alarm == "CORRUPT" }
+func IsCorruptAlarm(alarm cluster.Alarm) bool { return alarm.Alarm == cluster.AlarmCorrupt }
 
 // defaultQuota is etcd's default database quota in bytes (DefaultQuotaBytes, v3.6.12). Talos does not
 // override it.
@@ -111,7 +111,7 @@ func (s *Nodes) IsDatabaseNearQuota(n *cluster.Node) bool {
 	if !n.EtcdConfig.Known() || !isNearQuota(n, n.LatestEtcd().Value.DBSize) {
 		return false
 	}
-	return !slices.ContainsFunc(s.Alarms(), func(alarm cluster.Alarm) bool { return alarm.Alarm == "NOSPACE" })
+	return !slices.ContainsFunc(s.Alarms(), func(alarm cluster.Alarm) bool { return alarm.Alarm == cluster.AlarmNoSpace })
 }
 
 // IsNearQuotaAfterDefrag reports whether the node's etcd database would still be close to its quota after

@@ -21,7 +21,7 @@ func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 		}
 	}
 	for _, id := range []string{"etcd", "kubelet"} {
-		if service := Service(n, id); service.State == "Running" {
+		if service := Service(n, id); service.State == cluster.ServiceRunning {
 			consider("the "+id+" service started", service.Since)
 		}
 	}
@@ -32,7 +32,7 @@ func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 		consider("the configuration of the "+pod.Name+" changed", pod.ChangedAt)
 	}
 	for _, digest := range n.Digests {
-		if last == "" && digest.Log == "kube-apiserver" && n.StaticPod.Value.Phase == "Pending" {
+		if last == "" && digest.Log == "kube-apiserver" && n.StaticPod.Value.Phase == cluster.PodPending {
 			consider("the kube-apiserver pod is being replaced, and last logged", digest.To)
 		}
 	}
@@ -56,7 +56,7 @@ func bootCompletedAt(n *cluster.Node) time.Time {
 // hasFailedComponent reports whether a component is crash-looping, or a pod was OOM-killed or rejected.
 func (s *Nodes) hasFailedComponent(n *cluster.Node) bool {
 	for _, pod := range n.StaticPods.Value {
-		wasKilled := pod.Status.Ended.Reason == "OOMKilled" && pod.Status.Ended.At.After(pod.ChangedAt)
+		wasKilled := pod.Status.Ended.Reason == cluster.ContainerOOMKilled && pod.Status.Ended.At.After(pod.ChangedAt)
 		if !pod.Status.Ready && (wasKilled || pod.Status.Message != "") {
 			return true
 		}

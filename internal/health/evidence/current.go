@@ -39,7 +39,7 @@ func isCurrentInKernelLog(n *cluster.Node, g Group, age time.Duration) bool {
 		return age < ongoingWindow && !endedWithBoot
 	}
 	// A node that is not ready may have been stuck since a message that Talos or the kernel logs only once.
-	isLoggedOnce := g.isCritical() || (n.Stage.Value.Stage != "running" && logline.IsFromTalos(g.Line))
+	isLoggedOnce := g.isCritical() || (n.Stage.Value.Stage != cluster.StageRunning && logline.IsFromTalos(g.Line))
 	return age < ongoingWindow || (isLoggedOnce && !analysis.IsReady(n)) || logline.IsResetReason(g.Line)
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/logs/logline"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // manyServiceExits is the notable number of exits of a service other than etcd and the kubelet.
@@ -29,7 +30,7 @@ func (l *Logs) NotableRestarts() (list []Restarts) {
 		}
 		pod := n.StaticPod.Value
 		// The reason is Unknown after a crash of the node.
-		isFailing := pod.Ended.Reason == "OOMKilled" || (pod.Restarts >= logline.ManyPodRestarts && pod.Ended.Reason != "Unknown")
+		isFailing := pod.Ended.Reason == cluster.ContainerOOMKilled || (pod.Restarts >= logline.ManyPodRestarts && pod.Ended.Reason != cluster.ContainerUnknown)
 		if isFailing && isNotable(pod.Ended.At) {
 			list = append(list, Restarts{Node: n.Name, Component: "kube-apiserver", Count: max(pod.Restarts, 1), Last: localTime(n, pod.Ended.At)})
 		}

@@ -23,7 +23,7 @@ func (p *Policy) classifyAPIServers(r Request) apiServers {
 	for _, n := range p.nodes.Each() {
 		pod := n.StaticPod.Value
 		isOwnRestart := r.hasRestarted(n.Name, p.nodes.Clocks.ToLocalTime(n, pod.Ended.At))
-		hasCrashed := slices.Contains([]string{"OOMKilled", "Error"}, pod.Ended.Reason) && !isOwnRestart
+		hasCrashed := slices.Contains([]string{cluster.ContainerOOMKilled, cluster.ContainerError}, pod.Ended.Reason) && !isOwnRestart
 		isRecent := p.nodes.Clocks.Since(n, pod.Ended.At) < analysis.CrashLoopWindow
 		switch state := p.nodes.APIServers.State(n); {
 		case n.Name == r.Node:

@@ -111,7 +111,7 @@ func consolidatedAlarms(d *diagnosis.Diagnosis) []cluster.Alarm {
 	if corrupt := len(alarms) - len(others); corrupt < max(2, d.Etcd.Quorum.Voters.QuorumSize()) {
 		return alarms
 	}
-	return append(others, cluster.Alarm{Alarm: "CORRUPT"})
+	return append(others, cluster.Alarm{Alarm: cluster.AlarmCorrupt})
 }
 
 // adviseOnCorruption adds the steps that replace the divergent data and then disarm the alarm, which never clears

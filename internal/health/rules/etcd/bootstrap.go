@@ -89,11 +89,11 @@ func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 // isBootingWithoutEtcd reports whether the machine stage shows a booting node whose etcd is not running. It
 // is used for snapshots that have no service list.
 func isBootingWithoutEtcd(n *cluster.Node) bool {
-	return n.Services.Reason == cluster.NotAsked && n.Stage.Value.Stage == "booting" && analysis.IsEtcdStopped(n)
+	return n.Services.Reason == cluster.NotAsked && n.Stage.Value.Stage == cluster.StageBooting && analysis.IsEtcdStopped(n)
 }
 
 func isPreparing(d *diagnosis.Diagnosis, n *cluster.Node) bool {
-	return analysis.Service(n, "etcd").State == "Preparing" && len(n.Members.Value) == 0 && !d.Nodes.IsPullingImages(n)
+	return analysis.Service(n, "etcd").State == cluster.ServicePreparing && len(n.Members.Value) == 0 && !d.Nodes.IsPullingImages(n)
 }
 
 func hasJustBegunPreparing(d *diagnosis.Diagnosis, n *cluster.Node) bool {

@@ -150,7 +150,7 @@ func diagnoseJoiningNode(d *diagnosis.Diagnosis, found *diagnosis.Report, o anal
 	hasBadCertificate := cause == analysis.BadCertificate || cause == analysis.UnknownAuthority
 	hasKnownCause := hasBadCertificate || (waited > analysis.StartingLimit && diagnosis.HasFix(cause))
 	if waited <= analysis.JoiningLimit && !hasKnownCause {
-		if s := found.Add(&joining, n.Name); n.Stage.Value.Stage == "booting" {
+		if s := found.Add(&joining, n.Name); n.Stage.Value.Stage == cluster.StageBooting {
 			s.Breaks = diagnosis.AllOfNode // the node's other services do not run until it has booted
 		}
 		return

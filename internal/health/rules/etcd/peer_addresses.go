@@ -116,7 +116,7 @@ func checkPeerSubnets(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 // nodesUnableToDial returns the nodes whose etcd gets no response from a peer address. An etcd that keeps exiting has no
 // connections between two starts, but has logged the timeout.
 func nodesUnableToDial(d *diagnosis.Diagnosis, peer netip.AddrPort) []string {
-	isUnanswered := func(c cluster.Connection) bool { return c.Remote == peer && c.State == "SYN_SENT" }
+	isUnanswered := func(c cluster.Connection) bool { return c.Remote == peer && c.State == cluster.TCPSynSent }
 	return d.Nodes.NamesMatching(func(n *cluster.Node) bool {
 		return slices.ContainsFunc(n.Peers.Value, isUnanswered) || d.Nodes.HasJustLogged(n, peer.String()+": i/o timeout")
 	})

@@ -138,7 +138,7 @@ func podsExitedDuringSlowSyncs(d *diagnosis.Diagnosis, n *cluster.Node) (names [
 	}
 	for _, pod := range n.StaticPods.Value {
 		ended := pod.Status.Ended
-		hadRun := ended.Reason == "Error" && ended.At.Sub(ended.StartedAt) >= renewDeadline
+		hadRun := ended.Reason == cluster.ContainerError && ended.At.Sub(ended.StartedAt) >= renewDeadline
 		isDuring := diagnosis.Period{From: syncs.First, To: syncs.Last}.MayExplain(d.Nodes.Clocks.ToLocalTime(n, ended.At))
 		if !pod.Status.Ready && hadRun && isDuring {
 			names = append(names, pod.Name)
@@ -209,17 +209,17 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	}
 	cause, unmatchedSubnets := analysis.EtcdFailureCause(n), analysis.UnmatchedAdvertisedSubnets(n)
 	if d.Nodes.Boots.IsStarting(n) && len(unmatchedSubnets) == 0 {
-		s := found.Add(&memberInTransition, n.Name).With("stage", "booting")
+		s := found.Add(&memberInTransition, n.Name).With("stage", cluster.StageBooting)
 		s.Breaks, s.Needs = diagnosis.AllOfNode, diagnosis.EtcdNeeds
 		return
 	}
 	t := &memberStopped
-	if analysis.Service(n, "etcd").State == "Running" {
+	if analysis.Service(n, "etcd").State == cluster.ServiceRunning {
 		t = &memberUnhealthy
 	}
 	s := found.Add(t, n.Name).With("condition", "unhealthy")
 	s.Error, s.Cause = lastError(n), cause
-	if analysis.Service(n, "etcd").State == "Preparing" {
+	if analysis.Service(n, "etcd").State == cluster.ServicePreparing {
 		s.Evidence = "Talos is still pulling the etcd image or, if the node has no etcd data, waiting to join the cluster."
 	}
 	if s.Error == analysis.KilledStatus {
@@ -268,14 +268,14 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 		s.AddFix(useSameSecrets)
 	case s.Cause == analysis.BadCertificate:
 		s.AddReboot(remedy.ConfirmedBySnapshot(), "The other members reject this member's certificate. Reboot the node to renew it:")
-	case service.State == "Running":
+	case service.State == cluster.ServiceRunning:
 	case s.Cause == analysis.DataCorrupt, s.Cause == analysis.RemovedMemberData:
 		s.AddRejoin(remedy.ConfirmedBySnapshot())
 	case mayBeCausedByUpgrade && d.Nodes.Count(isOlderAndRunning) > 0:
 		s.AddDisruptiveSteps(remedy.OnlyIf("etcd has not run on %s since the upgrade", n.Name),
 			"Do not upgrade any other node. Roll this node back to its previous Talos release, which reboots the node:", "$ talosctl -n {address} rollback")
 	case s.AddRebootIfItHelps():
-	case service.State == "Failed", keepsOldSettings:
+	case service.State == cluster.ServiceFailed, keepsOldSettings:
 		s.AddReboot(remedy.ConfirmedBySnapshot(), rebootAfterFix)
 	case s.Cause == analysis.DataSuspect:
 		s.AddRejoin(remedy.OnlyIf("the error is a panic or a checksum mismatch that recurs at every start"))

@@ -157,7 +157,7 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 		s.Needs |= diagnosis.Leases
 	}
 	if !d.Nodes.HasPodCrashedRecently(n, pod) {
-		if analysis.KubeAPILayerReached(n.APIServer) == analysis.PortOpen && pod.Phase != "Pending" {
+		if analysis.KubeAPILayerReached(n.APIServer) == analysis.PortOpen && pod.Phase != cluster.PodPending {
 			s.AddFix("If the kube-apiserver stays hung, reboot the node. First check that the reboot is safe:", "$ vipctl can-i reboot {node}")
 		}
 		return s

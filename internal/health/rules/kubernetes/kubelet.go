@@ -120,7 +120,7 @@ func withExitError(d *diagnosis.Diagnosis, n *cluster.Node, kubelet cluster.Serv
 }
 
 func isFailing(d *diagnosis.Diagnosis, n *cluster.Node, service cluster.Service) bool {
-	if service.State == "Running" {
+	if service.State == cluster.ServiceRunning {
 		return analysis.IsUnhealthy(service) || d.Nodes.KeepsExiting(n, service)
 	}
 	return service.State != ""
@@ -138,7 +138,7 @@ func checkCoreServices(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 	}
 	etcd, kubelet := analysis.Service(n, "etcd"), analysis.Service(n, "kubelet")
 	dependency := analysis.AwaitedService(etcd)
-	if etcd.State == "Running" || kubelet.State == "Running" || dependency != analysis.AwaitedService(kubelet) {
+	if etcd.State == cluster.ServiceRunning || kubelet.State == cluster.ServiceRunning || dependency != analysis.AwaitedService(kubelet) {
 		return
 	}
 	cause := analysis.ServiceFailureCause(etcd)
@@ -155,10 +155,10 @@ func checkCoreServices(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 		s := found.Add(&coreServicesDown, n.Name).With("evidence", "The node's address is in a pod or service subnet "+
 			"(by default 10.244.0.0/16 and 10.96.0.0/12). Talos does not use such an address for etcd or the kubelet.")
 		s.Logs, s.Fix = nil, nodes.SubnetOverlapFix
-	case hasSameCause, cause == analysis.NoAddress && kubelet.State == "Initialized":
+	case hasSameCause, cause == analysis.NoAddress && kubelet.State == cluster.ServiceInitialized:
 		s := found.Add(&coreServicesDown, n.Name).With("evidence", "")
 		s.SetServiceError(etcd)
-		if !s.AddRebootIfItHelps() && etcd.State == "Failed" {
+		if !s.AddRebootIfItHelps() && etcd.State == cluster.ServiceFailed {
 			s.AddReboot(remedy.ConfirmedBySnapshot(), "After the fix, reboot {node}, because only a reboot restarts etcd:")
 		}
 	}
@@ -167,7 +167,7 @@ func checkCoreServices(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 func reportFailedKubelet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node, kubelet cluster.Service) {
 	s := found.Add(&kubeletDown, n.Name).With("condition", "is not running")
 	s.SetServiceError(kubelet)
-	if kubelet.State == "Running" {
+	if kubelet.State == cluster.ServiceRunning {
 		s.With("condition", "is unhealthy")
 	}
 	hasCause := s.Cause != "" && s.Cause != analysis.OtherService
@@ -176,7 +176,7 @@ func reportFailedKubelet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		s.Evidence = "The container runtime (cri) is unhealthy."
 		s.AddReboot(remedy.OnlyIf("the cri service is hung"), "Reboot the node to restart both services:")
 	case s.AddRebootIfItHelps():
-	case kubelet.State == "Preparing" && s.Error == "" && !d.Nodes.IsKubeletRestarting(n) && !d.Nodes.Boots.IsStarting(n):
+	case kubelet.State == cluster.ServicePreparing && s.Error == "" && !d.Nodes.IsKubeletRestarting(n) && !d.Nodes.Boots.IsStarting(n):
 		s.Evidence, s.Cause, s.Logs = "Talos is still pulling the kubelet image.", analysis.WrongImage, evidence.KubeletImage
 	case !hasCause && (analysis.HasExitedUnexpectedly(kubelet) || d.Nodes.RecentExits(n, kubelet) > 1):
 		s.With("condition", "keeps exiting")
@@ -184,9 +184,9 @@ func reportFailedKubelet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 	case d.Nodes.IsKubeletRestarting(n) && !hasCause:
 		s.Severity, s.Breaks, s.Logs = diagnosis.Warn, diagnosis.LocalKubelet, nil
 		s.FixIfUnexplained = []string{"Retry in 30s. The kubelet may only be restarting."}
-	case kubelet.State == "Running", s.Cause == analysis.BrokenImage: // Talos does not start a running service
+	case kubelet.State == cluster.ServiceRunning, s.Cause == analysis.BrokenImage: // Talos does not start a running service
 		s.AddFix("After the fix, restart the kubelet:", "$ talosctl -n {addresses} service kubelet restart")
-	case kubelet.State == "Failed", kubelet.State == "Finished", kubelet.Why == "":
+	case kubelet.State == cluster.ServiceFailed, kubelet.State == cluster.ServiceFinished, kubelet.Why == "":
 		s.AddFix("After the fix, start the kubelet:", "$ talosctl -n {addresses} service kubelet start")
 	}
 }

@@ -48,7 +48,7 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	isOOMKilled := func(n *cluster.Node) bool {
 		pod := n.StaticPod.Value
 		isRepeated := pod.Restarts >= analysis.CrashLoopRestarts && d.Nodes.Clocks.Since(n, pod.Ended.At) < time.Hour
-		return pod.Ended.Reason == "OOMKilled" && (!pod.Ready || isRepeated)
+		return pod.Ended.Reason == cluster.ContainerOOMKilled && (!pod.Ready || isRepeated)
 	}
 	isAnyDown := d.Nodes.Count(func(n *cluster.Node) bool { return isOOMKilled(n) && d.Nodes.APIServers.HasFailed(n) }) > 0
 	for _, n := range d.Nodes.Each() {
@@ -57,7 +57,7 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		addNote := func(event string) {
 			found.Add(&failedEarlier, n.Name).With("event", event).With("restarts", pod.Restarts).With("ago", exitedAgo).With("exitCode", pod.Ended.ExitCode)
 		}
-		failedAfterBoot := pod.Ended.Reason == "Error" && !d.Nodes.Boots.HasBootedWithin(exitedAgo+analysis.CrashLoopWindow, n)
+		failedAfterBoot := pod.Ended.Reason == cluster.ContainerError && !d.Nodes.Boots.HasBootedWithin(exitedAgo+analysis.CrashLoopWindow, n)
 		switch startedAgo, isRestarting := d.Nodes.APIServers.LastRestart(n); {
 		case isOOMKilled(n):
 			if s := found.Add(&outOfMemory, n.Name); isAnyDown {
@@ -65,7 +65,7 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			}
 		case isRestarting:
 			found.Add(&keepsRestarting, n.Name).With("restarts", pod.Restarts).With("ago", startedAgo)
-		case pod.Ended.Reason == "OOMKilled":
+		case pod.Ended.Reason == cluster.ContainerOOMKilled:
 			addNote("was OOM-killed earlier")
 		case pod.Ready && pod.Restarts >= frequentRestarts && failedAfterBoot && exitedAgo < evidence.RecentPeriod:
 			addNote("has restarted often")

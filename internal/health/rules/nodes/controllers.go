@@ -35,13 +35,13 @@ func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 }
 
 func addPodStatus(d *diagnosis.Diagnosis, s *diagnosis.Symptom, pod cluster.APIServerPod) {
-	if pod.Phase == "Pending" || d.Nodes.HasPodCrashedRecently(s.FirstNode(), pod) {
+	if pod.Phase == cluster.PodPending || d.Nodes.HasPodCrashedRecently(s.FirstNode(), pod) {
 		s.With("status", d.Nodes.DescribePod(s.FirstNode(), pod)).Evidence = "Status on {node}: {status}"
 	}
 	if pod.Message != "" { // the pod has no container
 		s.Error, s.Logs = pod.Message, evidence.Kubelet
 	}
-	if pod.Ended.Reason == "OOMKilled" {
+	if pod.Ended.Reason == cluster.ContainerOOMKilled {
 		s.AddFix("The container was OOM-killed. If the machine configuration limits its memory, raise the limit. Otherwise, add memory to the node.")
 	}
 }

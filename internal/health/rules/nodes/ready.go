@@ -99,7 +99,7 @@ func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 				found.Add(&extensionExits, n.Name).With("service", service.ID).SetServiceError(service)
 			}
 		}
-		state := strings.Replace(n.Stage.Value.Stage, "running", "not ready", 1)
+		state := strings.Replace(n.Stage.Value.Stage, cluster.StageRunning, "not ready", 1)
 		s := found.Add(classifyReadiness(d, n), n.Name).With("state", state).With("kubernetesName", n.InKubernetes()).
 			With("conditions", describeUnmetConditions(n))
 		s.Needs, s.Logs = explainUnmetConditions(n.Stage.Value.Unmet)
@@ -128,7 +128,7 @@ func classifyReadiness(d *diagnosis.Diagnosis, n *cluster.Node) *diagnosis.Type 
 	if services, _ := d.Nodes.Boots.DescribeBlockingServices(n); services != "" {
 		return &bootIncomplete
 	}
-	if n.Stage.Value.Stage != "running" {
+	if n.Stage.Value.Stage != cluster.StageRunning {
 		return &notReady
 	}
 	isRegistered := func(n *cluster.Node) bool { return n.KubernetesReady.Known() }

@@ -102,7 +102,7 @@ func recognizedRelease(n *cluster.Node) cluster.Fact[cluster.Version] {
 // node, but runs an older release.
 func checkVersions(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	versions := d.Nodes.FormatGroupedBy(func(n *cluster.Node) string { return n.Version.Value.Tag })
-	if len(versions) < 2 || d.Nodes.Count(func(n *cluster.Node) bool { return n.Stage.Value.Stage == stageUpgrading }) > 0 {
+	if len(versions) < 2 || d.Nodes.Count(func(n *cluster.Node) bool { return n.Stage.Value.Stage == cluster.StageUpgrading }) > 0 {
 		return
 	}
 	obstacle, mustWait := findUpgradeObstacle(d, found), isDegraded(found)

@@ -55,22 +55,14 @@ var (
 
 const goingDownImpact = "{nodes} cannot own the VIP or vote in etcd until {it is|they are} back up."
 
-// The Talos machine stages in which a node is going down.
-const (
-	stageRebooting    = "rebooting"
-	stageUpgrading    = "upgrading"
-	stageShuttingDown = "shutting down"
-	stageResetting    = "resetting"
-)
-
 // maxShutdownTime is how long a node can take to go down. Its pods have minutes to terminate.
 const maxShutdownTime = 10 * time.Minute
 
 var fixByStage = map[string][]string{
-	stageRebooting:    {"Wait up to ten minutes for the running stage:", "$ talosctl -n {addresses} get machinestatus -w"},
-	stageUpgrading:    {"Do not power off {nodes} during the upgrade. Wait for the running stage:", "$ talosctl -n {addresses} get machinestatus -w"},
-	stageShuttingDown: {"Power on {nodes} when {it|they} should return to service."},
-	stageResetting:    {"The reset wipes {nodes}. Afterward, apply the machine configuration again."},
+	cluster.StageRebooting:    {"Wait up to ten minutes for the running stage:", "$ talosctl -n {addresses} get machinestatus -w"},
+	cluster.StageUpgrading:    {"Do not power off {nodes} during the upgrade. Wait for the running stage:", "$ talosctl -n {addresses} get machinestatus -w"},
+	cluster.StageShuttingDown: {"Power on {nodes} when {it|they} should return to service."},
+	cluster.StageResetting:    {"The reset wipes {nodes}. Afterward, apply the machine configuration again."},
 }
 
 // checkStages reports nodes that are going down, and nodes that cannot start any service.
@@ -80,7 +72,7 @@ func checkStages(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			reportWaitingNode(found, n, condition)
 		}
 		stage := n.Stage.Value.Stage
-		if slices.Contains([]string{"", "running", "booting"}, stage) {
+		if slices.Contains([]string{"", cluster.StageRunning, cluster.StageBooting}, stage) {
 			continue
 		}
 		since, stuckService := analysis.StoppingSince(n)
@@ -113,11 +105,11 @@ func reportWaitingNode(found *diagnosis.Report, n *cluster.Node, condition strin
 // a shutdown (Talos v1.13.9).
 func endStuckStageSteps(n *cluster.Node) []string {
 	switch n.Stage.Value.Stage {
-	case stageRebooting:
+	case cluster.StageRebooting:
 		return diagnosis.ForcedRebootSteps(n)
-	case stageUpgrading:
+	case cluster.StageUpgrading:
 		return []string{"Power-cycle {node}, and then repeat the upgrade."}
-	case stageShuttingDown:
+	case cluster.StageShuttingDown:
 		return []string{"Power off {node}."}
 	default:
 		return []string{"Power-cycle {node}."}

@@ -101,7 +101,7 @@ func WhyNotInElection(d *diagnosis.Diagnosis, n *cluster.Node) string {
 	if alarms := d.Snapshot.Alarms(); len(alarms) > 0 {
 		return fmt.Sprintf("etcd rejects new leases because of a %s alarm.", alarms[0].Alarm)
 	}
-	if stage := n.Stage.Value.Stage; stage != "running" && (n.Stage.Known() || analysis.IsRequestFailure(n.Stage)) {
+	if stage := n.Stage.Value.Stage; stage != cluster.StageRunning && (n.Stage.Known() || analysis.IsRequestFailure(n.Stage)) {
 		return fmt.Sprintf("The machine stage is %s.", cmp.Or(stage, "unknown"))
 	}
 	for _, id := range []string{"etcd", "kubelet"} {

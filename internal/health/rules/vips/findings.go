@@ -70,7 +70,7 @@ func addOwnerFindings(d *diagnosis.Diagnosis, v *analysis.VIP, facts *cluster.VI
 
 // willRelease reports whether the owner will release the VIP because it cannot renew its etcd lease.
 func willRelease(d *diagnosis.Diagnosis, v *analysis.VIP) bool {
-	isDown := func(n *cluster.Node) bool { return n.Stage.Value.Stage != "running" }
+	isDown := func(n *cluster.Node) bool { return n.Stage.Value.Stage != cluster.StageRunning }
 	listsMembers := func(n *cluster.Node) bool { return len(n.Members.Value) > 0 }
 	quorumWasSeen := d.Nodes.Count(isDown) == 0 && d.Nodes.Count(listsMembers) > 0
 	return v.SoleOwner() != "" && !quorumWasSeen && d.Etcd.Quorum.CurrentStatus() == quorum.Lost
