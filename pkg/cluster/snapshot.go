@@ -475,7 +475,7 @@ type Version struct {
 type Stage struct {
 	Stage string `json:"stage"`
 	Ready bool   `json:"ready"`
-	// Unmet lists the unmet readiness conditions, in the form "name: reason".
+	// Unmet lists the unmet readiness conditions, in the form "name: reason". Conditions decodes the list.
 	Unmet []string `json:"unmet,omitempty"`
 }
 

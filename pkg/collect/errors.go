@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -13,7 +15,12 @@ import (
 type NoNodeAvailableError struct {
 	Causes  []string // one message for each node or endpoint
 	Reasons []cluster.Reason
+	// Failures has the parts of each cause that names a node or endpoint.
+	Failures []Failure
 }
+
+// Failure is the reason why one node or endpoint could not be queried.
+type Failure struct{ Target, Detail string }
 
 func (e *NoNodeAvailableError) Error() string {
 	return "cannot query any control plane node: " + strings.Join(e.Causes, "; ")
@@ -21,17 +28,14 @@ func (e *NoNodeAvailableError) Error() string {
 
 // Brief returns a short form of the error for a table column. It groups the addresses by reason.
 func (e *NoNodeAvailableError) Brief() string {
+	if len(e.Failures) == 0 {
+		return strings.Join(e.Causes, "; ")
+	}
 	var details []string
 	targets := map[string][]string{}
-	for _, cause := range e.Causes {
-		target, detail, hasTarget := strings.Cut(cause, ": ")
-		if !hasTarget || len(e.Reasons) == 0 { // no node is named
-			return cause
-		}
-		if targets[detail] == nil {
-			details = append(details, detail)
-		}
-		targets[detail] = append(targets[detail], target)
+	for _, f := range e.Failures {
+		details = text.AppendUnique(details, f.Detail)
+		targets[f.Detail] = append(targets[f.Detail], f.Target)
 	}
 	for i, detail := range details {
 		details[i] = detail + " (" + strings.Join(targets[detail], ", ") + ")"
@@ -40,30 +44,30 @@ func (e *NoNodeAvailableError) Brief() string {
 }
 
 // Hint returns a suggestion for fixing the error.
-func (e *NoNodeAvailableError) Hint() string {
-	for _, h := range []struct {
-		reason cluster.Reason
-		hint   string
-	}{
-		{cluster.Unauthorized, "the os:reader role is required. Ask a user with the os:admin role to create a talosconfig: talosctl -n NODE config new FILE --roles os:reader"},
-		{cluster.Maintenance, "apply the node's machine configuration: talosctl apply-config --insecure -n ADDRESS -f FILE"},
-		{cluster.Expired, "check that this host's clock is correct"},
-		{cluster.WrongCertificate, "use --context or --talosconfig to select the credentials for this cluster. To see the current context, run: talosctl config info"},
-	} {
-		if slices.Contains(e.Reasons, h.reason) {
-			return h.hint
-		}
-	}
-	if os.Getenv("HTTPS_PROXY")+os.Getenv("https_proxy") != "" {
-		return "to connect without the proxy, unset HTTPS_PROXY or add the node addresses to NO_PROXY"
-	}
-	return "check that port 50000 on the nodes is reachable (VPN, DNS), or increase --timeout. Use --endpoints to try other endpoints. To see the current endpoints, run: talosctl config info"
-}
+func (e *NoNodeAvailableError) Hint() string { return usererr.JoinHint(e.hint()) }
 
 // HintCommand returns the command at the end of Hint, or "" if there is none.
 func (e *NoNodeAvailableError) HintCommand() string {
-	_, command, _ := strings.Cut(e.Hint(), ": ")
+	_, command := e.hint()
 	return command
+}
+
+func (e *NoNodeAvailableError) hint() (advice, command string) {
+	switch {
+	case slices.Contains(e.Reasons, cluster.Unauthorized):
+		return "the os:reader role is required. Ask a user with the os:admin role to create a talosconfig",
+			"talosctl -n NODE config new FILE --roles os:reader"
+	case slices.Contains(e.Reasons, cluster.Maintenance):
+		return "apply the node's machine configuration", "talosctl apply-config --insecure -n ADDRESS -f FILE"
+	case slices.Contains(e.Reasons, cluster.Expired):
+		return "check that this host's clock is correct", ""
+	case slices.Contains(e.Reasons, cluster.WrongCertificate):
+		return "use --context or --talosconfig to select the credentials for this cluster. To see the current context, run", "talosctl config info"
+	case os.Getenv("HTTPS_PROXY")+os.Getenv("https_proxy") != "":
+		return "to connect without the proxy, unset HTTPS_PROXY or add the node addresses to NO_PROXY", ""
+	}
+	return "check that port 50000 on the nodes is reachable (VPN, DNS), or increase --timeout. " +
+		"Use --endpoints to try other endpoints. To see the current endpoints, run", "talosctl config info"
 }
 
 // IsSilence reports whether the error is caused by unreachable nodes. It returns false if the cause may be on
@@ -79,6 +83,7 @@ func (c *collector) unreachableError(snap *cluster.Snapshot) error {
 	e := &NoNodeAvailableError{}
 	add := func(target, detail string, reason cluster.Reason) {
 		e.Causes, e.Reasons = append(e.Causes, target+": "+detail), append(e.Reasons, reason)
+		e.Failures = append(e.Failures, Failure{Target: target, Detail: detail})
 	}
 	for _, n := range snap.Nodes {
 		isDenied := n.Hostname.Reason == cluster.Unauthorized && n.Addresses.Reason == cluster.Unauthorized

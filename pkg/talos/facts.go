@@ -267,7 +267,7 @@ func convertMachineStage(r *runtime.MachineStatus) cluster.Stage {
 	spec := r.TypedSpec()
 	stage := cluster.Stage{Stage: spec.Stage.String(), Ready: spec.Status.Ready}
 	for _, unmet := range spec.Status.UnmetConditions {
-		stage.Unmet = append(stage.Unmet, unmet.Name+": "+unmet.Reason)
+		stage.Unmet = append(stage.Unmet, cluster.Condition{Name: cluster.ConditionName(unmet.Name), Reason: unmet.Reason}.String())
 	}
 	return stage
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -32,20 +33,18 @@ type CallError struct {
 	Err  error
 	// Unsure reports whether the node may have executed the call despite the error.
 	Unsure bool
-	hint   string
+
+	advice, command string // the parts of the hint
 }
 
 func (e *CallError) Error() string { return fmt.Sprintf("%s on %s: %v", e.Call, e.Node, e.Err) }
 func (e *CallError) Unwrap() error { return e.Err }
 
 // Hint returns a suggestion for fixing the error, or "".
-func (e *CallError) Hint() string { return e.hint }
+func (e *CallError) Hint() string { return usererr.JoinHint(e.advice, e.command) }
 
 // HintCommand returns the command at the end of Hint, or "" if there is none.
-func (e *CallError) HintCommand() string {
-	_, command, _ := strings.Cut(e.hint, ": ")
-	return command
-}
+func (e *CallError) HintCommand() string { return e.command }
 
 var rebootModes = map[string]machineapi.RebootRequest_Mode{
 	"default":    machineapi.RebootRequest_DEFAULT,
@@ -96,7 +95,7 @@ func (n *NodeClient) call(ctx context.Context, action string, do func(context.Co
 	defer cancel()
 	conn, ctx, err := n.client.connectToNode(ctx, n.node)
 	if err != nil {
-		return &CallError{Node: n.node.Name, Call: action, Err: err, hint: "check the status of the nodes: vipctl owner -o wide"}
+		return &CallError{Node: n.node.Name, Call: action, Err: err, advice: "check the status of the nodes", command: "vipctl owner -o wide"}
 	}
 	defer conn.close()
 	err = do(ctx, conn)
@@ -107,9 +106,10 @@ func (n *NodeClient) call(ctx context.Context, action string, do func(context.Co
 	failed.Unsure = isNoResponse(failed.Err)
 	switch {
 	case status.Code(err) == codes.PermissionDenied:
-		failed.hint = "the os:operator or os:admin role is required. Create a talosconfig with the role and pass it with --talosconfig: talosctl -n NODE config new FILE --roles os:operator"
+		failed.advice = "the os:operator or os:admin role is required. Create a talosconfig with the role and pass it with --talosconfig"
+		failed.command = "talosctl -n NODE config new FILE --roles os:operator"
 	case status.Code(err) == codes.FailedPrecondition && strings.Contains(err.Error(), "container mode"):
-		failed.hint = "Talos nodes in containers cannot be rebooted. Run drills on physical or virtual machines, or use vipctl lab"
+		failed.advice = "Talos nodes in containers cannot be rebooted. Run drills on physical or virtual machines, or use vipctl lab"
 	}
 	return failed
 }

@@ -167,13 +167,14 @@ func describeForeignHost(w Witness) string {
 // if the winner is unreachable and no other node has the address.
 func findElectionMismatches(w Witness, owners []string, excused bool) (found []Finding) {
 	elected := w.Owner
+	hasWinner := true
 	switch {
 	case len(w.Perhaps) > 0:
 		elected = w.Stranger + ", which may be " + strings.Join(w.Perhaps, " or ")
 	case w.Stranger != "":
 		elected = w.Stranger + ", which is not a control plane node"
 	case elected == "":
-		elected = "no node"
+		elected, hasWinner = "no node", false
 	}
 	for _, owner := range owners {
 		if owner != w.Owner {
@@ -181,7 +182,7 @@ func findElectionMismatches(w Witness, owners []string, excused bool) (found []F
 				fmt.Sprintf("election mismatch: %s owns the VIP, but the VIP election in etcd was won by %s", owner, elected)})
 		}
 	}
-	if len(owners) == 0 && elected != "no node" && !excused {
+	if len(owners) == 0 && hasWinner && !excused {
 		found = append(found, Finding{KeyWithoutOwner, w.Owner, fmt.Sprintf("election mismatch: the VIP election in etcd was won by %s, but %s", elected, describeOwners(nil))})
 	}
 	return found

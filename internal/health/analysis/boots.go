@@ -51,21 +51,21 @@ func StoppingSince(n *cluster.Node) (since time.Time, stuckService string) {
 
 // IsInTransition reports whether a node has just booted, is waiting for time sync or the network, or is going down.
 func (b *Boots) IsInTransition(n *cluster.Node) bool {
-	return StartupCondition(n) != "" || IsShuttingDown(n) || b.IsStarting(n)
+	return StartupCondition(n) != nil || IsShuttingDown(n) || b.IsStarting(n)
 }
 
-// StartupCondition returns the unmet condition that keeps Talos from starting services, such as "time: waiting for time
-// sync", or "" if there is none. The network comes first, because time sync needs it (v1.13.9
+// StartupCondition returns the unmet condition that keeps Talos from starting services, or nil if there is none.
+// The network comes first, because time sync needs it (v1.13.9
 // internal/app/machined/pkg/controllers/runtime/machine_status.go).
-func StartupCondition(n *cluster.Node) string {
-	for _, prefix := range []string{"network: ", "time: "} {
-		for _, unmet := range n.Stage.Value.Unmet {
-			if strings.HasPrefix(unmet, prefix) && !LacksOnlyDefaultRoute(n) {
-				return unmet
+func StartupCondition(n *cluster.Node) *cluster.Condition {
+	for _, name := range []cluster.ConditionName{cluster.ConditionNetwork, cluster.ConditionTime} {
+		for _, unmet := range n.Stage.Value.Conditions() {
+			if unmet.Name == name && !LacksOnlyDefaultRoute(n) {
+				return &unmet
 			}
 		}
 	}
-	return ""
+	return nil
 }
 
 // justBootedLimit is the uptime that a node should have before another node goes down. A node that has just

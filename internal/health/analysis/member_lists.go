@@ -174,11 +174,18 @@ func (s *Etcd) IsResurrected(id string) bool {
 // Difference is a disagreement between the member lists of the nodes.
 type Difference struct {
 	Member, ID string
-	// What is "listed" if some nodes do not list the member at all. Otherwise it names the attribute that
+	// What is Listed if some nodes do not list the member at all. Otherwise it names the attribute that
 	// differs, such as "learner" or "peer URL https://192.0.2.1:2380".
 	What                  string
 	ListedBy, MissingFrom []string
 }
+
+// Values of Difference.What.
+const (
+	Listed          = "listed"
+	ListedAsVoter   = "voter"
+	ListedAsLearner = "learner"
+)
 
 // MemberListDifferences compares the member lists of the nodes whose own etcd responds. Any other node returns the list
 // of another member.
@@ -194,9 +201,9 @@ func MemberListDifferences(s *cluster.Snapshot) []Difference {
 		listers = append(listers, n.Name)
 		for _, m := range n.Members.Value {
 			labels[m.ID] = cmp.Or(m.Hostname, m.ID)
-			traits := []string{"listed", "voter"}
+			traits := []string{Listed, ListedAsVoter}
 			if m.Learner {
-				traits[1] = "learner"
+				traits[1] = ListedAsLearner
 			}
 			for _, u := range m.PeerURLs {
 				traits = append(traits, "peer URL "+u)
@@ -212,8 +219,8 @@ func MemberListDifferences(s *cluster.Snapshot) []Difference {
 	}
 	for _, t := range order {
 		all := listers
-		if t.what != "listed" { // report a node that omits the member only once
-			all = by[trait{t.id, "listed"}]
+		if t.what != Listed { // report a node that omits the member only once
+			all = by[trait{t.id, Listed}]
 		}
 		if slices.Equal(all, by[t]) {
 			continue

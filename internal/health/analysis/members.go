@@ -161,11 +161,6 @@ func IsServiceStopped(n *cluster.Node, id string) bool {
 	return hasUnmetCondition(n, id+" not running")
 }
 
-// hasUnmetCondition reports whether one of the node's unmet readiness conditions contains the text.
-func hasUnmetCondition(n *cluster.Node, what string) bool {
-	return slices.ContainsFunc(n.Stage.Value.Unmet, func(unmet string) bool { return strings.Contains(unmet, what) })
-}
-
 // MayRebootUnnoticed reports whether a node may be about to reboot unnoticed: its stage is unknown, or it is booting and the
 // facts that predict a boot timeout are unknown.
 func MayRebootUnnoticed(n *cluster.Node) bool {

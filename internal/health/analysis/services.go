@@ -204,23 +204,14 @@ const healthDelay = 45 * time.Second
 // is healthy by now.
 func (s *Etcd) IsServiceHealthStale(n *cluster.Node) bool {
 	since := Service(n, "etcd").Since
-	return s.HasHealthyMember(n) && !since.IsZero() && s.Clocks.Since(n, since) < healthDelay && HasOnlyUnmetConditions(n, "services: etcd")
-}
-
-// HasOnlyUnmetConditions reports whether the node has unmet readiness conditions, and each contains one of the
-// substrings.
-func HasOnlyUnmetConditions(n *cluster.Node, words ...string) bool {
-	isOther := func(unmet string) bool {
-		return !slices.ContainsFunc(words, func(word string) bool { return strings.Contains(unmet, word) })
-	}
-	return len(n.Stage.Value.Unmet) > 0 && !slices.ContainsFunc(n.Stage.Value.Unmet, isOther)
+	return s.HasHealthyMember(n) && !since.IsZero() && s.Clocks.Since(n, since) < healthDelay && HasOnlyUnmetConditions(n, AwaitsService("etcd"))
 }
 
 // LacksOnlyDefaultRoute reports whether a missing default route is the node's only unmet condition. etcd and the
 // kubelet run without a default route (services/etcd.go and services/kubelet.go in v1.14.1
 // internal/app/machined/pkg/system).
 func LacksOnlyDefaultRoute(n *cluster.Node) bool {
-	return HasOnlyUnmetConditions(n, "waiting on: connectivity") && (Service(n, "etcd").State == cluster.ServiceRunning || Service(n, "kubelet").State == cluster.ServiceRunning)
+	return HasOnlyUnmetConditions(n, Mentions("waiting on: connectivity")) && (Service(n, "etcd").State == cluster.ServiceRunning || Service(n, "kubelet").State == cluster.ServiceRunning)
 }
 
 // IsReady reports whether Talos considers the node ready, or would if the node had a default route.

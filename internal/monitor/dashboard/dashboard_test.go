@@ -71,8 +71,9 @@ func TestScreens(t *testing.T) {
 	unreachable := watch.State{
 		Context: "far",
 		Error: &collect.NoNodeAvailableError{
-			Causes:  []string{"10.7.0.2: no route to host"},
-			Reasons: []cluster.Reason{cluster.Silent},
+			Causes:   []string{"10.7.0.2: no route to host"},
+			Reasons:  []cluster.Reason{cluster.Silent},
+			Failures: []collect.Failure{{Target: "10.7.0.2", Detail: "no route to host"}},
 		},
 	}
 	down.Context, down.Row.Context = "gone", "gone"

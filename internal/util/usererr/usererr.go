@@ -61,13 +61,21 @@ type commandHintError struct {
 	advice, command string
 }
 
-func (e *commandHintError) Hint() string        { return e.advice + ": " + e.command }
+func (e *commandHintError) Hint() string        { return JoinHint(e.advice, e.command) }
 func (e *commandHintError) HintCommand() string { return e.command }
 func (e *commandHintError) Unwrap() error       { return e.error }
 
 // WithCommandHint adds a hint that ends in a shell-quoted command.
 func WithCommandHint(err error, advice, command string) error {
 	return &commandHintError{error: err, advice: advice, command: command}
+}
+
+// JoinHint returns the hint of a CommandHinted error. command may be "".
+func JoinHint(advice, command string) string {
+	if command == "" {
+		return advice
+	}
+	return advice + ": " + command
 }
 
 // HintOf returns the outermost hint that err carries, or "".

@@ -2,7 +2,6 @@ package etcd
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -86,9 +85,11 @@ func requireAlarms(d *diagnosis.Diagnosis) diagnosis.Outcome {
 func checkAlarms(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	alarms := consolidatedAlarms(d)
 	for _, alarm := range alarms {
-		source, m := strings.TrimSuffix("etcd member "+alarm.MemberID, " member "), d.Etcd.Member(alarm.MemberID)
+		source, m := "etcd", d.Etcd.Member(alarm.MemberID)
 		if m != nil {
 			source = "etcd member " + m.Label()
+		} else if alarm.MemberID != "" {
+			source = "etcd member " + alarm.MemberID
 		}
 		s := found.Add(&alarmActive).With("source", source).With("alarm", alarm.Alarm)
 		s.BlockedNodes = d.Nodes.NamesMatching(func(n *cluster.Node) bool { return !d.Etcd.Liveness.IsDown(n) })

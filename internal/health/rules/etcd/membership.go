@@ -205,9 +205,9 @@ func reportResurrectedMembers(d *diagnosis.Diagnosis, found *diagnosis.Report, d
 func DescribeMemberListDifference(difference analysis.Difference) string {
 	listed := "listed with " + difference.What
 	switch difference.What {
-	case "listed":
+	case analysis.Listed:
 		listed = "listed"
-	case "voter", "learner":
+	case analysis.ListedAsVoter, analysis.ListedAsLearner:
 		listed = "listed as a " + difference.What
 	}
 	return fmt.Sprintf("%s is %s by %s, but not by %s",

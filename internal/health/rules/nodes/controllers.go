@@ -18,7 +18,9 @@ var controllerNotReady = diagnosis.Type{
 // checkControllers reports each controller manager and scheduler that Talos lists as not ready.
 func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, name := range []string{"kube-controller-manager", "kube-scheduler"} {
-		failing := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return analysis.HasOnlyUnmetConditions(n, name) && !IsReady(d, n) })
+		failing := d.Nodes.NamesMatching(func(n *cluster.Node) bool {
+			return analysis.HasOnlyUnmetConditions(n, analysis.Mentions(name)) && !IsReady(d, n)
+		})
 		for _, n := range d.Nodes.FilterByNames(failing) {
 			s := found.Add(&controllerNotReady, n.Name).With("pod", name)
 			s.Logs = evidence.StaticPod(name)

@@ -102,7 +102,7 @@ func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		state := strings.Replace(n.Stage.Value.Stage, cluster.StageRunning, "not ready", 1)
 		s := found.Add(classifyReadiness(d, n), n.Name).With("state", state).With("kubernetesName", n.InKubernetes()).
 			With("conditions", describeUnmetConditions(n))
-		s.Needs, s.Logs = explainUnmetConditions(n.Stage.Value.Unmet)
+		s.Needs, s.Logs = explainUnmetConditions(n.Stage.Value.Conditions())
 		if failing := analysis.FailingServices(n); len(failing) > 0 {
 			s.Cause = analysis.ServiceFailureCause(failing[0])
 		}
@@ -119,9 +119,9 @@ func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 // IsReady reports whether Talos reports a node as ready, or has only not refreshed the status of its pods since the
 // kubelet or the kube-apiserver started.
 func IsReady(d *diagnosis.Diagnosis, n *cluster.Node) bool {
-	serverJustStarted := analysis.IsAPIServerReady(n.APIServer) && analysis.HasOnlyUnmetConditions(n, "kube-apiserver")
+	serverJustStarted := analysis.IsAPIServerReady(n.APIServer) && analysis.HasOnlyUnmetConditions(n, analysis.Mentions("kube-apiserver"))
 	mayBeStale := serverJustStarted || d.Nodes.IsKubeletRestarting(n)
-	return analysis.IsReady(n) || (mayBeStale && analysis.HasOnlyUnmetConditions(n, "staticPods", "nodeReady"))
+	return analysis.IsReady(n) || (mayBeStale && analysis.HasOnlyUnmetConditions(n, analysis.AwaitsStaticPods, analysis.AwaitsNodeReady))
 }
 
 func classifyReadiness(d *diagnosis.Diagnosis, n *cluster.Node) *diagnosis.Type {
@@ -132,9 +132,9 @@ func classifyReadiness(d *diagnosis.Diagnosis, n *cluster.Node) *diagnosis.Type 
 		return &notReady
 	}
 	isRegistered := func(n *cluster.Node) bool { return n.KubernetesReady.Known() }
-	onlyAwaitsKubernetes := analysis.HasOnlyUnmetConditions(n, "nodeReady") && !n.KubernetesReady.Value
-	hasFailedPod := analysis.HasOnlyUnmetConditions(n, "staticPods") && !analysis.HasOnlyUnmetConditions(n, "kube-apiserver")
-	kubeletJustStarted := d.Nodes.IsKubeletRestarting(n) && analysis.HasOnlyUnmetConditions(n, "staticPods", "nodeReady", "services: kubelet")
+	onlyAwaitsKubernetes := analysis.HasOnlyUnmetConditions(n, analysis.AwaitsNodeReady) && !n.KubernetesReady.Value
+	hasFailedPod := analysis.HasOnlyUnmetConditions(n, analysis.AwaitsStaticPods) && !analysis.HasOnlyUnmetConditions(n, analysis.Mentions("kube-apiserver"))
+	kubeletJustStarted := d.Nodes.IsKubeletRestarting(n) && analysis.HasOnlyUnmetConditions(n, analysis.AwaitsStaticPods, analysis.AwaitsNodeReady, analysis.AwaitsService("kubelet"))
 	switch {
 	case onlyAwaitsKubernetes && isRegistered(n):
 		return &notReadyInKubernetes
@@ -166,16 +166,16 @@ func describeUnmetConditions(n *cluster.Node) string {
 // explainUnmetConditions returns the components that a node needs to meet its unmet conditions, such as "services: etcd
 // not running, kubelet not running", and the logs that can explain them. If a service that no check covers is failing,
 // only a fault of the machine can explain the conditions.
-func explainUnmetConditions(unmet []string) (needs diagnosis.Components, logs *evidence.Source) {
+func explainUnmetConditions(unmet []cluster.Condition) (needs diagnosis.Components, logs *evidence.Source) {
 	if len(unmet) == 0 { // the reason is unknown
 		return diagnosis.AllOfNode, evidence.Boot
 	}
 	needs = diagnosis.Machine
 	for _, condition := range unmet {
-		switch subject, detail, _ := strings.Cut(condition, ": "); subject {
-		case "services":
+		switch condition.Name {
+		case cluster.ConditionServices:
 			logs = evidence.Boot
-			for service := range strings.SplitSeq(detail, ", ") {
+			for service := range strings.SplitSeq(condition.Reason, ", ") {
 				switch id, _, _ := strings.Cut(service, " "); id {
 				case "etcd":
 					needs |= diagnosis.LocalEtcd | diagnosis.EtcdQuorum | diagnosis.EtcdData
@@ -185,10 +185,11 @@ func explainUnmetConditions(unmet []string) (needs diagnosis.Components, logs *e
 					return diagnosis.Machine, logs
 				}
 			}
-		case "nodeReady":
+		case cluster.ConditionNodeReady:
 			needs, logs = needs|podNeeds, cmp.Or(logs, evidence.Kubelet)
-		case "staticPods":
+		case cluster.ConditionStaticPods:
 			needs, logs = needs|podNeeds, evidence.APIServer
+		case cluster.ConditionTime, cluster.ConditionNetwork: // reportWaitingNode explains these
 		}
 	}
 	return needs, logs

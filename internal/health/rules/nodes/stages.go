@@ -2,7 +2,6 @@ package nodes
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -68,7 +67,7 @@ var fixByStage = map[string][]string{
 // checkStages reports nodes that are going down, and nodes that cannot start any service.
 func checkStages(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
-		if condition := analysis.StartupCondition(n); condition != "" {
+		if condition := analysis.StartupCondition(n); condition != nil {
 			reportWaitingNode(found, n, condition)
 		}
 		stage := n.Stage.Value.Stage
@@ -88,10 +87,9 @@ func checkStages(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
-func reportWaitingNode(found *diagnosis.Report, n *cluster.Node, condition string) {
-	subject, detail, _ := strings.Cut(condition, ": ")
-	s := found.Add(&waitingToStart, n.Name).With("condition", detail)
-	if subject == "time" {
+func reportWaitingNode(found *diagnosis.Report, n *cluster.Node, condition *cluster.Condition) {
+	s := found.Add(&waitingToStart, n.Name).With("condition", condition.Reason)
+	if condition.Name == cluster.ConditionTime {
 		s.With("awaited", "time sync")
 		s.Breaks, s.Needs, s.Logs, s.Fix = s.Breaks|diagnosis.TimeServer, diagnosis.Network, evidence.Time, timeServerFix
 		return
