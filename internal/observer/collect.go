@@ -64,7 +64,7 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 			return nil, err
 		}
 	}
-	if o.Facts >= talos.Everything {
+	if o.Facts.HasDetails() {
 		snap.Kubeconfig = o.Kube.Server(ctx)
 		if !o.NodesOnly {
 			o.Kube.AskEndpoint(ctx, snap)

@@ -8,13 +8,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
-	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
 // collectProblemDetails fetches details about the problems in a full snapshot, and returns the updated assessment.
 func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks.Assessment) *checks.Assessment {
-	if o.Facts < talos.Everything || o.NodesOnly {
+	if !o.Facts.HasDetails() || o.NodesOnly {
 		return assessment
 	}
 	readsHistory := o.VIPHistory || hasRecentMove(rules.Diagnose(assessment.Snapshot))

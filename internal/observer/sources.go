@@ -6,7 +6,6 @@ import (
 
 	"github.com/vipctl/vipctl/pkg/arp"
 	"github.com/vipctl/vipctl/pkg/collect"
-	"github.com/vipctl/vipctl/pkg/talos"
 )
 
 // shortLinger is how long to wait for further ARP replies. It is shorter than a Talos API query, so it does not
@@ -23,7 +22,7 @@ func (o *Observer) sources() []collect.Source {
 		vipARP.Linger = shortLinger
 	}
 	sources := []collect.Source{arp.New(vipARP).Source, o.Kube.Source(true)}
-	if o.Facts >= talos.Everything {
+	if o.Facts.HasDetails() {
 		sources = append(sources, arp.New(arp.Options{Linger: shortLinger}).Nodes)
 	}
 	if o.Queue || (o.QueueIfAdmin && slices.Contains(o.Talosconfig.Roles(), "os:admin")) {

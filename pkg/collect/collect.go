@@ -119,8 +119,8 @@ func (c *collector) canStopWaitingForNodes() bool {
 
 	// All nodes are queried for the etcd member list in parallel, and one list is enough to discover the
 	// nodes. Wait for the slow queries of the other nodes only if a node is missing, or if the selected facts
-	// are compared across nodes: the member lists from talos.Everything on, and the agents.
-	comparesNodes := c.opts.Facts >= talos.Everything || c.opts.Facts == talos.Forecast
+	// are compared across nodes: the details, and the agents.
+	comparesNodes := c.opts.Facts.HasDetails() || c.opts.Facts == talos.Forecast
 	awaitSlowQueries := !listed || missing || comparesNodes
 	for _, n := range c.nodes {
 		switch n.state() {

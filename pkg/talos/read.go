@@ -3,7 +3,6 @@ package talos
 import (
 	"context"
 	"net/netip"
-	"slices"
 	"time"
 
 	clusterres "github.com/siderolabs/talos/pkg/machinery/resources/cluster"
@@ -17,7 +16,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Facts selects the facts to read from a node. Each set includes the previous set.
+// Facts selects the facts to read from a node. The numeric values have no meaningful order.
 type Facts int
 
 // The sets of facts.
@@ -44,6 +43,43 @@ const Forecast Facts = -1
 // OwnerHistory selects the facts for reconstructing past VIP moves: Agents and the events in the etcd log, without
 // the diagnostics, volumes, disk usage, memory, static pods and schematic.
 const OwnerHistory Facts = 100
+
+// factGroups is a set of the groups of facts beyond Ownership.
+type factGroups uint
+
+const (
+	electionFacts factGroups = 1 << iota
+	detailFacts
+	nodeHealthFacts
+	agentFacts
+	digestFacts
+	logFacts // the etcd log is read even if etcd is healthy
+)
+
+// groups returns the groups that f selects. An unknown value selects all groups.
+func (f Facts) groups() factGroups {
+	switch f {
+	case Ownership:
+		return 0
+	case Elections:
+		return electionFacts
+	case Forecast:
+		return electionFacts | agentFacts
+	case OwnerHistory:
+		return electionFacts | detailFacts | agentFacts | logFacts
+	case Everything:
+		return electionFacts | detailFacts | nodeHealthFacts
+	case Agents:
+		return Everything.groups() | agentFacts
+	default: // Past
+		return Agents.groups() | digestFacts | logFacts
+	}
+}
+
+func (f Facts) has(group factGroups) bool { return f.groups()&group != 0 }
+
+// HasDetails reports whether f selects a node's boot time, clock, cluster endpoint and etcd alarms.
+func (f Facts) HasDetails() bool { return f.has(detailFacts) }
 
 // slowQueryTimeout limits the queries that a node passes on to etcd or a time server. Member and alarm lists
 // go through raft, and hang without quorum. etcd takes 2.8s to report that it has no leader.
@@ -109,23 +145,23 @@ func bootQuery(n *cluster.Node) query {
 }
 
 // queriesBeyondOwnership returns the queries that f selects in addition to ownershipQueries.
-func (f Facts) queriesBeyondOwnership(n *cluster.Node) []query {
-	switch f {
-	case Ownership:
-		return nil
-	case Elections:
-		return electionQueries(n)
-	case Forecast:
-		return append(electionQueries(n), agentQuery(n))
-	case OwnerHistory:
-		return append(Forecast.queriesBeyondOwnership(n), detailQueries(n)...)
-	case Everything:
-		return slices.Concat(electionQueries(n), detailQueries(n), nodeHealthQueries(n))
-	case Agents:
-		return append(Everything.queriesBeyondOwnership(n), agentQuery(n))
-	default: // Past
-		return append(Agents.queriesBeyondOwnership(n), digestQueries(n)...)
+func (f Facts) queriesBeyondOwnership(n *cluster.Node) (queries []query) {
+	if f.has(electionFacts) {
+		queries = append(queries, electionQueries(n)...)
 	}
+	if f.has(detailFacts) {
+		queries = append(queries, detailQueries(n)...)
+	}
+	if f.has(nodeHealthFacts) {
+		queries = append(queries, nodeHealthQueries(n)...)
+	}
+	if f.has(agentFacts) {
+		queries = append(queries, agentQuery(n))
+	}
+	if f.has(digestFacts) {
+		queries = append(queries, digestQueries(n)...)
+	}
+	return queries
 }
 
 func ownershipQueries(n *cluster.Node) []query {

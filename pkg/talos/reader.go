@@ -46,7 +46,7 @@ func (c *Client) ReadInTurn(ctx context.Context, route Route, want Facts, rest <
 		return
 	}
 	defer conn.close()
-	conn.readsAllLogs = want >= Past // including OwnerHistory
+	conn.readsAllLogs = want.has(logFacts)
 	r := &reader{ctx: ctx, conn: conn, results: make(chan queryResult), pending: map[Step]int{}}
 	n := &r.reading.Node
 	r.startQuery(query{step: Identified, run: func(ctx context.Context, conn *connection) (func(), error) {
