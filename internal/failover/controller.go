@@ -328,7 +328,8 @@ func (ctl *Controller) hasEtcdExited(s Observation, owner *Node) bool {
 func (ctl *Controller) decideForUnreachableOwner(s Observation, owner *Node) Decision {
 	since := owner.TCP.FailingSince
 	switch {
-	case owner.Indirect.LastSuccess >= since && owner.Indirect.FailingFor() < failureThreshold: // an owner that responded to an indirect probe can still fail later
+	case owner.Indirect.LastSuccess >= since && owner.Indirect.FailingFor() < failureThreshold:
+		// An owner that responded to an indirect probe can still fail later.
 		return noAction("%s is still reachable from other nodes", owner.Name)
 	case owner.Indirect.LastFailure < since && !owner.TrustLocalProbes:
 		return noAction("no other node has confirmed yet that %s is unreachable", owner.Name)
@@ -365,7 +366,12 @@ func (ctl *Controller) decideForNotServingOwner(s Observation, owner *Node, isDo
 	// A node whose etcd member hangs cannot detect that it has lost the election. After a revocation, both
 	// that node and the new owner would have the address.
 	p.restartedLease, p.restartedAt = lease, s.Now
-	return Decision{Host: owner.Name, Restart: true, Fault: NotServing, Reason: owner.Name + " was not serving the Kubernetes API, and its etcd member was unresponsive"}
+	return Decision{
+		Host:    owner.Name,
+		Restart: true,
+		Fault:   NotServing,
+		Reason:  owner.Name + " was not serving the Kubernetes API, and its etcd member was unresponsive",
+	}
 }
 
 // hasAPIServerStopped reports whether the owner's kube-apiserver refuses connections while a standby node serves.
@@ -423,7 +429,8 @@ func (ctl *Controller) handleFormerOwner(s Observation) Decision {
 		case n.Status.HasVIP:
 		case hasAnotherInterface, len(next) > 0 && s.isAnyReady(next[:1]):
 			p.unreachableAt = 0
-			return s.revocationDecision(StaleNeighbors, "the VIP had to be announced again after former owner %s reconnected with the VIP still assigned", n.Name)
+			return s.revocationDecision(StaleNeighbors,
+				"the VIP had to be announced again after former owner %s reconnected with the VIP still assigned", n.Name)
 		}
 	}
 	return Decision{}

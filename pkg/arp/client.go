@@ -173,7 +173,10 @@ func findInterface(addr netip.Addr) (*net.Interface, error) {
 			switch {
 			case err != nil:
 			case p.Addr() == addr:
-				return nil, &cluster.MissingError{Reason: cluster.Unsupported, Detail: fmt.Sprintf("%s is assigned to this host's interface %s", addr, link.Name)}
+				return nil, &cluster.MissingError{
+					Reason: cluster.Unsupported,
+					Detail: fmt.Sprintf("%s is assigned to this host's interface %s", addr, link.Name),
+				}
 			case isUsable && p.Bits() > longestPrefix && p.Masked().Contains(addr):
 				found, longestPrefix = &link, p.Bits()
 			}

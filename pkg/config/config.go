@@ -238,9 +238,11 @@ func (c *Config) validate(known Names) *validationError {
 			}
 			return invalid([]string{"suppress"}, remedy, "unknown check ID %q under suppress", s.Check)
 		case s.Reason == "":
-			return invalid([]string{"suppress"}, "add a \"reason\" key that explains why the check is suppressed", "the suppress entry for %s is missing a reason", s.Check)
+			return invalid([]string{"suppress"}, "add a \"reason\" key that explains why the check is suppressed",
+				"the suppress entry for %s is missing a reason", s.Check)
 		case err != nil:
-			return invalid([]string{"suppress"}, "set \"until\" to a date in YYYY-MM-DD format, such as 2027-01-31", "the suppress entry for %s has an invalid expiry date %q", s.Check, s.Until)
+			return invalid([]string{"suppress"}, "set \"until\" to a date in YYYY-MM-DD format, such as 2027-01-31",
+				"the suppress entry for %s has an invalid expiry date %q", s.Check, s.Until)
 		}
 	}
 	for name, node := range c.Nodes {
@@ -342,7 +344,10 @@ func (p *Power) Password() (string, error) {
 	case p.PasswordEnv != "":
 		password := os.Getenv(p.PasswordEnv)
 		if password == "" {
-			return "", &passwordError{"the environment variable specified by passwordEnv is empty or not set", "set the variable to the power controller's password"}
+			return "", &passwordError{
+				"the environment variable specified by passwordEnv is empty or not set",
+				"set the variable to the power controller's password",
+			}
 		}
 		return password, nil
 	case p.PasswordFile != "":

@@ -33,7 +33,8 @@ var keepaliveParams = keepalive.ClientParameters{Time: 10 * time.Second, Timeout
 // credentials are unavailable.
 func (c *Client) Open(ctx context.Context, node netip.Addr) (*Conn, error) {
 	started := time.Now()
-	conn, err := c.connect(ctx, node, grpc.WithKeepaliveParams(keepaliveParams), grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnectBackoff, MinConnectTimeout: time.Second}))
+	conn, err := c.connect(ctx, node, grpc.WithKeepaliveParams(keepaliveParams),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnectBackoff, MinConnectTimeout: time.Second}))
 	if err != nil {
 		return nil, classifyError(ctx, err, started)
 	}

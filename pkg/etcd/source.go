@@ -170,7 +170,11 @@ var knownErrors = []struct {
 	{"rpc not supported for learner", cluster.Unsupported, "etcd member is a learner and cannot serve this request"},
 	{"request timed out", cluster.Silent, "request timed out waiting for quorum"},
 	{"signed by unknown authority", cluster.WrongCertificate, "server certificate is signed by an unknown authority"},
-	{"certificate has expired or is not yet valid", cluster.Expired, "server certificate has expired or is not yet valid (check the clocks of the node and this host)"},
+	{
+		"certificate has expired or is not yet valid",
+		cluster.Expired,
+		"server certificate has expired or is not yet valid (check the clocks of the node and this host)",
+	},
 	{"certificate is valid for", cluster.WrongName, "server certificate is not valid for this address"},
 	{"cannot validate certificate for", cluster.WrongName, "server certificate is not valid for this address"},
 	{"certificate", cluster.WrongCertificate, cluster.DetailCertificateRejected},

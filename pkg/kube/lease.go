@@ -302,9 +302,11 @@ func (c *Client) nodeConfigs(nodes []netip.Addr) (configs []*rest.Config, err er
 	case full == nil:
 		return nil, errNoCredentials
 	case full.ExecProvider != nil: // the plugin could prompt for a login during a drill
-		return nil, fmt.Errorf("%s uses the exec plugin %s, but vipctl requires a kubeconfig with a client certificate or token", cfg.Path, full.ExecProvider.Command)
+		return nil, fmt.Errorf("%s uses the exec plugin %s, but vipctl requires a kubeconfig with a client certificate or token",
+			cfg.Path, full.ExecProvider.Command)
 	case full.AuthProvider != nil:
-		return nil, fmt.Errorf("%s uses the auth provider %s, but vipctl requires a kubeconfig with a client certificate or token", cfg.Path, full.AuthProvider.Name)
+		return nil, fmt.Errorf("%s uses the auth provider %s, but vipctl requires a kubeconfig with a client certificate or token",
+			cfg.Path, full.AuthProvider.Name)
 	case len(nodes) == 0:
 		return nil, errors.New("no kube-apiserver is reachable from this host")
 	}

@@ -66,7 +66,8 @@ func (d *device) wrapError(doing string, err error, unsure bool) error {
 	case errors.As(err, &rejected):
 		err, hint = rejected, rejected.hint
 	case errors.Is(err, context.DeadlineExceeded):
-		err, hint = fmt.Errorf("request timed out (%w)", context.DeadlineExceeded), "check that the power controller is reachable and that its address is correct"
+		err = fmt.Errorf("request timed out (%w)", context.DeadlineExceeded)
+		hint = "check that the power controller is reachable and that its address is correct"
 	case errors.As(err, &certErr):
 		err, hint = certErr, "set caFile to the power controller's certificate or its CA certificate, or set insecureSkipVerify"
 	case errors.As(err, &urlErr): // drop the URL, which Error.Switch already contains

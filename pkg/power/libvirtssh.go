@@ -36,7 +36,8 @@ func connectBySSH(ctx context.Context, at *url.URL) (*libvirtapi.Libvirt, error)
 	if query.Get("no_verify") == "1" {
 		args = append(args, "-o", "StrictHostKeyChecking=no")
 	}
-	args = append(args, "--", at.Hostname(), "sh", "-c", quoteForRemoteShell(remoteLibvirtScript), "sh", quoteForRemoteShell(string(uri)), quoteForRemoteShell(query.Get("socket")))
+	args = append(args, "--", at.Hostname(), "sh", "-c", quoteForRemoteShell(remoteLibvirtScript),
+		"sh", quoteForRemoteShell(string(uri)), quoteForRemoteShell(query.Get("socket")))
 
 	var stderr child.Tail
 	local, remote := net.Pipe()
@@ -67,7 +68,10 @@ func connectBySSH(ctx context.Context, at *url.URL) (*libvirtapi.Libvirt, error)
 	_ = local.Close()
 	<-ended
 	if _, answered := errors.AsType[libvirtapi.Error](err); !answered && stderr.String() != "" && ctx.Err() == nil {
-		return nil, &rejectedError{"ssh: " + strings.TrimPrefix(child.FailureReason(stderr.String()), "ssh: "), "check that you can log in without a prompt: ssh " + text.ShellQuote(at.Hostname())}
+		return nil, &rejectedError{
+			"ssh: " + strings.TrimPrefix(child.FailureReason(stderr.String()), "ssh: "),
+			"check that you can log in without a prompt: ssh " + text.ShellQuote(at.Hostname()),
+		}
 	}
 	return nil, err
 }

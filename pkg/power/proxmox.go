@@ -66,7 +66,10 @@ func openProxmox(ctx context.Context, s Settings, password string) (session, err
 			return p, nil
 		}
 	}
-	return nil, &rejectedError{fmt.Sprintf("VM %d does not exist or is not visible to the API token", p.id), "check vmID, and grant the API token the VM.Audit privilege on the VM"}
+	return nil, &rejectedError{
+		fmt.Sprintf("VM %d does not exist or is not visible to the API token", p.id),
+		"check vmID, and grant the API token the VM.Audit privilege on the VM",
+	}
 }
 
 func (p *proxmox) close(context.Context) {}

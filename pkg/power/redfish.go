@@ -180,7 +180,10 @@ func (r *redfish) setPower(_ context.Context, on bool) error {
 	}
 	if !r.supportsReset(action) {
 		offered, _ := r.GetSupportedResetTypes()
-		return &rejectedError{fmt.Sprintf("Redfish system %s does not support reset type %s", r.ID, action), fmt.Sprintf("the supported reset types are %v", offered)}
+		return &rejectedError{
+			fmt.Sprintf("Redfish system %s does not support reset type %s", r.ID, action),
+			fmt.Sprintf("the supported reset types are %v", offered),
+		}
 	}
 	var body struct {
 		Actions struct {

@@ -109,7 +109,10 @@ func (s Settings) Check(password bool) error {
 	}
 	for _, key := range set {
 		if !slices.Contains(d.required, key) && !slices.Contains(d.optional, key) {
-			return &SettingsError{fmt.Sprintf("has %s set, which the %s driver does not support", key, d.name), "see docs/power.md for an example of each driver"}
+			return &SettingsError{
+				fmt.Sprintf("has %s set, which the %s driver does not support", key, d.name),
+				"see docs/power.md for an example of each driver",
+			}
 		}
 	}
 	remedy := map[string]string{"url": "use a URL such as " + d.exampleURL, "password": "add passwordEnv or passwordFile"}

@@ -24,7 +24,8 @@ func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 			will = "would"
 		}
 		if i > 0 {
-			lines = append(lines, fmt.Sprintf("After that, drill %d %s %s (expected downtime %s).", i+1, will, d.Mode.On(cmp.Or(d.Target, "the VIP owner")), downtime))
+			lines = append(lines, fmt.Sprintf("After that, drill %d %s %s (expected downtime %s).",
+				i+1, will, d.Mode.On(cmp.Or(d.Target, "the VIP owner")), downtime))
 			continue
 		}
 		if n, err := chaos.SelectTarget(d, now); err == nil {
@@ -361,7 +362,9 @@ func (d Drill) describeResult() string {
 
 func (d Drill) detailGrids(title string) []Grid {
 	about := Grid{Title: title, Rows: [][]string{
-		{"Expected:", formatPrediction(d.Predicted)}, {"Basis:", d.Predicted.Basis}, {"Probe resolution:", formatSeconds(d.ResolutionSeconds) + " (shorter outages may go undetected)"},
+		{"Expected:", formatPrediction(d.Predicted)},
+		{"Basis:", d.Predicted.Basis},
+		{"Probe resolution:", formatSeconds(d.ResolutionSeconds) + " (shorter outages may go undetected)"},
 	}}
 	if downtime := d.downtime(); downtime != nil && downtime.UpperSeconds != nil {
 		about.addRow("Measured:", formatBounds(downtime.LowerSeconds, *downtime.UpperSeconds))
@@ -383,7 +386,10 @@ func (d Drill) detailGrids(title string) []Grid {
 		phases.addFooter(fmt.Sprintf("Could not observe %q: %s", phaseTitle(u.Name), u.Why))
 	}
 	probes := newGrid("PROBE", "TARGET", "DOWNTIME", "SAMPLES", "LOST", "LATE", "SUSPECT")
-	probes.Footer = []string{"LATE: responses that arrived after the probe timeout", "SUSPECT: probes that are excluded because of scheduling delays on this machine"}
+	probes.Footer = []string{
+		"LATE: responses that arrived after the probe timeout",
+		"SUSPECT: probes that are excluded because of scheduling delays on this machine",
+	}
 	for _, p := range d.Probes {
 		lost := 0
 		if p.Outage != nil {
@@ -392,7 +398,14 @@ func (d Drill) detailGrids(title string) []Grid {
 		probes.addRow(p.Name, p.Target, p.Outage.String(), strconv.Itoa(p.Samples),
 			strconv.Itoa(lost), strconv.Itoa(p.Late), strconv.Itoa(p.Suspect))
 	}
-	return []Grid{about, d.clusterGrid(), d.clientGrid(), phases, {Drawing: d.timeline().renderText(), Footer: []string{"Legend: - up, x down, ? not observed, = VIP owner or etcd leader"}}, probes}
+	return []Grid{
+		about,
+		d.clusterGrid(),
+		d.clientGrid(),
+		phases,
+		{Drawing: d.timeline().renderText(), Footer: []string{"Legend: - up, x down, ? not observed, = VIP owner or etcd leader"}},
+		probes,
+	}
 }
 
 // resultLabel returns the display name of a result, such as "objective missed".

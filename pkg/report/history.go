@@ -142,7 +142,8 @@ func (v *VIPHistory) moveGrid() Grid {
 		g.addRow(formatLocalTime(&m.At), formatMoveNode(m.From, m.PerhapsFrom), formatMoveNode(m.To, m.PerhapsTo), formatMoveDowntime(m), m.Reason)
 	}
 	if n, from := v.findRecurringMoveTime(); n > 0 {
-		g.Footer = []string{fmt.Sprintf("%d of %d VIP owner changes happened shortly after %s. Check for a scheduled job, such as a backup.", n, len(v.Moves), from)}
+		g.Footer = []string{fmt.Sprintf("%d of %d VIP owner changes happened shortly after %s. Check for a scheduled job, such as a backup.",
+			n, len(v.Moves), from)}
 	}
 	return g.withoutColumnIfEmpty("REASON")
 }

@@ -183,7 +183,8 @@ func describeMoves(p checks.Permission) string {
 	var messages []string
 	for _, v := range p.VIPs {
 		if v.Seconds != nil {
-			messages = append(messages, fmt.Sprintf("%s will move from %s to %s within %s", v.VIP, p.Node, text.ListAlternatives(v.To), formatSeconds(*v.Seconds)))
+			messages = append(messages, fmt.Sprintf("%s will move from %s to %s within %s",
+				v.VIP, p.Node, text.ListAlternatives(v.To), formatSeconds(*v.Seconds)))
 		}
 	}
 	return strings.Join(messages, "; ")

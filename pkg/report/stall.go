@@ -127,7 +127,8 @@ func (r *DrillReport) formatStallStatistics(mode string) (lines []string) {
 		}
 		shortest := slices.MinFunc(stalls, func(a, b stall) int { return cmp.Compare(a.seconds, b.seconds) })
 		longest := longestStall(stalls)
-		lines = append(lines, fmt.Sprintf("%s, %s: %d rounds, the shortest stall was %s, the longest %s", mode, client.name, len(stalls), shortest.text, longest.text))
+		lines = append(lines, fmt.Sprintf("%s, %s: %d rounds, the shortest stall was %s, the longest %s",
+			mode, client.name, len(stalls), shortest.text, longest.text))
 	}
 	return lines
 }

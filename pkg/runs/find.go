@@ -56,7 +56,8 @@ func (e *UnreadableError) Hint() string {
 	case strings.HasPrefix(runsDir(), e.Path): // e.Path is the runs directory or one of its parents
 		undo = fmt.Sprintf("sudo env XDG_STATE_HOME=%s vipctl recover", text.ShellQuote(xdg.StateHome))
 	}
-	return fmt.Sprintf(`to undo any remaining fault, run: %s. Then, to make the run directories readable, run: sudo chown -R "$USER" %s`, undo, text.ShellQuote(own))
+	return fmt.Sprintf(`to undo any remaining fault, run: %s. Then, to make the run directories readable, run: sudo chown -R "$USER" %s`,
+		undo, text.ShellQuote(own))
 }
 
 // Unreadable returns an *UnreadableError if the current user cannot read some run, and nil otherwise.

@@ -101,7 +101,13 @@ func (r *Run) Samples() iter.Seq2[Sample, error] {
 
 // Judgeable converts the stored sample to an outage.Sample.
 func (s Sample) Judgeable() outage.Sample {
-	return outage.Sample{Sent: secondsToDuration(s.SentSeconds), Done: secondsToDuration(s.DoneSeconds), Result: outage.Result(s.Result), By: s.By, Suspect: s.Suspect}
+	return outage.Sample{
+		Sent:    secondsToDuration(s.SentSeconds),
+		Done:    secondsToDuration(s.DoneSeconds),
+		Result:  outage.Result(s.Result),
+		By:      s.By,
+		Suspect: s.Suspect,
+	}
 }
 
 // secondsToDuration converts seconds to a Duration. The conversion is exact to the nanosecond for runs

@@ -85,7 +85,8 @@ func (g *Flags) ParseVIPs() ([]netip.Addr, error) {
 	for _, s := range g.VIPs {
 		addr, err := netip.ParseAddr(strings.TrimSpace(s))
 		if err != nil {
-			return nil, usererr.WithHint(usererr.Usagef("--vip: %q is not an IP address", s), "specify an address without a prefix length or port, such as 10.5.0.50")
+			return nil, usererr.WithHint(usererr.Usagef("--vip: %q is not an IP address", s),
+				"specify an address without a prefix length or port, such as 10.5.0.50")
 		}
 		list = append(list, addr.Unmap().WithZone("")) // match the form that nodes report
 	}

@@ -30,7 +30,8 @@ func (o *Options) RegisterFlags(flags interface {
 ) {
 	flags.StringVar(&o.Certificates, "certificates", "/system/secrets/etcd", "directory in which Talos stores the etcd client certificate")
 	flags.StringVar(&o.Listen, "listen", "", "address to serve metrics on, such as :9634")
-	flags.BoolVar(&o.ResetConnections, "reset-connections", false, "reset stale Kubernetes API connections after a VIP move (requires NET_RAW and writes to etcd)")
+	flags.BoolVar(&o.ResetConnections, "reset-connections", false,
+		"reset stale Kubernetes API connections after a VIP move (requires NET_RAW and writes to etcd)")
 	flags.BoolVar(&o.Ready, "ready", false, "check whether the agent on this node is ready to move the VIPs (exit code 1 if not ready)")
 }
 

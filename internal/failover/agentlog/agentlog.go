@@ -24,7 +24,8 @@ const timeLayout = "2006-01-02T15:04:05.000Z"
 
 // String formats the move as a log line.
 func (m Move) String() string {
-	return fmt.Sprintf("%s moved %s from %s to %s, after %.3f s without an answer: %s", m.At.UTC().Format(timeLayout), m.VIP, m.From, m.To, m.Gone.Seconds(), m.Reason)
+	return fmt.Sprintf("%s moved %s from %s to %s, after %.3f s without an answer: %s",
+		m.At.UTC().Format(timeLayout), m.VIP, m.From, m.To, m.Gone.Seconds(), m.Reason)
 }
 
 // movePattern is not anchored, because the container runtime may prefix its own timestamp.

@@ -311,7 +311,11 @@ func (w *Watchdog) maintainEtcdConnections(ctx context.Context) {
 
 // fetchCredentials requests credentials from all reachable nodes concurrently, because any node can fail
 // before it responds. It returns the first credentials received, or nil if all requests fail.
-func (w *Watchdog) fetchCredentials(ctx context.Context, fetch func(*talos.Client, context.Context, netip.Addr) (*tls.Config, error), failed func(error)) *tls.Config {
+func (w *Watchdog) fetchCredentials(
+	ctx context.Context,
+	fetch func(*talos.Client, context.Context, netip.Addr) (*tls.Config, error),
+	failed func(error),
+) *tls.Config {
 	ctx, cancel := context.WithTimeout(ctx, credentialsTimeout)
 	defer cancel()
 	w.mu.Lock()

@@ -256,7 +256,12 @@ func (w *Watchdog) decideAction(v *vip, from *node, began time.Duration, queue [
 	}
 	for _, n := range w.nodes {
 		node := n.observed
-		node.Status = failover.NodeStatus{At: n.presenceAt, HasVIP: slices.Contains(n.presence.Addresses, v.addr), Uptime: n.presence.Uptime, Booted: n.presence.Booted}
+		node.Status = failover.NodeStatus{
+			At:     n.presenceAt,
+			HasVIP: slices.Contains(n.presence.Addresses, v.addr),
+			Uptime: n.presence.Uptime,
+			Booted: n.presence.Booted,
+		}
 		now.Nodes = append(now.Nodes, node)
 	}
 	slices.SortFunc(now.Nodes, func(a, b failover.Node) int { return cmp.Compare(a.Name, b.Name) })

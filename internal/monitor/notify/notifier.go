@@ -190,7 +190,8 @@ func (n *Notifier) enqueueInitialMessage(e monitor.Event) {
 	n.state.FlapCounters[contextAndVIPKey(e)] = r
 	body := e.Message()
 	if r.Sent == flapThreshold && n.After < flapMinDowntime {
-		body = strings.TrimSuffix(body, ".") + fmt.Sprintf(`. The VIP is flapping (%d outages in a row). Notifications for outages shorter than %s are paused until the VIP has been stable for %s. Run "vipctl monitor report" to list all outages.`,
+		body = strings.TrimSuffix(body, ".") + fmt.Sprintf(
+			`. The VIP is flapping (%d outages in a row). Notifications for outages shorter than %s are paused until the VIP has been stable for %s. Run "vipctl monitor report" to list all outages.`,
 			flapThreshold, text.ExactDuration(flapMinDowntime), text.ExactDuration(flapResetAfter))
 	}
 	n.enqueue(e, body)

@@ -56,7 +56,10 @@ type request struct {
 var clients = map[[2]bool]*http.Client{
 	{false, false}: {CheckRedirect: checkRedirect},
 	{true, false}:  {CheckRedirect: checkRedirect, Transport: &http.Transport{}},
-	{true, true}:   {CheckRedirect: checkRedirect, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}, //nolint:gosec // as the URL asks
+	{true, true}: {
+		CheckRedirect: checkRedirect,
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, //nolint:gosec // as the URL asks
+	},
 }
 
 // checkRedirect refuses redirects that would lose the message. Most redirects turn a POST into a GET without
@@ -111,7 +114,8 @@ func post(ctx context.Context, l request) *failure {
 // rejectionReason extracts from a response why the service rejected the message.
 func rejectionReason(response *http.Response, body []byte) string {
 	if to, err := response.Location(); err == nil {
-		return fmt.Sprintf("%s: cannot follow the redirect to %s://%s without losing the request body (use the redirect target as the URL)", response.Status, to.Scheme, to.Host)
+		return fmt.Sprintf("%s: cannot follow the redirect to %s://%s without losing the request body (use the redirect target as the URL)",
+			response.Status, to.Scheme, to.Host)
 	}
 	var fields map[string]any
 	if json.Unmarshal(body, &fields) != nil {

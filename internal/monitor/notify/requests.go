@@ -33,7 +33,10 @@ const (
 // formatting. Services without an escaper here display text verbatim.
 var (
 	slackEscaper    = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") // required by Slack, where <!channel> would notify everyone
-	markdownEscaper = strings.NewReplacer(`\`, `\\`, "`", "\\`", "*", `\*`, "_", `\_`, "~", `\~`, "|", `\|`, "#", `\#`, "[", `\[`, "]", `\]`, "<", `\<`, ">", `\>`, "&", `\&`, "@", `\@`)
+	markdownEscaper = strings.NewReplacer(
+		`\`, `\\`, "`", "\\`", "*", `\*`, "_", `\_`, "~", `\~`, "|", `\|`,
+		"#", `\#`, "[", `\[`, "]", `\]`, "<", `\<`, ">", `\>`, "&", `\&`, "@", `\@`,
+	)
 )
 
 func newNtfyRequest(s types.Service, message string) (request, error) {
@@ -56,12 +59,26 @@ func newNtfyRequest(s types.Service, message string) (request, error) {
 	if c.Username != "" || c.Password != "" {
 		header["Authorization"] = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.Username+":"+c.Password))
 	}
-	return request{url: c.GetAPIURL(), header: header, body: message, direct: true, insecure: c.DisableTLSVerification, plainHTTPHint: " (add ?scheme=http to the URL)", accepts: json.Valid}, nil
+	return request{
+		url:           c.GetAPIURL(),
+		header:        header,
+		body:          message,
+		direct:        true,
+		insecure:      c.DisableTLSVerification,
+		plainHTTPHint: " (add ?scheme=http to the URL)",
+		accepts:       json.Valid,
+	}, nil
 }
 
 func newPushoverRequest(s types.Service, message string) (request, error) {
 	c := s.(*pushover.Service).Config
-	form := url.Values{"token": {c.Token}, "user": {c.User}, "device": {strings.Join(c.Devices, ",")}, "message": {message}, "priority": {strconv.Itoa(int(c.Priority))}}
+	form := url.Values{
+		"token":    {c.Token},
+		"user":     {c.User},
+		"device":   {strings.Join(c.Devices, ",")},
+		"message":  {message},
+		"priority": {strconv.Itoa(int(c.Priority))},
+	}
 	if c.Title != "" {
 		form.Set("title", c.Title)
 	}
@@ -75,7 +92,12 @@ func newPushoverRequest(s types.Service, message string) (request, error) {
 		}
 		return json.Unmarshal(body, &response) == nil && response.Status == 1
 	}
-	return request{url: "https://api.pushover.net/1/messages.json", header: map[string]string{"Content-Type": contentTypeForm}, body: form.Encode(), accepts: accepts}, nil
+	return request{
+		url:     "https://api.pushover.net/1/messages.json",
+		header:  map[string]string{"Content-Type": contentTypeForm},
+		body:    form.Encode(),
+		accepts: accepts,
+	}, nil
 }
 
 func newGotifyRequest(s types.Service, message string) (request, error) {
@@ -136,7 +158,12 @@ func newTelegramRequest(s types.Service, message string) (request, error) {
 		payload.ParseMode, payload.Text = "HTML", "<b>"+html.EscapeString(c.Title)+"</b>\n"+html.EscapeString(message)
 	}
 	body, err := json.Marshal(payload)
-	return request{url: "https://api.telegram.org/bot" + c.Token + "/sendMessage", header: map[string]string{"Content-Type": contentTypeJSON}, body: string(body), accepts: isOKResponse}, err
+	return request{
+		url:     "https://api.telegram.org/bot" + c.Token + "/sendMessage",
+		header:  map[string]string{"Content-Type": contentTypeJSON},
+		body:    string(body),
+		accepts: isOKResponse,
+	}, err
 }
 
 func newWebhookRequest(s types.Service, message string) (request, error) {
@@ -157,7 +184,13 @@ func newWebhookRequest(s types.Service, message string) (request, error) {
 			header[name] = values[0]
 		}
 	}
-	return request{method: c.RequestMethod, url: c.WebhookURL().String(), header: header, body: string(body), plainHTTPHint: " (use a URL that starts with generic+http://)"}, err
+	return request{
+		method:        c.RequestMethod,
+		url:           c.WebhookURL().String(),
+		header:        header,
+		body:          string(body),
+		plainHTTPHint: " (use a URL that starts with generic+http://)",
+	}, err
 }
 
 // isOKResponse reports whether a Slack or Telegram response body indicates success.

@@ -44,9 +44,15 @@ var providers = map[string]provider{
 	"discord":  {"discord://TOKEN@WEBHOOK-ID", func() types.Service { return &discord.Service{} }, false, newDiscordRequest, nil},
 	"slack":    {"slack://hook:TOKEN-TOKEN-TOKEN@webhook", func() types.Service { return &slack.Service{} }, false, newSlackRequest, nil},
 	"telegram": {"telegram://TOKEN@telegram?chats=CHAT", func() types.Service { return &telegram.Service{} }, false, newTelegramRequest, nil},
-	"gotify":   {"gotify://HOST/TOKEN", func() types.Service { return &gotify.Service{} }, true, newGotifyRequest, map[string]string{"title": "vipctl", "priority": "5"}},
-	"smtp":     {"smtp://USER:PASSWORD@HOST:587/?from=ADDRESS&to=ADDRESS", newMailService, true, nil, nil},
-	"generic":  {"generic+https://HOST/PATH", func() types.Service { return &generic.Service{} }, true, newWebhookRequest, nil},
+	"gotify": {
+		format:        "gotify://HOST/TOKEN",
+		newService:    func() types.Service { return &gotify.Service{} },
+		hasServerHost: true,
+		request:       newGotifyRequest,
+		defaults:      map[string]string{"title": "vipctl", "priority": "5"},
+	},
+	"smtp":    {"smtp://USER:PASSWORD@HOST:587/?from=ADDRESS&to=ADDRESS", newMailService, true, nil, nil},
+	"generic": {"generic+https://HOST/PATH", func() types.Service { return &generic.Service{} }, true, newWebhookRequest, nil},
 }
 
 // URLFormats returns the URL format of each supported provider.
@@ -72,12 +78,14 @@ type Service struct {
 func ParseServices(raw string) (services []*Service, err error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return nil, usererr.WithHint(errors.New("invalid URL"), "use a URL such as %s. In a password, encode # as %%23 and %% as %%25", providers["ntfy"].format)
+		return nil, usererr.WithHint(errors.New("invalid URL"),
+			"use a URL such as %s. In a password, encode # as %%23 and %% as %%25", providers["ntfy"].format)
 	}
 	scheme, _, custom := strings.Cut(u.Scheme, "+")
 	k, known := providers[scheme]
 	if !known || (custom && scheme != "generic") {
-		return nil, usererr.WithHint(errors.New("unsupported notification service"), "use a URL such as %s, or prefix a webhook URL with generic+", providers["ntfy"].format)
+		return nil, usererr.WithHint(errors.New("unsupported notification service"),
+			"use a URL such as %s, or prefix a webhook URL with generic+", providers["ntfy"].format)
 	}
 	for _, address := range splitRecipients(withDefaults(*u, k.defaults)) {
 		s := &Service{Name: scheme, provider: k, sender: k.newService(), secrets: newSecretMasker(address, k.hasServerHost)}

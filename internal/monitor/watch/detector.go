@@ -109,7 +109,15 @@ func (od *outageDetector) handleSample(p probeResult) {
 // openSuspectedOutage opens a suspected outage, which speeds up the probes of the VIP and starts probes of the nodes.
 func (od *outageDetector) openSuspectedOutage(v *watchedVIP, since time.Duration) {
 	od.suspectCount.Add(1)
-	v.suspect = &suspectedOutage{id: ulid.Make().String(), since: since, noticed: since, owner: v.owner, before: maps.Clone(od.lastReachable), compactAt: minCompactSamples, counted: true}
+	v.suspect = &suspectedOutage{
+		id:        ulid.Make().String(),
+		since:     since,
+		noticed:   since,
+		owner:     v.owner,
+		before:    maps.Clone(od.lastReachable),
+		compactAt: minCompactSamples,
+		counted:   true,
+	}
 	od.planner.updateConnectivityTracking()
 	od.adjustProbeRate(v)
 }
@@ -162,7 +170,8 @@ func (od *outageDetector) evaluateSuspectedOutage(v *watchedVIP) {
 	outages := slices.DeleteFunc(e.Outages(), func(g monitor.Downtime) bool { return g.Open }) // open outages carry over to the next suspected outage
 	for _, downtime := range outages {
 		x := od.explainer.addOutage(v, d, downtime)
-		x.disconnected = min(e.DisconnectedTimeBeforeOutage(downtime), downtime.Start-d.since+monitor.Interval) // the VIP still responded before the suspected outage
+		// The VIP still responded before the suspected outage.
+		x.disconnected = min(e.DisconnectedTimeBeforeOutage(downtime), downtime.Start-d.since+monitor.Interval)
 		od.record(x.Event)
 		d.id, d.owner = ulid.Make().String(), x.NewOwner // for the next outage
 	}
@@ -241,7 +250,8 @@ func (od *outageDetector) recordDownIfConfirmed(v *watchedVIP) {
 		since, e.Cause, e.Reason = downtime.Start, monitor.Silent, "the owner, "+v.suspect.owner+", is unreachable"
 	default:
 		since = downtime.Start
-		if o := od.explainer.ownerStateDuringOutage(v.suspect, downtime); o.Found != "" || o.NotServing { // other causes can be determined only after the outage
+		// Other causes can be determined only after the outage.
+		if o := od.explainer.ownerStateDuringOutage(v.suspect, downtime); o.Found != "" || o.NotServing {
 			e.Cause, e.Reason = monitor.DetermineCause(downtime, false, o)
 		}
 	}
@@ -283,6 +293,13 @@ func (od *outageDetector) recordConnectivityGap(v *watchedVIP, d *suspectedOutag
 	lasted := until - since
 	x := od.explainer.addOutage(v, d, monitor.Downtime{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
 	x.onlyIfRebooted = true
-	od.record(monitor.Event{ID: d.id, Type: monitor.Gap, VIP: x.VIP, StartedAt: x.StartedAt, Seconds: x.Seconds, Reason: "all nodes were unreachable from this machine (the VIP is reachable again)"})
+	od.record(monitor.Event{
+		ID:        d.id,
+		Type:      monitor.Gap,
+		VIP:       x.VIP,
+		StartedAt: x.StartedAt,
+		Seconds:   x.Seconds,
+		Reason:    "all nodes were unreachable from this machine (the VIP is reachable again)",
+	})
 	od.pollNow()
 }

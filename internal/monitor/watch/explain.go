@@ -178,7 +178,14 @@ func (ex *explainer) recordDisconnection(x *explanation, ownerWasDown bool) {
 	if ownerWasDown {
 		x.StartedAt, x.Seconds = &since, new(*x.Seconds+seconds)
 	} else {
-		ex.record(monitor.Event{ID: ulid.Make().String(), Type: monitor.Gap, VIP: x.VIP, StartedAt: &since, Seconds: &seconds, Reason: "all nodes were unreachable from this machine"})
+		ex.record(monitor.Event{
+			ID:        ulid.Make().String(),
+			Type:      monitor.Gap,
+			VIP:       x.VIP,
+			StartedAt: &since,
+			Seconds:   &seconds,
+			Reason:    "all nodes were unreachable from this machine",
+		})
 	}
 	x.disconnected = 0
 }
@@ -208,8 +215,12 @@ func (ex *explainer) needsAgentLogs() bool {
 // ownerStateDuringOutage returns the observations of the VIP owner during the outage.
 func (ex *explainer) ownerStateDuringOutage(d *suspectedOutage, downtime monitor.Downtime) monitor.Owner {
 	o := monitor.Owner{
-		Name: d.owner, ReleasedVIP: downtime.From != "" && downtime.From == d.owner && !d.beganBeforeStartup(), Reachable: true,
-		ReachedByPeers: d.reachedByPeers, NodesReachable: downtime.Lower > 0, NotServing: ex.planner.path != nil && downtime.APIServerFailed(ex.planner.path.served[d.owner]),
+		Name:           d.owner,
+		ReleasedVIP:    downtime.From != "" && downtime.From == d.owner && !d.beganBeforeStartup(),
+		Reachable:      true,
+		ReachedByPeers: d.reachedByPeers,
+		NodesReachable: downtime.Lower > 0,
+		NotServing:     ex.planner.path != nil && downtime.APIServerFailed(ex.planner.path.served[d.owner]),
 	}
 	if n := ex.nodes[d.owner]; n != nil {
 		o.Watched = !d.beganBeforeStartup() && n.wasWatchedAt(ex.wall.Add(downtime.Start-ex.now))
@@ -293,7 +304,8 @@ func (ex *explainer) storeAddressConflictsAndStaleARP() {
 			if v == nil || causes[f.Kind] == "" {
 				continue
 			}
-			if shown := ex.lastPoll.Snapshot.VIP(seen.Addr).APIServer.Value.Certificate.Fingerprint; f.Kind == vip.ForeignHost && shown != "" && !ex.isNodeCert(shown) {
+			shown := ex.lastPoll.Snapshot.VIP(seen.Addr).APIServer.Value.Certificate.Fingerprint
+			if f.Kind == vip.ForeignHost && shown != "" && !ex.isNodeCert(shown) {
 				ex.foreignCerts[shown] = true
 			}
 			found := finding{ex.now, causes[f.Kind], f.Message}

@@ -42,7 +42,12 @@ func (lc *lossCounter) countLostProbes(v *watchedVIP, d *suspectedOutage, e moni
 	}
 	v.lost += lost
 	if v.losses == nil {
-		v.losses = &losses{id: ulid.Make().String(), since: d.since, owner: d.owner, reason: "part of the network path, such as a bond member or a firewall, may be faulty or overloaded"}
+		v.losses = &losses{
+			id:     ulid.Make().String(),
+			since:  d.since,
+			owner:  d.owner,
+			reason: "part of the network path, such as a bond member or a firewall, may be faulty or overloaded",
+		}
 	}
 	l := v.losses
 	l.last, l.lost, l.total = lc.now, l.lost+lost, l.total+total
@@ -73,7 +78,15 @@ func (lc *lossCounter) recordPacketLossEvent(v *watchedVIP) {
 	l := v.losses
 	l.reported = l.lost
 	lc.record(monitor.Event{
-		ID: l.id, Type: monitor.Losses, VIP: v.addr.String(), StartedAt: new(lc.toWallTime(l.since)), Seconds: new((l.last - l.since).Seconds()), Lost: l.lost, Connections: l.total,
-		OldOwner: l.owner, NewOwner: l.owner, Reason: l.reason,
+		ID:          l.id,
+		Type:        monitor.Losses,
+		VIP:         v.addr.String(),
+		StartedAt:   new(lc.toWallTime(l.since)),
+		Seconds:     new((l.last - l.since).Seconds()),
+		Lost:        l.lost,
+		Connections: l.total,
+		OldOwner:    l.owner,
+		NewOwner:    l.owner,
+		Reason:      l.reason,
 	})
 }

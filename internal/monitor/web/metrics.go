@@ -35,12 +35,16 @@ var (
 	etcdInUse     = newDesc("etcd_db_in_use_bytes", "Space in use in the etcd database file, in bytes.", "node")
 	etcdQuota     = newDesc("etcd_db_quota_bytes", "Storage quota of the etcd database, in bytes. etcd rejects writes above this size.", "node")
 	nodeInfo      = newDesc("node_info", "Talos version of the node in the version label. The value is always 1.", "node", "version")
-	nodeStage     = newDesc("node_stage", "Talos machine stage of the node (such as running or rebooting) in the stage label. The value is always 1.", "node", "stage")
-	serviceUp     = newDesc("node_service_healthy", "Whether the Talos service is running and healthy. A running service without a health check counts as healthy.", "node", "service")
-	certExpiry    = newDesc("certificate_expiry_timestamp_seconds", "Expiration time of the node's kube-apiserver serving certificate, as a Unix timestamp.", "node")
-	configExpiry  = newDesc("talosconfig_expiry_timestamp_seconds", "Expiration time of the talosconfig client certificate, as a Unix timestamp.")
-	lostProbes    = newDesc("vip_lost_connections_total", "Total number of failed probe connections to the VIP, excluding failures during outages.", "vip")
-	problem       = newDesc("problem", "Problems reported by vipctl doctor, with one series per problem and node. The value is always 1.", "check", "severity", "node")
+	nodeStage     = newDesc("node_stage",
+		"Talos machine stage of the node (such as running or rebooting) in the stage label. The value is always 1.", "node", "stage")
+	serviceUp = newDesc("node_service_healthy",
+		"Whether the Talos service is running and healthy. A running service without a health check counts as healthy.", "node", "service")
+	certExpiry = newDesc("certificate_expiry_timestamp_seconds",
+		"Expiration time of the node's kube-apiserver serving certificate, as a Unix timestamp.", "node")
+	configExpiry = newDesc("talosconfig_expiry_timestamp_seconds", "Expiration time of the talosconfig client certificate, as a Unix timestamp.")
+	lostProbes   = newDesc("vip_lost_connections_total", "Total number of failed probe connections to the VIP, excluding failures during outages.", "vip")
+	problem      = newDesc("problem",
+		"Problems reported by vipctl doctor, with one series per problem and node. The value is always 1.", "check", "severity", "node")
 	checkStatus   = newDesc("check_status", "Result of a vipctl doctor check: 0 pass, 1 unknown, 2 warn, 3 fail.", "check")
 	nodeReboot    = newDesc("node_reboot_allowed", "Whether the node is safe to reboot, according to vipctl can-i reboot.", "node")
 	failoverReady = newDesc("fast_failover_ready", "Whether fast failover is ready to move a VIP. Absent if fast failover is disabled.")

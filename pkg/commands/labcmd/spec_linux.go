@@ -33,23 +33,33 @@ func addSpecFlags(cmd *cobra.Command) *specFlags {
 	fl.IntVar(&f.spec.Workers, "workers", 0, "number of worker nodes, from 0 to 5")
 	fl.StringSliceVar(&f.vips, "vip", []string{lab.DefaultVIP.String()}, "VIP address in 10.5.0.0/24 or fd10:5::/64 (repeatable)")
 	fl.DurationVar(&f.spec.LeaseTTL, "lease-ttl", f.spec.LeaseTTL, leaseTTLUsage)
-	fl.DurationVar(&f.spec.BootTime, "boot-time", f.spec.BootTime, "simulated firmware delay when a node powers on or reboots. A restarted kube-apiserver takes equally long to become ready, within 2.5-25s")
+	fl.DurationVar(&f.spec.BootTime, "boot-time", f.spec.BootTime,
+		"simulated firmware delay when a node powers on or reboots. A restarted kube-apiserver takes equally long to become ready, within 2.5-25s")
 	fl.DurationVar(&f.spec.KubeletDelay, "kubelet-delay", 0,
 		"longest time until the kubelet stops a changed static pod. The pod's termination scales in proportion (default: 22s)")
 	fl.DurationVar(&f.spec.UpgradeTime, "upgrade-time", 0, "time that an upgrade takes to install its image before the reboot")
 	fl.StringSliceVar(&f.spec.VIPNodes, "vip-nodes", nil, "nodes to configure the VIP on (default: all control plane nodes)")
-	fl.StringSliceVar(&f.links, "vip-link", nil, "interface to configure the VIP on, as NAME or NODE=NAME. The name is not validated against the node's interfaces. enx<MAC> is an alias for eth0 (default: eth0, or the VLAN interface if the VIP is in the VLAN)")
+	fl.StringSliceVar(&f.links, "vip-link", nil,
+		"interface to configure the VIP on, as NAME or NODE=NAME. The name is not validated against the node's interfaces. enx<MAC> is an alias for eth0 (default: eth0, or the VLAN interface if the VIP is in the VLAN)")
 	fl.Uint16Var(&f.spec.VLAN, "vlan", 0, "add a VLAN with this ID to all nodes, as eth0.ID with subnets 10.6.0.0/24 and fd10:6::/64")
-	fl.IntVar(&f.spec.NetworkCards, "network-cards", f.spec.NetworkCards, "number of NICs per node, 1 or 2. With 2, a deviceSelector matches both eth0 and eth1, and each node joins the VIP election twice")
-	fl.IntVar(&f.spec.Subnets, "subnets", f.spec.Subnets, "number of subnets, 1 or 2. With 2, half of the control plane nodes (rounded down) are behind a router in 10.5.1.0/24")
+	fl.IntVar(&f.spec.NetworkCards, "network-cards", f.spec.NetworkCards,
+		"number of NICs per node, 1 or 2. With 2, a deviceSelector matches both eth0 and eth1, and each node joins the VIP election twice")
+	fl.IntVar(&f.spec.Subnets, "subnets", f.spec.Subnets,
+		"number of subnets, 1 or 2. With 2, half of the control plane nodes (rounded down) are behind a router in 10.5.1.0/24")
 	fl.StringVar(&f.spec.TalosVersion, "talos-version", f.spec.TalosVersion, "Talos version to emulate, v1.8 or later")
-	fl.StringVar(&f.spec.ConfigStyle, "config-style", "", "format of the VIP in the machine configuration: legacy or documents (default: documents for v1.12 and later)")
-	fl.BoolVar(&f.spec.TalosTiming, "talos-timing", false, "use Talos's real intervals: delay the first etcd health check by 5s, and poll static pods and logs every 15s instead of every 1s")
-	fl.DurationVar(&f.spec.HCloudCall, "hcloud-call", 0, "emulate Hetzner Cloud with this latency per API call. A node makes three API calls to acquire the VIP (default: no cloud)")
-	fl.BoolVar(&f.spec.VIPTraffic, "vip-traffic", false, "use the VIP as the source address of the VIP owner's packets. After a network partition, this misdirects clients to the former owner")
+	fl.StringVar(&f.spec.ConfigStyle, "config-style", "",
+		"format of the VIP in the machine configuration: legacy or documents (default: documents for v1.12 and later)")
+	fl.BoolVar(&f.spec.TalosTiming, "talos-timing", false,
+		"use Talos's real intervals: delay the first etcd health check by 5s, and poll static pods and logs every 15s instead of every 1s")
+	fl.DurationVar(&f.spec.HCloudCall, "hcloud-call", 0,
+		"emulate Hetzner Cloud with this latency per API call. A node makes three API calls to acquire the VIP (default: no cloud)")
+	fl.BoolVar(&f.spec.VIPTraffic, "vip-traffic", false,
+		"use the VIP as the source address of the VIP owner's packets. After a network partition, this misdirects clients to the former owner")
 	fl.BoolVar(&f.spec.NoBootstrap, "no-bootstrap", false, "do not bootstrap etcd, like a cluster before \"talosctl bootstrap\"")
-	fl.StringToStringVar(&f.spec.EtcdArgs, "etcd-arg", nil, "etcd setting as NAME=MILLISECONDS, where NAME is heartbeat-interval or election-timeout (repeatable)")
-	fl.BoolVar(&f.spec.EtcdListenSubnets, "etcd-listen-subnets", false, "make etcd listen only on the node network and loopback, as cluster.etcd.listenSubnets does. Before Talos v1.12.2, the loopback address is ::1 if there is an IPv6 VIP")
+	fl.StringToStringVar(&f.spec.EtcdArgs, "etcd-arg", nil,
+		"etcd setting as NAME=MILLISECONDS, where NAME is heartbeat-interval or election-timeout (repeatable)")
+	fl.BoolVar(&f.spec.EtcdListenSubnets, "etcd-listen-subnets", false,
+		"make etcd listen only on the node network and loopback, as cluster.etcd.listenSubnets does. Before Talos v1.12.2, the loopback address is ::1 if there is an IPv6 VIP")
 	fl.Uint16Var(&f.spec.APIServerPort, "apiserver-port", f.spec.APIServerPort, "port of kube-apiserver and the cluster endpoint")
 	fl.BoolVar(&f.spec.NoKubePrism, "no-kubeprism", false, "disable KubePrism, so that worker kubelets connect to the cluster endpoint")
 	fl.StringVar(&f.spec.Endpoint, "endpoint", "", "hostname or IP address of the cluster endpoint (default: the first VIP)")

@@ -107,15 +107,19 @@ Credentials are reloaded when their file changes.`,
 			return runMonitor(cmd.Context(), f, opts)
 		},
 	}
-	cmd.PersistentFlags().StringVar(&opts.State, "state", "", "directory for the monitor's records (default $STATE_DIRECTORY, or else $XDG_STATE_HOME/vipctl/monitor)")
+	cmd.PersistentFlags().StringVar(&opts.State, "state", "",
+		"directory for the monitor's records (default $STATE_DIRECTORY, or else $XDG_STATE_HOME/vipctl/monitor)")
 	flags := cmd.Flags()
 	flags.StringVar(&opts.Keep, "keep", "400d", "how long to keep outage and failover records")
 	flags.StringVar(&opts.Exec, "exec", "", "shell command to run for each event, with the event as JSON on stdin")
-	flags.DurationVar(&opts.PollInterval, "look-every", 0, "interval between runs of the doctor checks (default 1m, or 0.5s per cluster with more than 120 clusters)")
+	flags.DurationVar(&opts.PollInterval, "look-every", 0,
+		"interval between runs of the doctor checks (default 1m, or 0.5s per cluster with more than 120 clusters)")
 	flags.StringVar(&opts.Listen, "listen", "", "address to serve the status page and metrics on, such as 127.0.0.1:9633")
 	flags.StringVar(&opts.WebConfig, "web.config.file", "", "Prometheus web configuration file that enables TLS and basic authentication for --listen")
-	flags.BoolVar(&opts.FastFailover, "fast-failover", false, "move the VIP when its owner is unreachable or stops serving the Kubernetes API (requires the os:admin role)")
-	flags.StringVar(&opts.ClusterName, "cluster-name", "", "cluster name to use in notifications, metrics and records (default: the talosconfig context name, or \"default\" when running in a pod)")
+	flags.BoolVar(&opts.FastFailover, "fast-failover", false,
+		"move the VIP when its owner is unreachable or stops serving the Kubernetes API (requires the os:admin role)")
+	flags.StringVar(&opts.ClusterName, "cluster-name", "",
+		"cluster name to use in notifications, metrics and records (default: the talosconfig context name, or \"default\" when running in a pod)")
 	opts.Notify.registerFlags(flags)
 	cmd.AddCommand(f.WithOutputFormats(&report.MonitorReport{}, f.MakeInterruptible(newMonitorReportCommand(f, opts))))
 	return cmd
@@ -183,7 +187,8 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 		return err
 	}
 	if opts.PollInterval < 0 {
-		return usererr.WithHint(usererr.Usagef("--look-every must not be negative, got %s", text.ExactDuration(opts.PollInterval)), "use an interval such as --look-every 1m")
+		return usererr.WithHint(usererr.Usagef("--look-every must not be negative, got %s", text.ExactDuration(opts.PollInterval)),
+			"use an interval such as --look-every 1m")
 	}
 	if opts.Exec != "" {
 		if _, err := exec.LookPath("sh"); err != nil { // the container image has no shell
@@ -197,7 +202,8 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 	}
 	switch {
 	case opts.ClusterName != "" && len(clusters) > 1:
-		return usererr.WithHint(usererr.Usagef("--cluster-name requires a single cluster, but %d are selected", len(clusters)), "omit --cluster-name to name each cluster after its context")
+		return usererr.WithHint(usererr.Usagef("--cluster-name requires a single cluster, but %d are selected", len(clusters)),
+			"omit --cluster-name to name each cluster after its context")
 	case opts.ClusterName != "":
 		clusters[0].Context = opts.ClusterName
 	}
@@ -290,7 +296,9 @@ func checkFastFailoverAccess(f *factory.Factory) error {
 		return usererr.Refusef("--fast-failover requires direct access to etcd, but context %s uses a proxy such as Omni", cfg.Context)
 	}
 	if !observer.HasRole(cfg, "os:admin") {
-		return usererr.WithHint(usererr.Refusef("--fast-failover requires the os:admin role to revoke etcd leases, but context %s has %s", cfg.Context, strings.Join(cfg.Roles(), ", ")),
+		return usererr.WithHint(
+			usererr.Refusef("--fast-failover requires the os:admin role to revoke etcd leases, but context %s has %s",
+				cfg.Context, strings.Join(cfg.Roles(), ", ")),
 			`create an admin talosconfig with "talosctl -n NODE config new FILE --roles os:admin" and pass it with --talosconfig`)
 	}
 	return nil

@@ -30,7 +30,8 @@ type notifyOptions struct {
 }
 
 func (o *notifyOptions) registerFlags(fs *pflag.FlagSet) {
-	fs.StringArrayVar(&o.URLs, "notify", nil, "URL to notify when the VIP goes down and recovers, such as ntfy://HOST/TOPIC (repeatable, default $VIPCTL_NOTIFY)")
+	fs.StringArrayVar(&o.URLs, "notify", nil,
+		"URL to notify when the VIP goes down and recovers, such as ntfy://HOST/TOPIC (repeatable, default $VIPCTL_NOTIFY)")
 	fs.StringVar(&o.File, "notify-file", "", "file with one notification URL per line")
 	fs.DurationVar(&o.After, "notify-after", 5*time.Second, "minimum downtime before a notification is sent")
 	fs.BoolVar(&o.Test, "notify-test", false, "send a test notification to each notification URL and exit")
@@ -43,7 +44,8 @@ func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 		return err
 	}
 	if o.After < 0 {
-		return usererr.WithHint(usererr.Usagef("--notify-after must not be negative, got %s", text.ExactDuration(o.After)), "use a duration such as --notify-after 30s")
+		return usererr.WithHint(usererr.Usagef("--notify-after must not be negative, got %s", text.ExactDuration(o.After)),
+			"use a duration such as --notify-after 30s")
 	}
 	for _, raw := range o.URLs {
 		if err := o.addURL("--notify", raw); err != nil {
@@ -112,10 +114,12 @@ func asUsageError(from string, err error) error {
 func sendTestNotifications(ctx context.Context, f *factory.Factory, opts *monitorOptions) error {
 	services, cluster := opts.Notify.services, opts.ClusterName
 	if len(services) == 0 {
-		return usererr.WithHint(usererr.Usagef("--notify-test requires a notification URL"), "specify one with --notify URL, --notify-file FILE or VIPCTL_NOTIFY")
+		return usererr.WithHint(usererr.Usagef("--notify-test requires a notification URL"),
+			"specify one with --notify URL, --notify-file FILE or VIPCTL_NOTIFY")
 	}
 	if f.Flags.Output != "table" {
-		return usererr.WithHint(usererr.Usagef("--notify-test does not support --output"), "omit --output. Exit code 0 means that all notifications were delivered")
+		return usererr.WithHint(usererr.Usagef("--notify-test does not support --output"),
+			"omit --output. Exit code 0 means that all notifications were delivered")
 	}
 	if cluster == "" && !f.Flags.HasMultipleContexts() {
 		if cfg, err := f.Talosconfig(); err == nil { // a talosconfig is optional for this test

@@ -50,7 +50,9 @@ func watchClusters(ctx context.Context, clusters []watch.Cluster, rec *recorder,
 	if rec.notifier != nil {
 		rec.notifier.IsRecovering = func(e monitor.Event) bool {
 			isRecovering := func(v watch.VIP) bool { return v.Address == e.VIP && v.IsRecovering }
-			return slices.ContainsFunc(watch.States(watches), func(s watch.State) bool { return s.Context == e.Context && slices.ContainsFunc(s.VIPs, isRecovering) })
+			return slices.ContainsFunc(watch.States(watches), func(s watch.State) bool {
+				return s.Context == e.Context && slices.ContainsFunc(s.VIPs, isRecovering)
+			})
 		}
 	}
 	for _, w := range watches {
@@ -116,7 +118,8 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 	}
 	opened, err := journal.Open[monitor.Event](dir, journalHeader)
 	if errors.Is(err, journal.ErrInUse) {
-		return nil, usererr.WithHint(&usererr.UsageError{Err: err}, "another monitor is using this state directory. Use --state to choose a different directory")
+		return nil, usererr.WithHint(&usererr.UsageError{Err: err},
+			"another monitor is using this state directory. Use --state to choose a different directory")
 	}
 	if err != nil {
 		return nil, err
@@ -133,7 +136,11 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 	}
 	if len(opts.Notify.services) > 0 {
 		r.notifier = notify.New(notify.Options{
-			Services: opts.Notify.services, File: filepath.Join(dir, "messages.json"), After: opts.Notify.After, Contexts: f.Flags.HasMultipleContexts(), Warn: f.Streams.Errorf,
+			Services: opts.Notify.services,
+			File:     filepath.Join(dir, "messages.json"),
+			After:    opts.Notify.After,
+			Contexts: f.Flags.HasMultipleContexts(),
+			Warn:     f.Streams.Errorf,
 		})
 	}
 	ongoing, closing := monitor.EventsLeftOpen(contents.Events, contents.Mark, time.Now().Round(time.Millisecond))
@@ -293,7 +300,13 @@ func (r *recorder) recordGapIfSuspended() {
 // A jump forward, or a late call, means that the monitor missed the period. A jump back is recorded as a
 // zero-length gap that marks where the new time begins.
 func (r *recorder) recordClockJump(last, now time.Time, elapsed time.Duration) {
-	e := monitor.Event{Type: monitor.Gap, At: now, StartedAt: &last, Seconds: new(now.Sub(last).Seconds()), Reason: "this host was suspended or stalled, or its clock changed"}
+	e := monitor.Event{
+		Type:      monitor.Gap,
+		At:        now,
+		StartedAt: &last,
+		Seconds:   new(now.Sub(last).Seconds()),
+		Reason:    "this host was suspended or stalled, or its clock changed",
+	}
 	switch {
 	case now.Sub(last) > 2*markInterval:
 		r.storeLocked(e)
