@@ -38,17 +38,16 @@ func (d *DoctorReport) describeRecentEvents() string {
 
 // describeUnchecked returns a line that names the checks and logs that could not be read, or nothing.
 func (d *DoctorReport) describeUnchecked() []string {
-	var checkIDs, logs []string
+	var names, logs []string
 	nodesByLog := map[string][]string{}
 	for _, u := range d.Unchecked {
 		if u.Check != "" {
-			checkIDs = append(checkIDs, u.Check)
+			names = append(names, u.Check)
 			continue
 		}
 		logs = text.AppendUnique(logs, u.Log)
 		nodesByLog[u.Log] = append(nodesByLog[u.Log], u.Nodes...)
 	}
-	names := checkIDs
 	for _, log := range logs {
 		names = append(names, fmt.Sprintf("the %s log of %s", checks.LogName(log), text.List(nodesByLog[log])))
 	}
@@ -56,14 +55,4 @@ func (d *DoctorReport) describeUnchecked() []string {
 		return nil
 	}
 	return []string{"Could not check " + text.List(names) + `. Run "vipctl doctor --all" for the reasons.`}
-}
-
-// unreadableLogRows returns a row of the check list for each unreadable log.
-func (d *DoctorReport) unreadableLogRows() (rows [][]string) {
-	for _, u := range d.Unchecked {
-		if u.Log != "" {
-			rows = append(rows, []string{"SKIP", checks.LogName(u.Log) + " log", text.List(u.Nodes) + ": " + u.Reason})
-		}
-	}
-	return rows
 }

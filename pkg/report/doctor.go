@@ -18,23 +18,27 @@ func (d *DoctorReport) Grids(wide bool) []Grid {
 		if line.Category != checks.Etcd {
 			category = upperFirst(category)
 		}
-		summary.Rows = append(summary.Rows, []string{statusLabel(line.Status), category, line.Text})
+		summary.addRow(statusLabel(line.Status), category, line.Text)
 	}
 	grids := append([]Grid{summary}, problemGrids(d.Problems)...)
 	listsChecks := d.all || wide
 	if listsChecks {
-		g := Grid{Header: []string{"STATUS", "CHECK", "FINDING"}}
+		g := newGrid("STATUS", "CHECK", "FINDING")
 		for _, r := range d.results {
-			g.Rows = append(g.Rows, []string{strings.ToUpper(string(r.Status)), r.ID, r.Message})
+			g.addRow(strings.ToUpper(string(r.Status)), r.ID, r.Message)
 		}
-		g.Rows = append(g.Rows, d.unreadableLogRows()...)
+		for _, u := range d.Unchecked {
+			if u.Log != "" {
+				g.addRow("SKIP", checks.LogName(u.Log)+" log", text.List(u.Nodes)+": "+u.Reason)
+			}
+		}
 		grids = append(grids, g)
 	}
 	closing := Grid{Title: d.closingSummary(listsChecks)}
 	if !listsChecks && d.Verdict != checks.Fail {
 		closing.Footer = d.describeUnchecked()
 	}
-	closing.Footer = append(closing.Footer, d.Hint...)
+	closing.addFooter(d.Hint...)
 	grids = append(grids, closing)
 	return append(grids, d.timelineGrids()...)
 }

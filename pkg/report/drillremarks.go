@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -214,7 +213,7 @@ func describeStalls(drills []Drill) []string {
 
 // longestStall returns the longest of at least one stall. Any unfinished stall may be the longest.
 func longestStall(stalls []stall) stall {
-	longest := slices.MaxFunc(stalls, func(a, b stall) int { return cmp.Compare(a.seconds, b.seconds) })
+	longest := slices.MaxFunc(stalls, compareStalls)
 	if slices.ContainsFunc(stalls, func(s stall) bool { return s.isLowerBound }) {
 		return stallOfAtLeast(longest.seconds)
 	}

@@ -121,7 +121,10 @@ func (r *DrillReport) drillHeading(i int) string {
 // summaryLines returns the statistics of each mode that has several rounds, and the longest stall of a watch.
 func (r *DrillReport) summaryLines() (lines []string) {
 	for _, mode := range r.modes() {
-		lines = slices.Concat(lines, r.formatDowntimeStatistics(mode), r.formatStallStatistics(mode))
+		lines = slices.Concat(lines,
+			r.formatDowntimeStatistics(mode),
+			r.formatStallStatistics(mode, "busy connections", Drill.busyConnectionStall),
+			r.formatStallStatistics(mode, "idle watches", Drill.idleWatchStall))
 	}
 	return slices.Concat(lines, describeStalls(r.Drills), r.idleWatchHint())
 }
@@ -218,14 +221,6 @@ func (d Drill) findProbe(name string) *Probe {
 		}
 	}
 	return nil
-}
-
-// windows returns the periods in which the probe failed. A nil probe has none.
-func (p *Probe) windows() []Window {
-	if p == nil || p.Outage == nil {
-		return nil
-	}
-	return p.Outage.Windows
 }
 
 // formatPeriod returns the duration and start of a window, as in "for 2s at +68s".

@@ -81,7 +81,7 @@ func (g Grid) withoutColumns(names ...string) Grid {
 	rows := g.Rows
 	g.Rows = nil
 	for _, row := range rows {
-		g.Rows = append(g.Rows, keep(row))
+		g.addRow(keep(row)...)
 	}
 	g.Header = keep(g.Header)
 	return g

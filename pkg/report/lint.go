@@ -96,7 +96,7 @@ func findingGrid(f lint.Finding, others []string) Grid {
 		}
 	}
 	if len(others) > 0 {
-		g.Footer = append(g.Footer, "  Also at: "+formatTruncatedList(others))
+		g.addFooter("  Also at: " + formatTruncatedList(others))
 	}
 	return g
 }

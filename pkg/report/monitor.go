@@ -96,7 +96,7 @@ func (m *MonitorReport) Grids(wide bool) []Grid {
 	summary := newGrid("CONTEXT", "VIP", "AVAILABILITY", "FAILOVERS", "DOWNTIME", "LONGEST")
 	var outages []Grid
 	for _, v := range m.VIPs {
-		summary.Rows = append(summary.Rows, m.summaryRow(v))
+		summary.addRow(m.summaryRow(v)...)
 		for _, e := range v.Losses {
 			summary.addFooter(e.StartedAt.Local().Format(time.DateTime) + "  " + e.Sentence())
 		}

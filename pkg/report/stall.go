@@ -104,34 +104,22 @@ func (d Drill) formatIdleWatch() string {
 	}
 }
 
-// formatStallStatistics returns the range of the stalls of busy connections and idle watches in the rounds of a mode.
-func (r *DrillReport) formatStallStatistics(mode string) (lines []string) {
-	if r.Roll != nil { // the steps of a roll disrupt different nodes
+// formatStallStatistics returns the range of the stalls of one type of client in the rounds of a mode.
+func (r *DrillReport) formatStallStatistics(mode, client string, stallOf func(Drill) (stall, bool)) []string {
+	var stalls []stall
+	for _, d := range r.Drills {
+		if s, isKnown := stallOf(d); isKnown && d.Mode == mode {
+			stalls = append(stalls, s)
+		}
+	}
+	if len(stalls) < 2 || r.Roll != nil { // the steps of a roll disrupt different nodes
 		return nil
 	}
-	for _, client := range []struct {
-		name    string
-		stallOf func(Drill) (stall, bool)
-	}{
-		{"busy connections", Drill.busyConnectionStall},
-		{"idle watches", Drill.idleWatchStall},
-	} {
-		var stalls []stall
-		for _, d := range r.Drills {
-			if s, isKnown := client.stallOf(d); isKnown && d.Mode == mode {
-				stalls = append(stalls, s)
-			}
-		}
-		if len(stalls) < 2 {
-			continue
-		}
-		shortest := slices.MinFunc(stalls, func(a, b stall) int { return cmp.Compare(a.seconds, b.seconds) })
-		longest := longestStall(stalls)
-		lines = append(lines, fmt.Sprintf("%s, %s: %d rounds, the shortest stall was %s, the longest %s",
-			mode, client.name, len(stalls), shortest.text, longest.text))
-	}
-	return lines
+	return []string{fmt.Sprintf("%s, %s: %d rounds, the shortest stall was %s, the longest %s",
+		mode, client, len(stalls), slices.MinFunc(stalls, compareStalls).text, longestStall(stalls).text)}
 }
+
+func compareStalls(a, b stall) int { return cmp.Compare(a.seconds, b.seconds) }
 
 // idleWatchHint explains how to measure the whole stall if a drill that passed ended before its idle watch
 // recovered. It returns nil otherwise.

@@ -164,8 +164,11 @@ func (d Drill) ownerSegments() []segment {
 // if that is earlier.
 func (d Drill) ownerUnreachableTime(owner segment, until float64) float64 {
 	for _, p := range d.Probes {
-		for _, w := range p.windows() {
-			if p.Node == owner.Is && w.FromAtSeconds > owner.From {
+		if p.Node != owner.Is || p.Outage == nil {
+			continue
+		}
+		for _, w := range p.Outage.Windows {
+			if w.FromAtSeconds > owner.From {
 				until = min(until, w.FromAtSeconds)
 			}
 		}
