@@ -14,16 +14,16 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// outageDetector opens a suspected outage when a probe fails, and confirms or dismisses it.
+// outageDetector opens a suspected outage when a probe fails, and confirms or dismisses it. The failed probes of a
+// dismissed outage count as losses.
 type outageDetector struct {
 	*trackerState
 
 	// notRevoked returns why fast failover has not moved a VIP. It is nil if fast failover is disabled.
 	notRevoked func(netip.Addr) string
 
-	planner     *probePlanner
-	explainer   *explainer
-	lossCounter *lossCounter
+	planner   *probePlanner
+	explainer *explainer
 }
 
 // suspectedOutage tracks a possible outage from the first failed probe or ownership change until it is confirmed or
@@ -180,7 +180,7 @@ func (od *outageDetector) evaluateSuspectedOutage(v *watchedVIP) {
 		return
 	}
 	od.recordConnectivityGap(v, d, e)
-	od.lossCounter.countLostProbes(v, d, e)
+	od.countLostProbes(v, d, e)
 }
 
 // isInconclusive reports whether a suspected outage has lasted a while with failed probes but no confirmed outage.

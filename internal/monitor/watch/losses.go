@@ -8,11 +8,6 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 )
 
-// lossCounter reports failed probes that do not add up to an outage.
-type lossCounter struct {
-	*trackerState
-}
-
 // losses counts sporadic probe failures of a VIP that is otherwise responding.
 type losses struct {
 	id          string
@@ -35,7 +30,7 @@ const (
 )
 
 // countLostProbes counts the failed probes of a suspected outage that was dismissed.
-func (lc *lossCounter) countLostProbes(v *watchedVIP, d *suspectedOutage, e monitor.Evidence) {
+func (od *outageDetector) countLostProbes(v *watchedVIP, d *suspectedOutage, e monitor.Evidence) {
 	lost, total := e.CountLostProbes(d.since)
 	if lost == 0 {
 		return
@@ -50,38 +45,38 @@ func (lc *lossCounter) countLostProbes(v *watchedVIP, d *suspectedOutage, e moni
 		}
 	}
 	l := v.losses
-	l.last, l.lost, l.total = lc.now, l.lost+lost, l.total+total
+	l.last, l.lost, l.total = od.now, l.lost+lost, l.total+total
 	if len(d.findings) > 0 {
 		l.reason = d.findings[0].reason
 	}
 	if l.reported == 0 && l.lost >= minLosses {
-		lc.recordPacketLossEvent(v)
+		od.recordPacketLossEvent(v)
 	}
 }
 
 // endPacketLossPeriodIfDue records the final counts once the losses have stopped, or after maxLossDuration.
-func (lc *lossCounter) endPacketLossPeriodIfDue(v *watchedVIP) {
+func (od *outageDetector) endPacketLossPeriodIfDue(v *watchedVIP) {
 	l := v.losses
 	if l == nil || v.suspect != nil {
 		return
 	}
-	if now := lc.now; now-l.last < lossQuietPeriod && now-l.since < maxLossDuration {
+	if now := od.now; now-l.last < lossQuietPeriod && now-l.since < maxLossDuration {
 		return
 	}
 	if l.reported > 0 && l.reported < l.lost {
-		lc.recordPacketLossEvent(v)
+		od.recordPacketLossEvent(v)
 	}
 	v.losses = nil
 }
 
-func (lc *lossCounter) recordPacketLossEvent(v *watchedVIP) {
+func (od *outageDetector) recordPacketLossEvent(v *watchedVIP) {
 	l := v.losses
 	l.reported = l.lost
-	lc.record(monitor.Event{
+	od.record(monitor.Event{
 		ID:          l.id,
 		Type:        monitor.Losses,
 		VIP:         v.addr.String(),
-		StartedAt:   new(lc.toWallTime(l.since)),
+		StartedAt:   new(od.toWallTime(l.since)),
 		Seconds:     new((l.last - l.since).Seconds()),
 		Lost:        l.lost,
 		Connections: l.total,

@@ -23,12 +23,11 @@ import (
 type tracker struct {
 	*trackerState
 
-	planner     *probePlanner
-	explainer   *explainer
-	lossCounter *lossCounter
-	detector    *outageDetector
-	owners      *ownerTracker
-	registry    *vipRegistry
+	planner   *probePlanner
+	explainer *explainer
+	detector  *outageDetector
+	owners    *ownerTracker
+	registry  *vipRegistry
 
 	// startupGapID is the ID of the gap event that lasts until the first successful poll, or "".
 	startupGapID string
@@ -75,8 +74,7 @@ func newTracker(context string, suspectCount *atomic.Int32, untestable func(neti
 	t := &tracker{trackerState: s}
 	t.planner = &probePlanner{trackerState: s}
 	t.explainer = &explainer{trackerState: s, planner: t.planner}
-	t.lossCounter = &lossCounter{trackerState: s}
-	t.detector = &outageDetector{trackerState: s, planner: t.planner, explainer: t.explainer, lossCounter: t.lossCounter}
+	t.detector = &outageDetector{trackerState: s, planner: t.planner, explainer: t.explainer}
 	t.owners = &ownerTracker{trackerState: s, detector: t.detector}
 	t.registry = &vipRegistry{trackerState: s, planner: t.planner, detector: t.detector}
 	return t
@@ -101,7 +99,7 @@ func (t *tracker) handle(now time.Duration, wall time.Time, input any) []monitor
 	default:
 		for _, v := range t.vips {
 			t.detector.evaluateSuspectedOutage(v)
-			t.lossCounter.endPacketLossPeriodIfDue(v)
+			t.detector.endPacketLossPeriodIfDue(v)
 		}
 		t.planner.updateConnectivityTracking()
 	}
