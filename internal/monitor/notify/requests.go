@@ -39,6 +39,12 @@ var (
 	)
 )
 
+// newJSONRequest returns a request that posts a payload as JSON. For accepts, see request.
+func newJSONRequest(address string, payload any, accepts func(body []byte) bool) (request, error) {
+	body, err := json.Marshal(payload)
+	return request{url: address, header: map[string]string{"Content-Type": contentTypeJSON}, body: string(body), accepts: accepts}, err
+}
+
 func newNtfyRequest(s types.Service, message string) (request, error) {
 	c := s.(*ntfy.Service).Config
 	header := map[string]string{"Content-Type": contentTypeText}
@@ -109,11 +115,12 @@ func newGotifyRequest(s types.Service, message string) (request, error) {
 	if display, _ := c.Extras["client::display"].(map[string]any); display["contentType"] == "text/markdown" {
 		message = markdownEscaper.Replace(message)
 	}
-	body, err := json.Marshal(gotify.MessageRequest{Message: message, Title: c.Title, Priority: c.Priority, Extras: c.Extras})
-	return request{
-		url: at.JoinPath(c.Path, "message").String(), header: map[string]string{"Content-Type": contentTypeJSON, "X-Gotify-Key": c.Token}, body: string(body),
-		direct: true, insecure: c.InsecureSkipVerify, plainHTTPHint: " (add ?disabletls=yes to the URL)", accepts: json.Valid,
-	}, err
+	payload := gotify.MessageRequest{Message: message, Title: c.Title, Priority: c.Priority, Extras: c.Extras}
+	l, err := newJSONRequest(at.JoinPath(c.Path, "message").String(), payload, json.Valid)
+	l.header["X-Gotify-Key"] = c.Token
+	l.direct, l.insecure = true, c.InsecureSkipVerify
+	l.plainHTTPHint = " (add ?disabletls=yes to the URL)"
+	return l, err
 }
 
 func newDiscordRequest(s types.Service, message string) (request, error) {
@@ -127,19 +134,16 @@ func newDiscordRequest(s types.Service, message string) (request, error) {
 		return l, err
 	}
 	payload.Username, payload.AvatarURL = c.Username, c.Avatar
-	body, err := json.Marshal(struct {
+	return newJSONRequest(l.url, struct {
 		discord.WebhookPayload
 		Mentions map[string][]string `json:"allowed_mentions"`
-	}{payload, map[string][]string{"parse": {}}}) // disable all mentions
-	l.body = string(body)
-	return l, err
+	}{payload, map[string][]string{"parse": {}}}, nil) // disable all mentions
 }
 
 func newSlackRequest(s types.Service, message string) (request, error) {
 	c := s.(*slack.Service).Config
-	body, err := json.Marshal(slack.CreateJSONPayload(c, slackEscaper.Replace(message)))
-	l := request{url: c.Token.WebhookURL(), header: map[string]string{"Content-Type": contentTypeJSON}, body: string(body)}
-	l.accepts = func(body []byte) bool { return len(body) == 0 || string(body) == "ok" }
+	accepts := func(body []byte) bool { return len(body) == 0 || string(body) == "ok" }
+	l, err := newJSONRequest(c.Token.WebhookURL(), slack.CreateJSONPayload(c, slackEscaper.Replace(message)), accepts)
 	if c.Token.IsAPIToken() {
 		l.url, l.header["Authorization"], l.accepts = "https://slack.com/api/chat.postMessage", c.Token.Authorization(), isOKResponse
 	}
@@ -157,13 +161,7 @@ func newTelegramRequest(s types.Service, message string) (request, error) {
 	if c.Title != "" { // without a title, send plain text regardless of the URL's mode, because Telegram rejects unescaped Markdown
 		payload.ParseMode, payload.Text = "HTML", "<b>"+html.EscapeString(c.Title)+"</b>\n"+html.EscapeString(message)
 	}
-	body, err := json.Marshal(payload)
-	return request{
-		url:     "https://api.telegram.org/bot" + c.Token + "/sendMessage",
-		header:  map[string]string{"Content-Type": contentTypeJSON},
-		body:    string(body),
-		accepts: isOKResponse,
-	}, err
+	return newJSONRequest("https://api.telegram.org/bot"+c.Token+"/sendMessage", payload, isOKResponse)
 }
 
 func newWebhookRequest(s types.Service, message string) (request, error) {
