@@ -20,44 +20,32 @@ func (s *Streams) Detach() (flush func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.write = q.write
-	return func() {
+	return sync.OnceFunc(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		q.close()
+		close(q.more)
 		<-q.empty
 		s.write = nil
-	}
+	})
 }
 
 // asyncWriter buffers text and writes it in order from a separate goroutine.
 type asyncWriter struct {
 	to    io.Writer
-	more  chan struct{} // signals new text or a call to close
+	more  chan struct{} // signals new text; closed when no more text will follow
 	empty chan struct{} // closed after the last write
 
-	mu     sync.Mutex // guards the fields below
-	text   []byte
-	closed bool
+	mu   sync.Mutex // guards text
+	text []byte
 }
 
 func (q *asyncWriter) write(text string) {
 	q.mu.Lock()
 	q.text = append(q.text, text...)
 	q.mu.Unlock()
-	q.wake()
-}
-
-func (q *asyncWriter) close() {
-	q.mu.Lock()
-	q.closed = true
-	q.mu.Unlock()
-	q.wake()
-}
-
-func (q *asyncWriter) wake() {
 	select {
 	case q.more <- struct{}{}:
-	default:
+	default: // a signal is already pending
 	}
 }
 
@@ -65,12 +53,9 @@ func (q *asyncWriter) run() {
 	defer close(q.empty)
 	for range q.more {
 		q.mu.Lock()
-		text, closed := q.text, q.closed
+		text := q.text
 		q.text = nil
 		q.mu.Unlock()
 		_, _ = q.to.Write(text) // the reader may have exited
-		if closed {
-			return
-		}
 	}
 }
