@@ -196,18 +196,18 @@ func (f *Factory) WithClusterFlags(cmd *cobra.Command) *cobra.Command {
 			names, _ := talos.Contexts(f.Flags.Talosconfig)
 			return names
 		}),
-		"nodes":     cobrautil.CompleteList(f.completeFromCluster(nodeAddresses)),
-		"endpoints": cobrautil.CompleteList(f.completeFromCluster(nodeAddresses)),
-		"vip":       cobrautil.CompleteList(f.completeFromCluster(vipAddresses)),
+		"nodes":     cobrautil.CompleteList(f.completeNodeAddresses),
+		"endpoints": cobrautil.CompleteList(f.completeNodeAddresses),
+		"vip":       cobrautil.CompleteList(f.completeVIPs),
 		"cluster":   cobra.NoFileCompletions,
 		"timeout":   cobra.NoFileCompletions,
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, complete) // it only fails for an unknown flag; a test covers each
 	}
-	cmd.PreRunE = withVIPCheck(func(*cobra.Command) error {
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		_, err := f.Flags.singleContextOptions()
-		return err
-	})
+		return cmp.Or(RejectEmpty(cmd.Flags(), "vip"), err)
+	}
 	return cmd
 }
 
@@ -216,15 +216,10 @@ func (f *Factory) WithMultiClusterFlags(cmd *cobra.Command) *cobra.Command {
 	f.WithClusterFlags(cmd)
 	cmd.Flags().BoolVar(&f.Flags.AllContexts, "all-contexts", false, "query the clusters of all talosconfig contexts")
 	cmd.Flag("context").Usage = "talosconfig contexts to query, separated by commas (default: current context)"
-	cmd.PreRunE = withVIPCheck(f.Flags.ValidateContextFlags)
-	return cmd
-}
-
-// withVIPCheck returns a PreRunE function that runs check and rejects an empty --vip.
-func withVIPCheck(check func(*cobra.Command) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, _ []string) error {
-		return cmp.Or(RejectEmpty(cmd.Flags(), "vip"), check(cmd))
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		return cmp.Or(RejectEmpty(cmd.Flags(), "vip"), f.Flags.ValidateContextFlags(cmd))
 	}
+	return cmd
 }
 
 // ParseAge parses the value of a duration flag. It also accepts a number of days, such as 90d.
@@ -241,40 +236,35 @@ func ParseAge(flag, value string) (time.Duration, error) {
 	return age, nil
 }
 
-// completeFromCluster returns a function that queries the cluster and derives completions from the
-// assessment. The function returns no completions if the query fails or times out.
-func (f *Factory) completeFromCluster(words func(*checks.Assessment) []string) func(*cobra.Command) []string {
-	return func(cmd *cobra.Command) []string {
-		ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionTimeout)
-		defer cancel()
-		f.Flags.Timeout = min(f.Flags.Timeout, cobrautil.CompletionTimeout)
-		assessment, err := f.Collect(ctx, observer.CollectOptions{Facts: talos.Ownership, NodesOnly: true})
-		if err != nil {
-			return nil
-		}
-		return words(assessment)
+// collectForCompletion queries the cluster for shell completion. The assessment is empty if the query fails or times out.
+func (f *Factory) collectForCompletion(cmd *cobra.Command) *checks.Assessment {
+	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionTimeout)
+	defer cancel()
+	f.Flags.Timeout = min(f.Flags.Timeout, cobrautil.CompletionTimeout)
+	assessment, err := f.Collect(ctx, observer.CollectOptions{Facts: talos.Ownership, NodesOnly: true})
+	if err != nil {
+		return &checks.Assessment{Snapshot: &cluster.Snapshot{}}
 	}
+	return assessment
 }
 
 // CompleteNodeNames returns the node names of the cluster as shell completions.
-func (f *Factory) CompleteNodeNames(cmd *cobra.Command) []string {
-	return f.completeFromCluster(func(a *checks.Assessment) (words []string) {
-		for _, n := range a.Snapshot.Nodes {
-			words = append(words, n.Name+"\t"+n.At())
-		}
-		return words
-	})(cmd)
+func (f *Factory) CompleteNodeNames(cmd *cobra.Command) (words []string) {
+	for _, n := range f.collectForCompletion(cmd).Snapshot.Nodes {
+		words = append(words, n.Name+"\t"+n.At())
+	}
+	return words
 }
 
-func nodeAddresses(a *checks.Assessment) (words []string) {
-	for _, n := range a.Snapshot.Nodes {
+func (f *Factory) completeNodeAddresses(cmd *cobra.Command) (words []string) {
+	for _, n := range f.collectForCompletion(cmd).Snapshot.Nodes {
 		words = append(words, n.At()+"\t"+n.Name)
 	}
 	return words
 }
 
-func vipAddresses(a *checks.Assessment) (words []string) {
-	for _, v := range a.VIPs {
+func (f *Factory) completeVIPs(cmd *cobra.Command) (words []string) {
+	for _, v := range f.collectForCompletion(cmd).VIPs {
 		words = append(words, v.Addr.String())
 	}
 	return words

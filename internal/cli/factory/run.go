@@ -49,7 +49,6 @@ func (f *Factory) ConfigureRoot(root *cobra.Command, commands ...*cobra.Command)
 
 // flagHint returns the hint for a flag parsing error.
 func flagHint(cmd *cobra.Command, err error) string {
-	usage := `run "` + cmd.CommandPath() + ` --help" for usage`
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && len(unknown.GetSpecifiedName()) > 2 {
 		var names []string
 		cmd.Flags().VisitAll(func(flag *pflag.Flag) {
@@ -64,7 +63,7 @@ func flagHint(cmd *cobra.Command, err error) string {
 	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && bad.GetFlag().Value.Type() == "duration" {
 		return "durations require a unit, for example 200ms, 5s or 2m"
 	}
-	return usage
+	return `run "` + cmd.CommandPath() + ` --help" for usage`
 }
 
 // rejectUnknownTopics makes "vipctl help ownr" a usage error, like "vipctl ownr".
