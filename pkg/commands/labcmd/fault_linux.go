@@ -197,7 +197,7 @@ func newFaultListCommand(s *session) *cobra.Command {
 }
 
 type faultList struct {
-	header
+	report.Meta
 	Faults []lab.Fault       `json:"faults"`
 	Active []lab.ActiveFault `json:"active"`
 }

@@ -57,9 +57,8 @@ func (s *session) run(ctx context.Context, spec lab.Spec, timeout time.Duration,
 	defer stop()
 	var l *lab.Lab
 	err = runUntilSignal(ctx, signals, func(ctx context.Context) (err error) {
-		stopWaiting := s.streams.Waiting("Starting the lab")
+		defer s.streams.Waiting("Starting the lab")()
 		l, err = lab.Up(ctx, spec, lab.Options{Progress: s.printProgress, Timeout: timeout, Bound: true})
-		stopWaiting()
 		return err
 	})
 	if l == nil {

@@ -20,13 +20,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// header holds the fields that begin every JSON document.
-type header struct {
-	APIVersion string `json:"apiVersion"`
-	Kind       string `json:"kind"`
+func newHeader(kind string) report.Meta {
+	return report.Meta{APIVersion: report.APIVersion, Kind: kind}
 }
-
-func newHeader(kind string) header { return header{APIVersion: "vipctl.dev/v1alpha1", Kind: kind} }
 
 func (s *session) print(format string, doc any) error {
 	return report.Style{Color: s.streams.Color, Width: s.streams.Width()}.Write(s.streams.Out, format, doc)
@@ -57,7 +53,7 @@ func (s *session) printStatus(ctx context.Context, l *lab.Lab, format string) er
 }
 
 type labStatus struct {
-	header
+	report.Meta
 	lab.Status
 }
 
@@ -109,7 +105,7 @@ func newListCommand(s *session) *cobra.Command {
 		slices.Sort(names)
 		if *format == report.JSON || *format == report.YAML {
 			return s.print(*format, struct {
-				header
+				report.Meta
 				Labs []labSummary `json:"labs"`
 			}{newHeader("LabList"), summarizeLabs(cmd.Context(), names)})
 		}
@@ -180,7 +176,7 @@ one line. With -o yaml, each event is one document.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 		defer stop()
-		err := s.lab().Events(ctx, *follow, s.newEventPrinter(*format))
+		err := s.lab().Events(ctx, *follow, func(e truth.Event) error { return s.printEvent(*format, e) })
 		if *follow && ctx.Err() != nil {
 			return cli.Exit(cli.ExitInterrupted)
 		}
@@ -189,19 +185,17 @@ one line. With -o yaml, each event is one document.`,
 	return cmd
 }
 
-// newEventPrinter returns a function that prints one event in the given format.
-func (s *session) newEventPrinter(format string) func(truth.Event) error {
+// printEvent prints one event in the given format.
+func (s *session) printEvent(format string, e truth.Event) error {
 	if format != report.Table {
-		return func(e truth.Event) error { return report.Style{}.WriteLine(s.streams.Out, format, e) }
+		return report.Style{}.WriteLine(s.streams.Out, format, e)
 	}
-	return func(e truth.Event) error {
-		seconds := float64(e.At) / float64(time.Second)
-		detail := e.Detail
-		if e.Late {
-			detail += " (late)"
-		}
-		line := fmt.Sprintf("%14.6f  %-12s  %-16s  %s", seconds, cmp.Or(e.Node, "-"), e.Kind, detail)
-		_, err := fmt.Fprintln(s.streams.Out, strings.TrimRight(line, " "))
-		return err
+	seconds := float64(e.At) / float64(time.Second)
+	detail := e.Detail
+	if e.Late {
+		detail += " (late)"
 	}
+	line := fmt.Sprintf("%14.6f  %-12s  %-16s  %s", seconds, cmp.Or(e.Node, "-"), e.Kind, detail)
+	_, err := fmt.Fprintln(s.streams.Out, strings.TrimRight(line, " "))
+	return err
 }
