@@ -200,10 +200,7 @@ func (r Record) Longest() (longest Event, ok bool) {
 
 // endTimeOrNow returns when the event ended, or now if it is still in progress.
 func (e Event) endTimeOrNow(now time.Time) time.Time {
-	if end := e.EndedAt(); !end.IsZero() {
-		return end
-	}
-	return now
+	return cmp.Or(e.EndedAt(), now)
 }
 
 func latest(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -18,10 +19,7 @@ const serviceName = "kubernetes.default.svc"
 
 // config returns the context in use: the adopted context of the default kubeconfig, or else the initial Config.
 func (c *Client) config() *Config {
-	if adopted := c.adopted.Load(); adopted != nil {
-		return adopted
-	}
-	return c.cfg
+	return cmp.Or(c.adopted.Load(), c.cfg)
 }
 
 // adopt adopts the candidate that a node's kube-apiserver accepted, which may be nil. Another cluster can respond on a VIP
