@@ -70,7 +70,8 @@ func (o *Observer) suggestEndpoint(ctx context.Context, nobody *collect.NoNodeAv
 		}
 		for _, addr := range cert.Addresses {
 			if addr.IsGlobalUnicast() && !slices.Contains(tried, addr) {
-				return usererr.WithHint(nobody, "the certificate served on %s lists the node address %s; retry with --endpoints %[2]s, or run \"talosctl config endpoint %[2]s\"", server, addr)
+				return usererr.WithHint(nobody, "the certificate served on %s lists the node address %s; "+
+					"retry with --endpoints %[2]s, or run \"talosctl config endpoint %[2]s\"", server, addr)
 			}
 		}
 	}
@@ -98,7 +99,8 @@ func validateVIP(snap *cluster.Snapshot, addr netip.Addr) error {
 		}
 	}
 	if !isPlausible {
-		return usererr.WithHint(usererr.Usagef("no node has the VIP %s configured", addr), "configured VIPs: %s", cmp.Or(strings.Join(configured, ", "), "none"))
+		return usererr.WithHint(usererr.Usagef("no node has the VIP %s configured", addr),
+			"configured VIPs: %s", cmp.Or(strings.Join(configured, ", "), "none"))
 	}
 	return nil
 }

@@ -71,7 +71,10 @@ func (r *run) awaitManualCut(ctx context.Context) bool {
 			return r.recordManualFault(requestedAt, isShuttingDown)
 		}
 		if blocker == nil && r.elapsed()-requestedAt > r.limits.Outage {
-			blocker = &RefusedError{Reason: "no node lost power within " + text.ExactDuration(r.limits.Outage), Remedy: "for more time, increase --drill-timeout"}
+			blocker = &RefusedError{
+				Reason: "no node lost power within " + text.ExactDuration(r.limits.Outage),
+				Remedy: "for more time, increase --drill-timeout",
+			}
 		}
 		if blocker = cmp.Or(blocker, ctx.Err()); blocker == nil {
 			blockedAt = 0
@@ -145,7 +148,8 @@ func (r *run) recordManualFault(requestedAt time.Duration, isShuttingDown bool) 
 		return false
 	case len(others) > 0:
 		r.withdrawRequest()
-		r.recordFailure(fmt.Errorf("%s became unreachable together with %s. They lost power too, or this host lost its network", text.List(others), r.target.Name))
+		r.recordFailure(fmt.Errorf("%s became unreachable together with %s. They lost power too, or this host lost its network",
+			text.List(others), r.target.Name))
 		return false
 	case isShuttingDown || hasReleased || last.Result == outage.Refused:
 		r.recordFailure(fmt.Errorf("%s shut down gracefully, so this is not a hard failover", r.target.Name))

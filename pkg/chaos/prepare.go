@@ -43,7 +43,11 @@ func (r *run) checkTarget() error {
 		return err
 	}
 	if r.drill.Confirmed != "" && target.Name != r.drill.Confirmed {
-		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s after the drill was confirmed", r.drill.Confirmed, target.Name), Remedy: "run the command again"}
+		return &RefusedError{
+			Guard:  "owner",
+			Reason: fmt.Sprintf("the VIP moved from %s to %s after the drill was confirmed", r.drill.Confirmed, target.Name),
+			Remedy: "run the command again",
+		}
 	}
 	r.target, r.out.Target = target, target.Name
 	r.out.SetInitialState(r.before)
@@ -68,7 +72,11 @@ func SelectTarget(d Drill, now State) (cluster.Node, error) {
 	for _, n := range now.Snapshot.Nodes {
 		known = append(known, n.Name)
 	}
-	return cluster.Node{}, &RefusedError{Guard: "target", Reason: fmt.Sprintf("%q is not a control plane node", name), Remedy: "the control plane nodes are " + text.List(known)}
+	return cluster.Node{}, &RefusedError{
+		Guard:  "target",
+		Reason: fmt.Sprintf("%q is not a control plane node", name),
+		Remedy: "the control plane nodes are " + text.List(known),
+	}
 }
 
 // Predict returns the expected downtime of the drill in the given cluster state.
@@ -153,7 +161,8 @@ func (r *run) prepareFault(ctx context.Context) (err error) {
 func (r *run) runBaseline(ctx, observing context.Context) error {
 	r.observation = r.world.Observe(observing, r.before, r.target.Name)
 	r.vipProber = r.observation.Probers[0]
-	if err := r.enterPhase(Baseline, fmt.Sprintf("Preflight checks passed. Probing %s on %s for a %s baseline", r.world.VIP, r.before.Owner, text.ExactDuration(r.limits.Baseline))); err != nil {
+	message := fmt.Sprintf("Preflight checks passed. Probing %s on %s for a %s baseline", r.world.VIP, r.before.Owner, text.ExactDuration(r.limits.Baseline))
+	if err := r.enterPhase(Baseline, message); err != nil {
 		return err
 	}
 	if err := r.awaitBaseline(ctx); err != nil {
@@ -199,7 +208,11 @@ func (r *run) requireUnchanged(now State) error {
 	case err != nil:
 		return err
 	case now.Owner != r.before.Owner:
-		return &RefusedError{Guard: "owner", Reason: fmt.Sprintf("the VIP moved from %s to %s before the fault", r.before.Owner, now.Owner), Remedy: "run the command again"}
+		return &RefusedError{
+			Guard:  "owner",
+			Reason: fmt.Sprintf("the VIP moved from %s to %s before the fault", r.before.Owner, now.Owner),
+			Remedy: "run the command again",
+		}
 	case r.drill.Leader != "" && now.Leader != r.before.Leader:
 		return &RefusedError{Guard: "leader", Reason: "the etcd leader changed before the fault", Remedy: "run the command again"}
 	}

@@ -166,7 +166,8 @@ func (r *run) recordBootProgress(now State) {
 		_ = r.record(KindBooted, r.target.Name+" has booted")
 	case r.elapsed()-r.poweredOnAt > bootTimeout && (node == nil || !node.Reachable.Known()):
 		r.poweredOnAt = 0
-		_ = r.record(KindWaiting, fmt.Sprintf("%s has not booted after %s, although the power controller reports that power is on. Hint: %s", r.target.Name, text.ExactDuration(bootTimeout), MainsOnly))
+		_ = r.record(KindWaiting, fmt.Sprintf("%s has not booted after %s, although the power controller reports that power is on. Hint: %s",
+			r.target.Name, text.ExactDuration(bootTimeout), MainsOnly))
 	}
 }
 

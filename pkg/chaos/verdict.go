@@ -142,7 +142,9 @@ func (o Outcome) findDoubt() doubt {
 	case downtime.Open:
 		return doubt{"probing ended before the Kubernetes API was stable", checkClusterHint}
 	case downtime.Upper > o.limit():
-		return doubt{reason: fmt.Sprintf("the downtime of %s may exceed the limit of %s", text.DurationRange(downtime.Lower, downtime.Upper), text.Seconds(o.limit()))}
+		return doubt{
+			reason: fmt.Sprintf("the downtime of %s may exceed the limit of %s", text.DurationRange(downtime.Lower, downtime.Upper), text.Seconds(o.limit())),
+		}
 	}
 	return doubt{}
 }

@@ -181,7 +181,8 @@ func (e *Election) predict(a *Assessment, next int, timing vip.Timing) {
 		e.Predicted.OwnerIsEtcdLeader = new(leads == vip.OwnerLeads)
 	}
 	if leads != vip.OwnerFollows && len(e.Candidates) > next+1 {
-		note("If %s crashes while it is the etcd leader, the order can change, and a node other than %s may acquire the VIP.", owner.Hostname, e.Candidates[next].Hostname)
+		note("If %s crashes while it is the etcd leader, the order can change, and a node other than %s may acquire the VIP.",
+			owner.Hostname, e.Candidates[next].Hostname)
 	}
 }
 

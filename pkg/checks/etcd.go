@@ -41,7 +41,15 @@ func newEtcdState(a *Assessment) *EtcdState {
 	}
 	for _, o := range analyzed.NonMembers {
 		n := o.Node
-		e.Outsiders = append(e.Outsiders, EtcdOutsider{n.Name, o.Detail, n.Via, n.ViaReason, n.Reachable.Known(), MemberState(o.State), etcd.DescribeNonMember(a.diagnosis, o)})
+		e.Outsiders = append(e.Outsiders, EtcdOutsider{
+			n.Name,
+			o.Detail,
+			n.Via,
+			n.ViaReason,
+			n.Reachable.Known(),
+			MemberState(o.State),
+			etcd.DescribeNonMember(a.diagnosis, o),
+		})
 	}
 	if analyzed.Raft != nil {
 		e.Raft = new(EtcdRaft(analyzed.Raft.Samples))
@@ -81,9 +89,11 @@ func newEtcdState(a *Assessment) *EtcdState {
 
 func newMember(a *Assessment, m *analysis.Member) EtcdMember {
 	status := m.Status()
-	member := EtcdMember{ID: m.ID, Hostname: m.Hostname, Learner: m.Learner, Leader: m == a.diagnosis.Etcd.Leader, State: MemberState(m.State), Health: MemberUnhealthy,
+	member := EtcdMember{ID: m.ID, Hostname: m.Hostname, Learner: m.Learner,
+		Leader: m == a.diagnosis.Etcd.Leader, State: MemberState(m.State), Health: MemberUnhealthy,
 		PeerURLs: append([]string{}, m.PeerURLs...), ClientURLs: append([]string{}, m.ClientURLs...),
-		Version: status.Version, Term: status.Term, Index: status.Index, DBSize: status.DBSize, DBInUse: status.DBInUse, Lag: status.Index - min(status.Index, status.AppliedIndex)}
+		Version: status.Version, Term: status.Term, Index: status.Index, DBSize: status.DBSize,
+		DBInUse: status.DBInUse, Lag: status.Index - min(status.Index, status.AppliedIndex)}
 	if m.Node != nil {
 		member.Node, member.Via, member.ViaReason, member.TalosVersion = m.Node.Name, m.Node.Via, m.Node.ViaReason, m.Node.Version.Value.Tag
 	}
@@ -183,7 +193,8 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 		}
 	}
 	if len(versions) > 1 {
-		notes.add(shownNote, "etcdVersions", "if vipctl can-i upgrade allows it, finish the Talos upgrade", "the members run %d different etcd versions", len(versions))
+		notes.add(shownNote, "etcdVersions", "if vipctl can-i upgrade allows it, finish the Talos upgrade",
+			"the members run %d different etcd versions", len(versions))
 	}
 	if len(talos) > 1 {
 		notes.add(quietNote, "talosVersions", "", "the nodes run different Talos versions: %s", strings.Join(talos, ", "))

@@ -73,7 +73,8 @@ func parseUUID(text string) []byte {
 }
 
 // placeholderSerial matches the values that firmware reports if the vendor set no serial number.
-var placeholderSerial = regexp.MustCompile(`^(default|to be filled|tobefilled|0?123456789|system serial|chassis serial|serial number|not |unknown|invalid|undefined)` +
+var placeholderSerial = regexp.MustCompile(`^(default|to be filled|tobefilled|0?123456789|` +
+	`system serial|chassis serial|serial number|not |unknown|invalid|undefined)` +
 	`|^(none|n/?a|null|empty|oem|o\.e\.m\.?)$`)
 
 // normalizeSerial returns the serial number in lower case, or "" for a placeholder.

@@ -11,7 +11,8 @@ import (
 // snapshot builds a snapshot from the results received so far.
 func (c *collector) snapshot() *cluster.Snapshot {
 	snap := &cluster.Snapshot{
-		APIVersion: cluster.APIVersion, Kind: cluster.Kind, TakenAt: time.Now(), Context: c.cfg.Context, Forwarded: c.cfg.Forwarded, CredentialsExpire: c.cfg.LastsUntil(),
+		APIVersion: cluster.APIVersion, Kind: cluster.Kind, TakenAt: time.Now(),
+		Context: c.cfg.Context, Forwarded: c.cfg.Forwarded, CredentialsExpire: c.cfg.LastsUntil(),
 		EtcdLaterAfter: c.opts.Again.Seconds(), Endpoints: []cluster.Endpoint{}, Nodes: []cluster.Node{}, VIPs: []cluster.VIP{},
 	}
 	for _, e := range c.endpoints {

@@ -87,7 +87,8 @@ expiry date.`,
 	fs.StringVar(&opts.Since, "since", "", "also print a timeline of this period, such as 30m, 24h or 7d")
 	opts.registerFlags(cmd)
 	for flag, complete := range map[string]cobra.CompletionFunc{
-		"only": cobrautil.CompleteList(completeCheckIDs), "skip": cobrautil.CompleteList(completeCheckIDs), "category": cobrautil.CompleteList(completeCheckCategories), "wait": cobra.NoFileCompletions,
+		"only": cobrautil.CompleteList(completeCheckIDs), "skip": cobrautil.CompleteList(completeCheckIDs),
+		"category": cobrautil.CompleteList(completeCheckCategories), "wait": cobra.NoFileCompletions,
 		"fail-on": cobrautil.CompleteWord("warn", "fail"), "since": cobrautil.CompleteWord("1h", "24h", "7d"),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, complete)

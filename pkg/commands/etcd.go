@@ -87,6 +87,7 @@ func etcdExitCode(doc *report.EtcdReport) cli.ExitCode {
 		return cli.ExitInconclusive
 	}
 	return map[string]cli.ExitCode{
-		checks.EtcdHealthy: cli.ExitOK, checks.EtcdDegraded: cli.ExitProblemFound, checks.EtcdNoQuorum: cli.ExitProblemFound, checks.EtcdUnknown: cli.ExitInconclusive,
+		checks.EtcdHealthy: cli.ExitOK, checks.EtcdDegraded: cli.ExitProblemFound,
+		checks.EtcdNoQuorum: cli.ExitProblemFound, checks.EtcdUnknown: cli.ExitInconclusive,
 	}[doc.Verdict]
 }

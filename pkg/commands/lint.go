@@ -134,7 +134,8 @@ func (opts *lintOptions) run(f *factory.Factory, args []string) error {
 	}
 	warnAboutSkippedFiles(f.Streams, result.Left)
 	if len(result.Judged) == 0 {
-		return usererr.WithHint(usererr.Usagef("no readable Talos configuration found in %s", strings.Join(args, ", ")), "pass a machine configuration, such as controlplane.yaml")
+		return usererr.WithHint(usererr.Usagef("no readable Talos configuration found in %s", strings.Join(args, ", ")),
+			"pass a machine configuration, such as controlplane.yaml")
 	}
 	has := func(is func(lint.Finding) bool) bool { return slices.ContainsFunc(result.Findings, is) }
 	hasSyntaxError := has(func(found lint.Finding) bool { return found.ID == lint.Syntax && found.Severity == lint.Error })
@@ -221,7 +222,8 @@ func (opts *lintOptions) readPatches() (patches []lint.File, err error) {
 			}
 			data, err := readFile(path)
 			if err != nil {
-				return nil, usererr.WithHint(&usererr.UsageError{Err: fmt.Errorf("%s: %w", flag.name, err)}, "pass an inline patch or a readable file, such as %s @patch.yaml", flag.name)
+				return nil, usererr.WithHint(&usererr.UsageError{Err: fmt.Errorf("%s: %w", flag.name, err)},
+					"pass an inline patch or a readable file, such as %s @patch.yaml", flag.name)
 			}
 			patches = append(patches, lint.File{Name: path, Data: data, Only: flag.only})
 		}
@@ -237,14 +239,16 @@ func (opts *lintOptions) printSnippet(out io.Writer, addrs []netip.Addr) error {
 	case opts.Style != lint.Documents && opts.Style != lint.Legacy:
 		return usererr.WithHint(usererr.Usagef("unknown patch style %q", opts.Style), "use --style %s or --style %s", lint.Documents, lint.Legacy)
 	case opts.Style == lint.Legacy && len(addrs) > 1:
-		return usererr.WithHint(usererr.Usagef("the legacy patch style supports only one VIP per interface"), "use --style %s for multiple VIPs", lint.Documents)
+		return usererr.WithHint(usererr.Usagef("the legacy patch style supports only one VIP per interface"),
+			"use --style %s for multiple VIPs", lint.Documents)
 	case strings.ContainsAny(opts.Link, " \t\n:#'\"[]{},&*"), !text.IsStrictlyPrintable(opts.Link):
 		return usererr.WithHint(usererr.Usagef("invalid interface name %q for --link", opts.Link), `run "talosctl get links" to list the interfaces`)
 	}
 	var snippets []string
 	for _, addr := range addrs {
 		if !addr.IsGlobalUnicast() {
-			return usererr.WithHint(usererr.Usagef("VIP %s is not a routable unicast address", addr), "set --vip to an unused address in the subnet of the nodes")
+			return usererr.WithHint(usererr.Usagef("VIP %s is not a routable unicast address", addr),
+				"set --vip to an unused address in the subnet of the nodes")
 		}
 		snippets = append(snippets, lint.Snippet(opts.Style, addr, opts.Link))
 	}

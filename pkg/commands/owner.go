@@ -168,7 +168,8 @@ func filterVIPs(g *factory.Flags, a *checks.Assessment) (*checks.Assessment, err
 	}
 	for _, addr := range requested {
 		if !slices.Contains(have, addr.String()) { // only with --from: live collection has already rejected the address
-			return nil, usererr.WithHint(usererr.Usagef("--vip: VIP %s is not in the vipctl snapshot", addr), "VIPs in the snapshot: %s", strings.Join(have, ", "))
+			return nil, usererr.WithHint(usererr.Usagef("--vip: VIP %s is not in the vipctl snapshot", addr),
+				"VIPs in the snapshot: %s", strings.Join(have, ", "))
 		}
 	}
 	chosen := *a.Snapshot

@@ -28,7 +28,8 @@ type snapshotFlags struct {
 }
 
 func (s *snapshotFlags) registerFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&s.Save, "save", "", "save the collected cluster state to this file as a vipctl snapshot (log excerpts are redacted, but review it before sharing)")
+	cmd.Flags().StringVar(&s.Save, "save", "",
+		"save the collected cluster state to this file as a vipctl snapshot (log excerpts are redacted, but review it before sharing)")
 	cmd.Flags().StringVar(&s.From, "from", "", "analyze a vipctl snapshot written by --save instead of a live cluster (- for stdin)")
 }
 
@@ -72,7 +73,9 @@ func (s *snapshotFlags) validate(cmd *cobra.Command) error {
 //
 // An error comes with a non-nil assessment in two cases: saving failed, or every Talos
 // node is unreachable and AllowUnreachable is set.
-func (s *snapshotFlags) collectOrLoad(ctx context.Context, f *factory.Factory, q observer.CollectOptions) (assessment *checks.Assessment, o *observer.Observer, err error) {
+func (s *snapshotFlags) collectOrLoad(
+	ctx context.Context, f *factory.Factory, q observer.CollectOptions,
+) (assessment *checks.Assessment, o *observer.Observer, err error) {
 	if s.From == "" {
 		if o, err = f.NewObserver(q); err == nil {
 			assessment, err = o.CollectAndConfirm(ctx)

@@ -98,7 +98,8 @@ func queryStatus(ctx context.Context, f *factory.Factory, name string) (report.C
 	if assessment == nil {
 		return report.UnseenCluster(name, err), err
 	}
-	row := report.NewClusterStatus(cmp.Or(name, o.Talosconfig.Context), assessment, assessment.Problems(factory.ApplySuppressions(o.Settings, assessment.Run(checks.All()))))
+	row := report.NewClusterStatus(cmp.Or(name, o.Talosconfig.Context), assessment,
+		assessment.Problems(factory.ApplySuppressions(o.Settings, assessment.Run(checks.All()))))
 	if err != nil { // every Talos node is unreachable, so most facts are unknown
 		row.Verdict = checks.Unknown
 	}

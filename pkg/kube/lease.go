@@ -44,7 +44,8 @@ func (e *HeldError) Hint() string {
 	if !e.Until.IsZero() {
 		ends = "at " + e.Until.Local().Format(time.TimeOnly)
 	}
-	return fmt.Sprintf("wait for the other run to finish. If that run crashed, its lock (a Kubernetes Lease) expires %s. To remove the lock sooner, confirm that any command started by that run has exited, and then run: %s", ends, e.HintCommand())
+	return fmt.Sprintf("wait for the other run to finish. If that run crashed, its lock (a Kubernetes Lease) expires %s. "+
+		"To remove the lock sooner, confirm that any command started by that run has exited, and then run: %s", ends, e.HintCommand())
 }
 
 // HintCommand returns the command at the end of Hint.

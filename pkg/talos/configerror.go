@@ -129,7 +129,8 @@ func (e *CertificateError) Hint() string {
 	if e.Now.Before(e.NotBefore) {
 		return "check that this host's clock is correct"
 	}
-	return "select valid credentials with --context or --talosconfig. To create a new talosconfig, run talosctl gen config --with-secrets, or use a valid talosconfig to run: " + e.HintCommand()
+	return "select valid credentials with --context or --talosconfig. " +
+		"To create a new talosconfig, run talosctl gen config --with-secrets, or use a valid talosconfig to run: " + e.HintCommand()
 }
 
 // HintCommand returns the command at the end of Hint, or "" if there is none.

@@ -30,8 +30,16 @@ var connectionErrors = []struct {
 	{"no route to host", cluster.NoConnection, cluster.DetailNoRoute},
 	{"network is unreachable", cluster.NoConnection, "network is unreachable"},
 	{"no such host", cluster.NoConnection, "hostname not found in DNS"},
-	{"signed by unknown authority", cluster.WrongCertificate, "server certificate is signed by an unknown authority (the node is in maintenance mode or belongs to another cluster)"},
-	{"certificate has expired or is not yet valid", cluster.Expired, "server certificate has expired or is not yet valid (check the clocks of the node and this host)"},
+	{
+		"signed by unknown authority",
+		cluster.WrongCertificate,
+		"server certificate is signed by an unknown authority (the node is in maintenance mode or belongs to another cluster)",
+	},
+	{
+		"certificate has expired or is not yet valid",
+		cluster.Expired,
+		"server certificate has expired or is not yet valid (check the clocks of the node and this host)",
+	},
 	{"cannot validate certificate for", cluster.WrongName, "server certificate is not valid for this address"},
 	{"remote error: tls", cluster.WrongCertificate, cluster.DetailCertificateRejected},
 	{"first record does not look like a TLS handshake", cluster.Failed, "not a Talos API (the server does not use TLS)"},

@@ -105,7 +105,8 @@ func configuredVIPs(r *etcd.Config) []netip.Addr {
 // between Talos releases or is unknown to the Talos 1.13 machinery. The time of the last change is on the
 // node's clock.
 func readSpec[S any](ctx context.Context, c *connection, ns resource.Namespace, typ resource.Type, id resource.ID) (spec S, changed time.Time, err error) {
-	found, err := c.COSI.Get(ctx, resource.NewMetadata(ns, typ, id, resource.VersionUndefined), state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
+	found, err := c.COSI.Get(ctx, resource.NewMetadata(ns, typ, id, resource.VersionUndefined),
+		state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
 	if err != nil {
 		return spec, changed, err
 	}
@@ -359,7 +360,13 @@ func readMembers(ctx context.Context, c *connection) ([]cluster.Member, error) {
 	list, err := firstMessage(c.EtcdMemberList(ctx, &machineapi.EtcdMemberListRequest{QueryLocal: true}))
 	out := []cluster.Member{}
 	for _, m := range list.GetMembers() {
-		out = append(out, cluster.Member{ID: formatMemberID(m.GetId()), Hostname: m.GetHostname(), PeerURLs: m.GetPeerUrls(), ClientURLs: m.GetClientUrls(), Learner: m.GetIsLearner()})
+		out = append(out, cluster.Member{
+			ID:         formatMemberID(m.GetId()),
+			Hostname:   m.GetHostname(),
+			PeerURLs:   m.GetPeerUrls(),
+			ClientURLs: m.GetClientUrls(),
+			Learner:    m.GetIsLearner(),
+		})
 	}
 	return out, err
 }
@@ -371,7 +378,8 @@ func readEtcdStatus(ctx context.Context, c *connection) (cluster.EtcdStatus, err
 		return cluster.EtcdStatus{}, cmp.Or(err, errEmpty)
 	}
 	out := cluster.EtcdStatus{
-		MemberID: formatMemberID(s.GetMemberId()), Leader: formatMemberID(s.GetLeader()), Term: s.GetRaftTerm(), Index: s.GetRaftIndex(), AppliedIndex: s.GetRaftAppliedIndex(),
+		MemberID: formatMemberID(s.GetMemberId()), Leader: formatMemberID(s.GetLeader()),
+		Term: s.GetRaftTerm(), Index: s.GetRaftIndex(), AppliedIndex: s.GetRaftAppliedIndex(),
 		DBSize: s.GetDbSize(), DBInUse: s.GetDbSizeInUse(), Learner: s.GetIsLearner(), Version: s.GetProtocolVersion(),
 	}
 	// Each member reports the alarms of all members as errors, in the form "memberID:14110624312194729768

@@ -172,7 +172,13 @@ func ownershipQueries(n *cluster.Node) []query {
 		factQuery(Identified, &n.Addresses,
 			listResources(func(r *network.AddressStatus) cluster.Address {
 				spec := r.TypedSpec()
-				return cluster.Address{Prefix: spec.Address, Link: spec.LinkName, Broadcast: spec.Broadcast, Flags: spec.Flags.String(), Since: r.Metadata().Created()}
+				return cluster.Address{
+					Prefix:    spec.Address,
+					Link:      spec.LinkName,
+					Broadcast: spec.Broadcast,
+					Flags:     spec.Flags.String(),
+					Since:     r.Metadata().Created(),
+				}
 			})),
 		factQuery(Identified, &n.VIPs,
 			getResource(etcd.ConfigID, configuredVIPs)),
@@ -181,7 +187,12 @@ func ownershipQueries(n *cluster.Node) []query {
 		factQuery(Identified, &n.Discovery,
 			listResources(func(r *clusterres.Member) cluster.PeerAddress {
 				spec := r.TypedSpec()
-				return cluster.PeerAddress{NodeID: spec.NodeID, Hostname: spec.Hostname, ControlPlane: spec.MachineType.IsControlPlane(), Addresses: spec.Addresses}
+				return cluster.PeerAddress{
+					NodeID:       spec.NodeID,
+					Hostname:     spec.Hostname,
+					ControlPlane: spec.MachineType.IsControlPlane(),
+					Addresses:    spec.Addresses,
+				}
 			})),
 		factQuery(Identified, &n.APIServerPort, readAPIServerPort),
 		// The default namespace holds the merged address specs that are in effect. The specs of the individual

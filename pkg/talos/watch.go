@@ -76,7 +76,8 @@ func (c *Client) watchOnce(ctx context.Context, n cluster.Node, onResponse func(
 		return err
 	}
 	defer conn.close()
-	ctx = metadata.AppendToOutgoingContext(ctx, "runtime", "Talos", "context", conn.GetClusterName()) // the Talos client library adds this metadata only to its own calls
+	// The Talos client library adds this metadata only to its own calls.
+	ctx = metadata.AppendToOutgoingContext(ctx, "runtime", "Talos", "context", conn.GetClusterName())
 	alive := make(chan time.Time, 1)
 	go func() { end(c.runHeartbeat(ctx, conn, alive)) }()
 	events := make(chan state.Event)

@@ -129,7 +129,8 @@ func findContradictions(witnesses []Witness, owners, silent []string) []Finding 
 			found = append(found, findElectionMismatches(w, owners, excused)...)
 		case w.Stranger != "" && w.Source == Certificate && len(arpUnknownHosts) > 0: // the ARP finding covers the same host
 		case w.Stranger != "" && w.Source == Certificate:
-			note(ForeignHost, "", "foreign host: %s, but the VIP presents certificate %s, which %s", ownership, text.Truncate(w.Stranger, 16), describeForeignHost(w))
+			note(ForeignHost, "", "foreign host: %s, but the VIP presents certificate %s, which %s",
+				ownership, text.Truncate(w.Stranger, 16), describeForeignHost(w))
 		case w.Stranger != "" && w.Source == ARP:
 			note(ForeignHost, "", "foreign host: %s, but an ARP reply came from %s, which %s", ownership, w.Stranger, describeForeignHost(w))
 		case slices.Contains(owners, w.Owner), excused: // no contradiction
@@ -139,7 +140,8 @@ func findContradictions(witnesses []Witness, owners, silent []string) []Finding 
 		case w.Source == Certificate:
 			note(AnsweredElsewhere, w.Owner, "wrong destination: %s, but connections from this host reach %s", ownership, w.Owner)
 		case w.Source == ARP && ownerAnswersARP:
-			note(ProxyARP, w.Owner, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP", text.List(append(slices.Clone(owners), w.Owner)), w.Owner)
+			note(ProxyARP, w.Owner, "proxy ARP: %s reply to ARP requests for the VIP, but %s does not own the VIP",
+				text.List(append(slices.Clone(owners), w.Owner)), w.Owner)
 		case w.Source == ARP:
 			note(StaleARP, w.Owner, "stale ARP: %s, but ARP replies carry the MAC address of %s", ownership, w.Owner)
 		case w.Source == Neighbour && ownerAnswersARP && arpNodes[w.Owner]: // the ARP finding covers this node
@@ -183,7 +185,11 @@ func findElectionMismatches(w Witness, owners []string, excused bool) (found []F
 		}
 	}
 	if len(owners) == 0 && hasWinner && !excused {
-		found = append(found, Finding{KeyWithoutOwner, w.Owner, fmt.Sprintf("election mismatch: the VIP election in etcd was won by %s, but %s", elected, describeOwners(nil))})
+		found = append(found, Finding{
+			KeyWithoutOwner,
+			w.Owner,
+			fmt.Sprintf("election mismatch: the VIP election in etcd was won by %s, but %s", elected, describeOwners(nil)),
+		})
 	}
 	return found
 }

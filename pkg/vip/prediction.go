@@ -103,7 +103,8 @@ func (t Timing) Crash(owner Leadership) Prediction {
 	follower := Prediction{
 		Lower: max(0, lease-lease/KeepAlivesPerLease-KeepAliveLook),
 		Upper: lease + LeaseScan,
-		Basis: fmt.Sprintf("failover waits for the VIP owner's etcd lease to expire (TTL %s, renewed every %s)", text.Seconds(lease), text.Seconds(lease/KeepAlivesPerLease)),
+		Basis: fmt.Sprintf("failover waits for the VIP owner's etcd lease to expire (TTL %s, renewed every %s)",
+			text.Seconds(lease), text.Seconds(lease/KeepAlivesPerLease)),
 	}
 	return t.withNeighborDelay(selectPrediction(owner, follower, t.predictLeaderCrash(),
 		fmt.Sprintf("failover waits for the %s etcd lease to expire, and takes longer if the VIP owner is also the etcd leader", text.Seconds(lease))))
@@ -143,7 +144,8 @@ func (t Timing) CrashNow(remaining time.Duration, staleLeases []time.Duration, o
 	leader := t.predictLeaderCrash()
 	leader.Basis += behind
 	return t.withNeighborDelay(selectPrediction(owner, follower, leader,
-		fmt.Sprintf("the VIP owner's etcd lease expires in %s, or restarts at %s if the VIP owner is also the etcd leader", text.Seconds(max(0, remaining)), text.Seconds(lease))+behind))
+		fmt.Sprintf("the VIP owner's etcd lease expires in %s, or restarts at %s if the VIP owner is also the etcd leader",
+			text.Seconds(max(0, remaining)), text.Seconds(lease))+behind))
 }
 
 // predictCrashWithAgents predicts the downtime if an agent revokes the owner's lease. If the owner was the etcd
@@ -199,6 +201,7 @@ func (t Timing) Force() Prediction {
 	}
 	return Prediction{
 		Upper: ForceStop + t.Crash(LeadershipUnknown).Upper,
-		Basis: fmt.Sprintf("a forced reboot may not release the VIP. In that case, etcd takes up to %[2]s to stop, and then %[1]s", then, text.Seconds(ForceStop)),
+		Basis: fmt.Sprintf("a forced reboot may not release the VIP. In that case, etcd takes up to %[2]s to stop, and then %[1]s",
+			then, text.Seconds(ForceStop)),
 	}
 }

@@ -94,7 +94,8 @@ func (e *Env) CheckTargetInNodesFlag(now chaos.State, target string) error {
 	if e.Options.IsRoll {
 		selection = `"vipctl roll NODE..."`
 	}
-	return usererr.WithHint(usererr.Refusef("this would disrupt %s, which --nodes does not allow", n.Name), "%s. Omit it, or select a node with %s", NodesFlagMeaning, selection)
+	return usererr.WithHint(usererr.Refusef("this would disrupt %s, which --nodes does not allow", n.Name),
+		"%s. Omit it, or select a node with %s", NodesFlagMeaning, selection)
 }
 
 // CheckDrills runs the preflight checks of all drills before the plan is shown, and opens the power controllers that the

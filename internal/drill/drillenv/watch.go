@@ -58,7 +58,9 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 	config, _ := w.observer.Kube.ProbeTLS()
 	busy, idle := probe.NewReusedWithToken(at, config, w.observer.Kube), probe.NewReusedWithToken(at, config, w.observer.Kube)
 	startProber("tcp", "", at, probe.TCP{Addr: at}) // chaos.Observation requires this order
-	startProber(chaos.HTTPS, "", at, probe.HTTPS{Addr: at, Hosts: &hosts, TLS: config, Token: w.observer.Kube, Authenticated: w.observer.IsAuthenticated(w.nodes)})
+	startProber(chaos.HTTPS, "", at, probe.HTTPS{
+		Addr: at, Hosts: &hosts, TLS: config, Token: w.observer.Kube, Authenticated: w.observer.IsAuthenticated(w.nodes),
+	})
 	startProber(chaos.Reused, "", at, busy)
 	for _, other := range w.otherVIPs {
 		at := w.observer.Kube.At(other)

@@ -70,7 +70,8 @@ func (e *Env) moveLeader(ctx context.Context, now chaos.State, to string) error 
 		return usererr.Refusef("cannot determine the etcd leader")
 	}
 	if err := e.Observer.Etcd().MoveLeader(ctx, leader.Addr, now.Snapshot.Node(to).Etcd.Value.MemberID); err != nil {
-		return usererr.WithHint(usererr.Refusef("cannot transfer etcd leadership to %s: %w", to, err), "--leader requires the os:admin role and access to port 2379 on the nodes")
+		return usererr.WithHint(usererr.Refusef("cannot transfer etcd leadership to %s: %w", to, err),
+			"--leader requires the os:admin role and access to port 2379 on the nodes")
 	}
 	return nil
 }

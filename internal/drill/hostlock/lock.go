@@ -43,7 +43,8 @@ func (e *BusyError) Error() string {
 
 // Hint returns the suggested fix.
 func (e *BusyError) Hint() string {
-	return fmt.Sprintf("wait for the drill or roll to finish. A command that was started by a killed roll holds the lock file %s until the command exits", e.Lock)
+	return fmt.Sprintf("wait for the drill or roll to finish. "+
+		"A command that was started by a killed roll holds the lock file %s until the command exits", e.Lock)
 }
 
 // permissionError indicates that the lock file belongs to another user and cannot be read.
@@ -54,7 +55,8 @@ type permissionError struct {
 
 // Hint returns the suggested fix.
 func (e *permissionError) Hint() string {
-	return "another user's drill or roll created the lock file. Wait for that drill or roll to finish. If no drill or roll is running, delete the lock file: sudo rm " + text.ShellQuote(e.lock)
+	return "another user's drill or roll created the lock file. Wait for that drill or roll to finish. " +
+		"If no drill or roll is running, delete the lock file: sudo rm " + text.ShellQuote(e.lock)
 }
 
 // Acquire acquires the named lock and records the holder in the lock file. The name is typically a cluster

@@ -14,7 +14,8 @@ const (
 )
 
 func tryLock(f *os.File, mode uint32) (held bool, err error) {
-	err = windows.LockFileEx(windows.Handle(f.Fd()), mode|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &windows.Overlapped{OffsetHigh: 1}) // lock a byte past the end of the file, so that other processes can still read the holder
+	// Lock a byte past the end of the file, so that other processes can still read the holder.
+	err = windows.LockFileEx(windows.Handle(f.Fd()), mode|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &windows.Overlapped{OffsetHigh: 1})
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {
 		return false, nil
 	}

@@ -41,5 +41,6 @@ func Verify(s power.State, verified bool, node cluster.Node) (verdict, reason st
 
 // VerificationError returns the error for a power controller that failed verification.
 func VerificationError(node, reason string) error {
-	return usererr.WithCommandHint(usererr.Refusef("cannot use the power controller for %s: %s", node, reason), "for details, run", "vipctl power test "+text.ShellQuote(node))
+	return usererr.WithCommandHint(usererr.Refusef("cannot use the power controller for %s: %s", node, reason),
+		"for details, run", "vipctl power test "+text.ShellQuote(node))
 }

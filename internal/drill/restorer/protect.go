@@ -47,7 +47,9 @@ func ArmRecovery(ctx context.Context, u runstate.Undo, run *runs.Run, tracked *c
 
 // ArmPowerCycleRecovery is ArmRecovery for "vipctl power cycle". It creates a run directory, which exists
 // until nothing is left to undo. before is nil if the cluster is unreachable.
-func ArmPowerCycleRecovery(ctx context.Context, settings *config.Config, node string, before *cluster.Snapshot, tracked *chaos.TrackedSwitch) (finish func(recovered bool), err error) {
+func ArmPowerCycleRecovery(
+	ctx context.Context, settings *config.Config, node string, before *cluster.Snapshot, tracked *chaos.TrackedSwitch,
+) (finish func(recovered bool), err error) {
 	if !canOutliveParent { // this process must wait for a delayed power cut itself
 		return func(recovered bool) {
 			if recovered {

@@ -81,7 +81,8 @@ func (r *Roll) verifyImage(n *cluster.Node) error {
 	default:
 		return nil
 	}
-	return usererr.WithCommandHint(err, "Talos may have rolled back the upgrade. To read the boot log, run", text.ShellJoin([]string{"talosctl", "-n", n.At(), "dmesg"}))
+	return usererr.WithCommandHint(err, "Talos may have rolled back the upgrade. To read the boot log, run",
+		text.ShellJoin([]string{"talosctl", "-n", n.At(), "dmesg"}))
 }
 
 func (r *Roll) isUpgrade() bool { return upgradePattern.MatchString(scriptOf(r.Command)) }

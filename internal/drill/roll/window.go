@@ -24,6 +24,7 @@ func (r *Roll) checkChangeWindow(node string, now time.Time) error {
 	if r.WindowEnd.IsZero() || !now.Add(estimate).After(r.WindowEnd) {
 		return nil
 	}
-	return usererr.WithCommandHint(WindowError{fmt.Errorf("%s would not be back by %s, because %s %s", node, r.WindowEnd.Local().Format("15:04"), why, text.ApproximateDuration(estimate))},
+	late := fmt.Errorf("%s would not be back by %s, because %s %s", node, r.WindowEnd.Local().Format("15:04"), why, text.ApproximateDuration(estimate))
+	return usererr.WithCommandHint(WindowError{late},
 		"to resume in the next window, run", "vipctl roll --continue --until TIME")
 }

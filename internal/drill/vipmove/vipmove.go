@@ -60,7 +60,8 @@ func Plan(o *observer.Observer, assessment *checks.Assessment) ([]*Move, error) 
 			return nil, err
 		}
 		if len(moves) > 0 && len(o.NamedVIPs) == 0 && m.From != moves[0].From {
-			return nil, usererr.WithHint(usererr.Usagef("the VIPs have different owners: %s and %s", moves[0].From, m.From), "select the VIP to move, for example --vip %s", v.Addr)
+			return nil, usererr.WithHint(usererr.Usagef("the VIPs have different owners: %s and %s", moves[0].From, m.From),
+				"select the VIP to move, for example --vip %s", v.Addr)
 		}
 		moves = append(moves, m)
 	}
@@ -114,7 +115,8 @@ func (m *Move) RecheckAndExecute(ctx context.Context, followsMove bool) (Result,
 		return Result{}, err
 	}
 	if now.From != m.From || now.To != m.To || !slices.Equal(now.AlsoOn, m.AlsoOn) {
-		return Result{}, usererr.WithHint(usererr.Refusef("the owner or next candidate of %s changed after the move was planned", m.VIP.Addr()), "run the command again")
+		return Result{}, usererr.WithHint(usererr.Refusef("the owner or next candidate of %s changed after the move was planned", m.VIP.Addr()),
+			"run the command again")
 	}
 	return now.Execute(ctx)
 }
@@ -130,7 +132,8 @@ func (m *Move) preflight(assessment *checks.Assessment) error {
 	})
 	isOwnerUnknown := len(blockers) == 1 && blockers[0].ID == checks.BlockerOwner
 	if isOwnerUnknown && !observer.HasRole(m.Talosconfig, "os:admin") {
-		return usererr.WithHint(drillenv.ErrorForBlockers(blockers), "use a talosconfig with the os:admin role, so that vipctl can read the VIP owner from the etcd election")
+		return usererr.WithHint(drillenv.ErrorForBlockers(blockers),
+			"use a talosconfig with the os:admin role, so that vipctl can read the VIP owner from the etcd election")
 	}
 	return drillenv.ErrorForBlockers(blockers)
 }
@@ -186,13 +189,15 @@ func (m *Move) measure(ctx context.Context, release func(context.Context) error)
 		case ctx.Err() != nil:
 			return done, ctx.Err()
 		case err != nil:
-			return done, usererr.WithCommandHint(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s", m.VIP.Addr(), m.From, text.Seconds(moveTimeout)), "to find the cause, run", "vipctl doctor")
+			return done, usererr.WithCommandHint(fmt.Errorf("%s was released by %s but did not become reachable on another node within %s",
+				m.VIP.Addr(), m.From, text.Seconds(moveTimeout)), "to find the cause, run", "vipctl doctor")
 		}
 		if done.To == "" {
 			done.To = m.nextOwner(waiting)
 		}
 	}
-	least, most := outage.Measure(samples.Samples(0), outage.Config{Fault: began, Settle: moveSettleTime / 2, Interval: pacer.Interval, Timeout: pacer.Timeout}).Longest()
+	config := outage.Config{Fault: began, Settle: moveSettleTime / 2, Interval: pacer.Interval, Timeout: pacer.Timeout}
+	least, most := outage.Measure(samples.Samples(0), config).Longest()
 	if most != outage.Unbounded { // an unbounded outage means that the VIP was already down
 		done.LowerSeconds, done.UpperSeconds = new(least.Seconds()), new(most.Seconds())
 	}

@@ -184,7 +184,12 @@ func observeMACAddresses(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 	case v.ARP.Reason == cluster.Unauthorized || v.ARP.Reason == cluster.Unsupported:
 		observations = append(observations, vip.Witness{Source: vip.ARP, From: fromThisMachine, Silence: vip.NotAsked, Error: v.ARP.Why()})
 	case len(v.ARP.Value) == 0:
-		observations = append(observations, vip.Witness{Source: vip.ARP, From: fromThisMachine, Silence: vip.NoAnswer, Error: cmp.Or(v.ARP.Why(), "no ARP or NDP reply")})
+		observations = append(observations, vip.Witness{
+			Source:  vip.ARP,
+			From:    fromThisMachine,
+			Silence: vip.NoAnswer,
+			Error:   cmp.Or(v.ARP.Why(), "no ARP or NDP reply"),
+		})
 	}
 	for _, r := range v.ARP.Value {
 		observations = append(observations, identifyHardware(vip.ARP, r.HardwareAddr))

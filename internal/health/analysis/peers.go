@@ -187,7 +187,8 @@ func (pc *PeerConnections) isBlockedByFirewall(from, to *Member) bool {
 func (pc *PeerConnections) acknowledgesLeader(n *cluster.Node) bool {
 	isLate := func(c cluster.Connection) bool { return c.State != cluster.TCPEstablished || c.Retransmits > 0 }
 	leader := pc.etcd.Leader
-	return leader != nil && leader.Node != nil && len(pc.connectionsOf(leader.Node, n, isAcknowledged)) > 0 && len(pc.connectionsOf(leader.Node, n, isLate)) == 0
+	return leader != nil && leader.Node != nil && len(pc.connectionsOf(leader.Node, n, isAcknowledged)) > 0 &&
+		len(pc.connectionsOf(leader.Node, n, isLate)) == 0
 }
 
 // hasClosedPeerConnections reports whether the node's etcd has closed peer connections, which only a running process does.
@@ -195,7 +196,8 @@ func (pc *PeerConnections) hasClosedPeerConnections(n *cluster.Node) bool {
 	isEnded := func(c cluster.Connection) bool {
 		return c.State == cluster.TCPLastAck || c.State == cluster.TCPCloseWait
 	}
-	return slices.ContainsFunc(pc.etcd.index.nodesReportingConnectionTo(n), func(other *cluster.Node) bool { return len(pc.connectionsOf(other, n, isEnded)) > 0 })
+	return slices.ContainsFunc(pc.etcd.index.nodesReportingConnectionTo(n),
+		func(other *cluster.Node) bool { return len(pc.connectionsOf(other, n, isEnded)) > 0 })
 }
 
 // StalledPeers returns the nodes whose peer connections with the given node have had several retransmissions.

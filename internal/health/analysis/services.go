@@ -211,7 +211,8 @@ func (s *Etcd) IsServiceHealthStale(n *cluster.Node) bool {
 // kubelet run without a default route (services/etcd.go and services/kubelet.go in v1.14.1
 // internal/app/machined/pkg/system).
 func LacksOnlyDefaultRoute(n *cluster.Node) bool {
-	return HasOnlyUnmetConditions(n, Mentions("waiting on: connectivity")) && (Service(n, "etcd").State == cluster.ServiceRunning || Service(n, "kubelet").State == cluster.ServiceRunning)
+	return HasOnlyUnmetConditions(n, Mentions("waiting on: connectivity")) &&
+		(Service(n, "etcd").State == cluster.ServiceRunning || Service(n, "kubelet").State == cluster.ServiceRunning)
 }
 
 // IsReady reports whether Talos considers the node ready, or would if the node had a default route.

@@ -46,8 +46,11 @@ var fixByCause = map[analysis.FailureCause][]string{
 		"Check that the DNS servers of {nodes} are reachable and resolve the name in the error:",
 		"$ talosctl -n {addresses} get resolvers",
 	},
-	analysis.NoImage:    {"Check that {nodes} can reach the image's registry through any firewall, proxy or mirror."},
-	analysis.WrongImage: {"Check the image's name, tag and credentials, and the mirrors in {mirrorSetting}. If the registry refuses this node, add a mirror:", EditConfig},
+	analysis.NoImage: {"Check that {nodes} can reach the image's registry through any firewall, proxy or mirror."},
+	analysis.WrongImage: {
+		"Check the image's name, tag and credentials, and the mirrors in {mirrorSetting}. If the registry refuses this node, add a mirror:",
+		EditConfig,
+	},
 	analysis.WrongTime: {
 		"Check the clock on {nodes}:",
 		"$ talosctl -n {addresses} get timestatus",

@@ -83,6 +83,7 @@ func checkCrashLoops(servers apiServers) []Blocker {
 	if servers.hasReliable || len(servers.crashLooping) == 0 {
 		return nil
 	}
-	b := uncertainBlocker(BlockerStability, "kube-apiserver is crash-looping on %s. No other node has a reliable kube-apiserver", text.List(servers.crashLooping))
+	b := uncertainBlocker(BlockerStability,
+		"kube-apiserver is crash-looping on %s. No other node has a reliable kube-apiserver", text.List(servers.crashLooping))
 	return []Blocker{b.causedBy(servers.crashLooping...)}
 }

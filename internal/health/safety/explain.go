@@ -61,7 +61,8 @@ func describePreUpgradeSteps(n *cluster.Node) (steps string) {
 	removed := analysis.UnsupportedEtcdArgs(n)
 	for _, release := range slices.Sorted(maps.Keys(removed)) {
 		if !analysis.RunsTalosMinorAtLeast(n, release) {
-			steps += fmt.Sprintf("; before upgrading to Talos 1.%d, remove %s from cluster.etcd.extraArgs, or etcd will not start", release, text.List(removed[release]))
+			steps += fmt.Sprintf("; before upgrading to Talos 1.%d, remove %s from cluster.etcd.extraArgs, or etcd will not start",
+				release, text.List(removed[release]))
 		}
 	}
 	return steps

@@ -54,11 +54,14 @@ func (p *Policy) checkMoveWithMultipleOwners(v *analysis.VIP, node string) (*Mov
 	moved := &Move{VIP: v.Addr, To: others}
 	wrong := vips.WrongOwners(p.diagnosis, v)
 	if len(wrong) == len(v.Owners) {
-		return moved, []Blocker{uncertainBlocker(BlockerOwner, "%s also %s %s. Find the elected node with vipctl owner --election, and reboot the node that was not elected",
+		return moved, []Blocker{uncertainBlocker(BlockerOwner,
+			"%s also %s %s. Find the elected node with vipctl owner --election, and reboot the node that was not elected",
 			text.List(others), text.SingularOrPlural(others, "has", "have"), v.Addr)}
 	}
 	if !slices.Contains(wrong, node) {
-		return moved, []Blocker{uncertainBlocker(BlockerOwner, "%[2]s is also assigned to %[1]s by mistake. Remove the address from %[1]s first", text.List(wrong), v.Addr)}
+		return moved, []Blocker{
+			uncertainBlocker(BlockerOwner, "%[2]s is also assigned to %[1]s by mistake. Remove the address from %[1]s first", text.List(wrong), v.Addr),
+		}
 	}
 	timing := p.nodes.TimingOf(v.Addr)
 	timing.Untold = true // the remaining owner announces nothing

@@ -56,7 +56,9 @@ func (p *Policy) checkQuorum(action Action, node string) []Blocker {
 		sentences := slices.Concat([]string{"etcd would lose quorum without " + node}, describeMissingMembers(p.etcd, node), []string{needs})
 		return []Blocker{certainBlocker(BlockerQuorum, "%s", strings.Join(sentences, ". "))}
 	case len(unreliable) > 0:
-		return []Blocker{uncertainBlocker(BlockerQuorum, "etcd may lose quorum without %s. etcd on %s may be unreliable. %s", node, text.List(unreliable), needs)}
+		return []Blocker{
+			uncertainBlocker(BlockerQuorum, "etcd may lose quorum without %s. etcd on %s may be unreliable. %s", node, text.List(unreliable), needs),
+		}
 	default:
 		return []Blocker{uncertainBlocker(BlockerQuorum, "etcd may lose quorum without %s. vipctl cannot verify that %s can reach each other. %s",
 			node, text.List(unverifiedPeers(p.etcd, node)), needs)}

@@ -9,7 +9,9 @@ func (p *Policy) checkRemoval(action Action, node string) []Blocker {
 	n := p.snapshot.Node(node)
 	switch {
 	case isHealthyVoter(p.etcd, node):
-		return []Blocker{certainBlocker(action.Name, "%s is a healthy etcd member. "+crashLoop+". Use talosctl reset, which removes the member and wipes the node", node)}
+		return []Blocker{
+			certainBlocker(action.Name, "%s is a healthy etcd member. "+crashLoop+". Use talosctl reset, which removes the member and wipes the node", node),
+		}
 	case n != nil && p.etcd.Liveness.IsRunningButUnreachable(n):
 		return []Blocker{certainBlocker(action.Name, "%s is still running, and only its Talos API is unreachable. "+crashLoop, node)}
 	case n != nil && p.etcd.MayHaveRunningMember(n):

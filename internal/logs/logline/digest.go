@@ -81,7 +81,9 @@ func classifyPlainText(entries []logparse.Entry, hasExited bool) {
 	}
 }
 
-var logLevels = map[logparse.Severity]cluster.LogLevel{logparse.Warning: cluster.LogWarning, logparse.Failure: cluster.LogError, logparse.Fatal: cluster.LogFatal}
+var logLevels = map[logparse.Severity]cluster.LogLevel{
+	logparse.Warning: cluster.LogWarning, logparse.Failure: cluster.LogError, logparse.Fatal: cluster.LogFatal,
+}
 
 // unspecific matches the secondary errors that ExitReason accepts: other network errors, and failures without a reason.
 var unspecific = regexp.MustCompile(`connect: |EOF\)$|: timeout$|: failed$|nodes? "\S+" not found|unable to load configmap based|Leaderelection lost`)

@@ -18,7 +18,8 @@ var (
 	// quotedPayloadName names a payload only before a quotation or list. Otherwise it is a word of an error message.
 	quotedPayloadName = text.LazyRegexp(`(?i)^(command|cmd|exec|hook|request|response|data|config|contents?|options|line)$`)
 	// publicName names the values that locate or describe an error.
-	publicName = text.LazyRegexp(`(?i)(^| )(err|error|msg|level|time|verb|task|comm|cpuset|constraint|dev|op|user|cn|o|sn|sni|uri|url|s|desc|flag|logger|index|ref|partition|registry)$|(message|reason|controller|` +
+	publicName = text.LazyRegexp(`(?i)(^| )(err|error|msg|level|time|verb|task|comm|cpuset|constraint|dev|op|user|cn|o|sn|sni|uri|url|s|` +
+		`desc|flag|logger|index|ref|partition|registry)$|(message|reason|controller|` +
 		`component|volume|phase|pod|container|image|host|node|name|namespace|id|type|kind|state|status|service|resource|device|link|` +
 		`interface|version|path|plugin|operator|prefix|addr|address|endpoint|ready|result|method|mode|action|alarm|signal|severity|` +
 		`class|context|member|peer|server|provider|driver|handler|group|policy|protocol|file|label|field|account|configmap|audience)s?$`)
@@ -28,7 +29,8 @@ var (
 	// nameAndSeparator matches a word and the text between the word and its possible value.
 	nameAndSeparator = text.LazyRegexp(`(-{0,2}[A-Za-z_][\w.-]*)(\\*["']?: ?| = |=| |)`)
 	// publicValue matches Booleans, quantities, times, addresses, short IDs, paths and URLs.
-	publicValue = text.LazyRegexp(`^(|true|false|on|off|none|(DID|DRIVER|GFP)_[A-Z_]+|<?nil>?|\(null|-?([\d.]+(ns|[µum]?s|[mh%]|[kKMGT]i?B?)?)+|0x[\dA-Fa-f]+(\(.*)?|` +
+	publicValue = text.LazyRegexp(`^(|true|false|on|off|none|(DID|DRIVER|GFP)_[A-Z_]+|<?nil>?|\(null|` +
+		`-?([\d.]+(ns|[µum]?s|[mh%]|[kKMGT]i?B?)?)+|0x[\dA-Fa-f]+(\(.*)?|` +
 		`[\da-f]{1,16}|[\d:.TZ+-]+|\[?[\da-f]*[:.][\da-f:.\]/]+|/[a-z][\w./-]*|[a-z]+://\S*)$`)
 	// publicStart matches a value that is empty, redacted, a controller's name, an etcd key, or the result of a kubelet probe.
 	publicStart = text.LazyRegexp(`^(, |\[redacted\]|\(controller=|\\*"?((key:\\*")?/registry/|HTTP probe |Get \\*"http|dial tcp ))`)
@@ -46,7 +48,8 @@ var (
 	// predicate matches a clause about its first word, which can be a secret.
 	predicate = text.LazyRegexp(`^\S+ (is|has|was|does|not|expired|invalid)\b`)
 	// invalidField matches a Kubernetes validation error about a field that holds no secrets.
-	invalidField = text.LazyRegexp(`(Duplicate|Required|Unsupported|(?i:name|label|ip|cidr|port|address|version|uid|pod|url|requests|limits|score|percent|seconds|duration|timeout|period)s?(\[\d+\])?: Invalid) value: $`)
+	invalidField = text.LazyRegexp(`(Duplicate|Required|Unsupported|(?i:name|label|ip|cidr|port|address|version|uid|pod|url|` +
+		`requests|limits|score|percent|seconds|duration|timeout|period)s?(\[\d+\])?: Invalid) value: $`)
 	// ordinaryWords matches words that continue a sentence, as in "the token has expired", and the names of files and objects.
 	ordinaryWords = text.LazyRegexp(`^([,.(]*([a-z]{0,3}|[A-Z]{2,4}|[a-z]+(ed|ing|ion|ly|able|ture|[ae]nce|ment|icate|n't)s?|` +
 		`(?i:from|into|with|that|were|does|must|will|cannot|could|found|invalid|unknown|error|failure|mismatch|auth|token|secret|key|file|data|pair|` +

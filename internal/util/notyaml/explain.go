@@ -157,7 +157,8 @@ func (p Problem) explainIndentation(lines [][]byte) Problem {
 
 // typeNames maps Go and YAML type names to the terms used in messages.
 var typeNames = map[string]string{
-	"seq": "a list", "map": "a mapping", "str": "a string", "string": "a string", "int": "a number", "float": "a number", "bool": "true or false", "null": "null",
+	"seq": "a list", "map": "a mapping", "str": "a string", "string": "a string",
+	"int": "a number", "float": "a number", "bool": "true or false", "null": "null",
 }
 
 // DescribeTypeMismatch rewords a YAML library error about a value of the wrong type. The result omits the value.

@@ -99,19 +99,23 @@ requires a terminal and no --yes. See docs/drills.md for the other safeguards.`,
 
 func (o *failoverOptions) registerFlags(cmd *cobra.Command, f *factory.Factory) {
 	fs, limits := cmd.Flags(), &o.Session.Limits
-	fs.StringSliceVarP(&o.ModeNames, "mode", "m", nil, "modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", ")+" (default: graceful, but required with --yes)")
+	fs.StringSliceVarP(&o.ModeNames, "mode", "m", nil,
+		"modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", ")+" (default: graceful, but required with --yes)")
 	fs.IntVar(&o.Rounds, "rounds", 1, "number of times to run each mode")
 	fs.DurationVar(&limits.Interval, "interval", 20*time.Millisecond, "interval between probes")
 	fs.DurationVar(&limits.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each TCP probe")
 	fs.DurationVar(&limits.Baseline, "baseline", 5*time.Second, "how long the VIP must be reachable before the fault")
-	fs.DurationVar(&limits.Settle, "settle", 15*time.Second, "how long the VIP must stay reachable after the last outage. Use 50s to wait until idle watches recover")
+	fs.DurationVar(&limits.Settle, "settle", 15*time.Second,
+		"how long the VIP must stay reachable after the last outage. Use 50s to wait until idle watches recover")
 	fs.DurationVar(&limits.Outage, "drill-timeout", 150*time.Second, "how long to wait for the VIP to become reachable again, and for a manual power cut")
 	fs.DurationVar(&limits.Recovery, "recovery-timeout", 30*time.Minute, "how long to wait for the cluster to recover")
-	fs.StringSliceVar(&o.MaxOutages, "max-outage", nil, "maximum allowed downtime, as DURATION for all modes or MODE=DURATION for one mode (default: the objectives in the config file, if any)")
+	fs.StringSliceVar(&o.MaxOutages, "max-outage", nil,
+		"maximum allowed downtime, as DURATION for all modes or MODE=DURATION for one mode (default: the objectives in the config file, if any)")
 	fs.BoolVar(&o.Session.DryRun, "dry-run", false, "run the checks without injecting a fault")
 	fs.BoolVarP(&o.Session.Yes, "yes", "y", false, "skip the confirmation prompt")
 	fs.StringVar(&o.Target, "target", "", "node to disrupt (default: the VIP owner)")
-	fs.StringVar(&o.Leader, "leader", anyLeader, "move etcd leadership before the fault to the VIP owner (owner), to another node (other), or not at all (any). Moving requires the os:admin role")
+	fs.StringVar(&o.Leader, "leader", anyLeader,
+		"move etcd leadership before the fault to the VIP owner (owner), to another node (other), or not at all (any). Moving requires the os:admin role")
 	fs.DurationVar(&o.Cooldown, "cooldown", 0, "minimum time between faults (default: the TTL of the VIP owner's etcd lease)")
 	fs.StringSliceVar(&o.Session.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal")
 	_ = cmd.RegisterFlagCompletionFunc("mode", cobrautil.CompleteList(modeCompletions))
@@ -150,7 +154,8 @@ func (o *failoverOptions) validateAndDerive() error {
 		{"drill-timeout", limits.Outage, time.Second}, {"recovery-timeout", limits.Recovery, time.Second},
 	} {
 		if d.value < d.least {
-			return usererr.WithHint(usererr.Usagef("--%s: %s is too short", d.flag, text.ExactDuration(d.value)), "the minimum is %s", text.ExactDuration(d.least))
+			return usererr.WithHint(usererr.Usagef("--%s: %s is too short", d.flag, text.ExactDuration(d.value)),
+				"the minimum is %s", text.ExactDuration(d.least))
 		}
 	}
 	if err := validateAcceptFlag(o.Session.Accept, checks.Acceptable()); err != nil {

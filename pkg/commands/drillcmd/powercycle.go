@@ -48,7 +48,8 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerController, be
 	cutErr, restoreErr := chaos.PowerCycle(ctx, back, tracked)
 	end(restoreErr == nil) // call this before any output, because a write can block
 	if restoreErr != nil {
-		return usererr.WithCommandHint(cli.Exitf(cli.ExitNotRecovered, "%s may still be powered off: %w", sw.node, restoreErr), "to restore power, run", "vipctl power on "+text.ShellQuote(sw.node))
+		return usererr.WithCommandHint(cli.Exitf(cli.ExitNotRecovered, "%s may still be powered off: %w", sw.node, restoreErr),
+			"to restore power, run", "vipctl power on "+text.ShellQuote(sw.node))
 	}
 	if until := tracked.MayCutUntil(); !until.IsZero() {
 		f.Streams.Errorf("%s", pendingCutMessage(sw.node, until))
@@ -67,7 +68,8 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerController, be
 
 // pendingCutMessage returns the warning that a node may still lose power.
 func pendingCutMessage(node string, until time.Time) string {
-	return fmt.Sprintf("%s has a pending power-off request that may take effect until %s. If power is cut, vipctl will power the node back on.", node, until.Format(time.TimeOnly))
+	return fmt.Sprintf("%s has a pending power-off request that may take effect until %s. If power is cut, vipctl will power the node back on.",
+		node, until.Format(time.TimeOnly))
 }
 
 // awaitBoot waits until the node reports a new boot or becomes reachable again. It returns immediately if
@@ -90,5 +92,6 @@ func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *clu
 			return cli.Exitf(cli.ExitInterrupted, "the power cycle was interrupted. %s is powered on but may not have booted yet", node)
 		}
 	}
-	return usererr.WithHint(cli.Exitf(cli.ExitNotRecovered, "%s did not boot within %s, although the power controller reports that power is on", node, text.ExactDuration(bootTimeout)), "%s", chaos.MainsOnly)
+	return usererr.WithHint(cli.Exitf(cli.ExitNotRecovered, "%s did not boot within %s, although the power controller reports that power is on",
+		node, text.ExactDuration(bootTimeout)), "%s", chaos.MainsOnly)
 }

@@ -117,7 +117,8 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		return printPowerStates(cmd.Context(), f, true, sw)
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
-	cmd.Flags().StringSliceVar(&accept, "accept", nil, "set to "+checks.BlockerDrill+" to cut power while a drill or roll is running, which can take two nodes down at once")
+	cmd.Flags().StringSliceVar(&accept, "accept", nil,
+		"set to "+checks.BlockerDrill+" to cut power while a drill or roll is running, which can take two nodes down at once")
 	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return []string{checks.BlockerDrill} }))
 	return cmd
 }

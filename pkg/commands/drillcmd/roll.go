@@ -70,10 +70,12 @@ See docs/roll.md for more examples.`,
 	fs.BoolVar(&opts.Continue, "continue", false, "resume the cluster's most recent roll, or the specified run")
 	fs.BoolVar(&opts.NoReboot, "no-reboot", false, "do not expect the command to reboot the node")
 	fs.DurationVar(&opts.NodeTimeout, "node-timeout", 30*time.Minute, "time limit per node, including the command, the reboot and cluster recovery")
-	fs.StringVar(&opts.Until, "until", "", "stop before any node that would finish after this time, given as HH:MM or an RFC 3339 timestamp. Resume with --continue")
+	fs.StringVar(&opts.Until, "until", "",
+		"stop before any node that would finish after this time, given as HH:MM or an RFC 3339 timestamp. Resume with --continue")
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks and show the order without disrupting any node")
 	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
-	fs.StringSliceVar(&opts.Accept, "accept", nil, "IDs of the blockers to override, as listed in a refusal (quorum requires --no-reboot, or fewer than three control plane nodes)")
+	fs.StringSliceVar(&opts.Accept, "accept", nil,
+		"IDs of the blockers to override, as listed in a refusal (quorum requires --no-reboot, or fewer than three control plane nodes)")
 	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return safety.RollOverridableBlockerIDs() }))
 	return cmd
 }
@@ -111,15 +113,27 @@ func (o *rollOptions) rejectConflicts(hasDash bool) error {
 		applies       bool
 		message, hint string
 	}{
-		{o.Continue && (len(o.Left) > 1 || o.All || hasDash || o.NoReboot), "--continue cannot be combined with nodes, --all, --no-reboot or a command", "the nodes and command come from the earlier roll: vipctl roll --continue [RUN]"},
-		{o.All && named, "--all cannot be combined with node names", "to run a command, put it after --: vipctl roll --all -- talosctl -n {} upgrade --image IMAGE"},
+		{
+			o.Continue && (len(o.Left) > 1 || o.All || hasDash || o.NoReboot),
+			"--continue cannot be combined with nodes, --all, --no-reboot or a command",
+			"the nodes and command come from the earlier roll: vipctl roll --continue [RUN]",
+		},
+		{
+			o.All && named,
+			"--all cannot be combined with node names",
+			"to run a command, put it after --: vipctl roll --all -- talosctl -n {} upgrade --image IMAGE",
+		},
 		{
 			selectsNothing && len(o.nodesFlag) > 0, drillenv.NodesFlagMeaning + ", and selects none",
 			`pass the nodes as arguments, as in "vipctl roll ` + text.ShellJoin(o.nodesFlag) + `", or use --all`,
 		},
 		{selectsNothing, "no nodes specified", "list the nodes, as in \"vipctl roll cp-1 cp-3\", or use --all"},
 		{hasDash && !hasCommand, "no command specified after --", "omit -- to reboot the nodes"},
-		{hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"), "the command must contain the {} placeholder", "use {} for the node's address, as in: talosctl -n {} upgrade --image IMAGE"},
+		{
+			hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"),
+			"the command must contain the {} placeholder",
+			"use {} for the node's address, as in: talosctl -n {} upgrade --image IMAGE",
+		},
 		{o.NoReboot && !hasCommand, "--no-reboot requires a command", "put the command after --: vipctl roll --all --no-reboot -- COMMAND {}"},
 		{o.NodeTimeout < time.Second, "--node-timeout must be at least 1s", "for example, --node-timeout 30m"},
 	} {

@@ -151,15 +151,18 @@ func (o *rollOptions) loadProgress(ctx context.Context, f *factory.Factory) (*ru
 	}
 	for run, r := range runstate.RollsOfCluster(ids, runstate.ClusterID(snapshot)) {
 		if len(r.Left) == 0 {
-			return nil, usererr.WithCommandHint(usererr.Usagef("roll %s has no remaining nodes", run.ID), "to resume an earlier roll, specify its ID from", "vipctl runs list")
+			return nil, usererr.WithCommandHint(usererr.Usagef("roll %s has no remaining nodes", run.ID),
+				"to resume an earlier roll, specify its ID from", "vipctl runs list")
 		}
 		if _, err := os.Stat(r.Directory); r.Directory != "" && err != nil {
-			return nil, usererr.WithHint(usererr.Refusef("cannot use the working directory of roll %s: %w", run.ID, err), "restore the directory, or start a new roll of %s", text.List(r.Left))
+			return nil, usererr.WithHint(usererr.Refusef("cannot use the working directory of roll %s: %w", run.ID, err),
+				"restore the directory, or start a new roll of %s", text.List(r.Left))
 		}
 		o.Progress = r
 		return run, nil
 	}
-	return nil, usererr.WithHint(usererr.Usagef("no matching roll to continue on this cluster"), "list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
+	return nil, usererr.WithHint(usererr.Usagef("no matching roll to continue on this cluster"),
+		"list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
 }
 
 // describePlan returns the lines that describe the roll before it starts.
@@ -208,7 +211,8 @@ func acceptsQuorumLoss(accept []string, snapshot *cluster.Snapshot) bool {
 func describeLastBoot(snapshot *cluster.Snapshot) string {
 	for _, n := range snapshot.Nodes {
 		for _, s := range n.Services.Value {
-			if took := s.Since.Sub(n.Kernel.Value.BootedAt); s.ID == "etcd" && n.Kernel.Known() && took > time.Second && took < time.Hour { // a longer time means that etcd was restarted after the boot
+			// A longer time means that etcd was restarted after the boot.
+			if took := s.Since.Sub(n.Kernel.Value.BootedAt); s.ID == "etcd" && n.Kernel.Known() && took > time.Second && took < time.Hour {
 				return fmt.Sprintf(" The last boot of %s took %s, excluding firmware.", n.Name, text.Seconds(took.Round(time.Second)))
 			}
 		}

@@ -252,7 +252,8 @@ more rounds, compare evaluates the median.`,
 			}
 		},
 	}
-	cmd.Flags().StringVar(&maxRegression, "max-regression", "", "exit with code 3 if downtime grew by more than this percentage, or with code 7 if the result is inconclusive")
+	cmd.Flags().StringVar(&maxRegression, "max-regression", "",
+		"exit with code 3 if downtime grew by more than this percentage, or with code 7 if the result is inconclusive")
 	return cmd
 }
 

@@ -74,7 +74,11 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 	doc := report.NewDrillReport(string(vip), run.ID, run.Path, opts.DryRun,
 		report.Anchor{Wall: env.Clock.Start, MonotonicNanoseconds: env.Clock.Monotonic.Nanoseconds()})
 	doc.Context, doc.Version = env.Observer.Talosconfig.Context, f.Version
-	doc.Probing = &report.Probing{IntervalSeconds: opts.Limits.Interval.Seconds(), TimeoutSeconds: opts.Limits.Timeout.Seconds(), SettleSeconds: opts.Limits.Settle.Seconds()}
+	doc.Probing = &report.Probing{
+		IntervalSeconds: opts.Limits.Interval.Seconds(),
+		TimeoutSeconds:  opts.Limits.Timeout.Seconds(),
+		SettleSeconds:   opts.Limits.Settle.Seconds(),
+	}
 	d := &session{
 		env: env, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc,
 		progress: &progressPrinter{streams: f.Streams, start: env.Clock.Start, stop: func() {}},

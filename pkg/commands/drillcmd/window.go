@@ -21,14 +21,16 @@ func parseUntil(value string, now time.Time) (time.Time, error) {
 	}
 	clock, err := time.Parse("15:04", value)
 	if err != nil {
-		return time.Time{}, usererr.WithHint(usererr.Usagef("--until: %q is not a valid time", value), "for example, --until 04:00 or --until 2026-05-01T04:00:00Z")
+		return time.Time{}, usererr.WithHint(usererr.Usagef("--until: %q is not a valid time", value),
+			"for example, --until 04:00 or --until 2026-05-01T04:00:00Z")
 	}
 	at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), 0, 0, now.Location())
 	if !at.After(now) {
 		at = at.AddDate(0, 0, 1)
 	}
 	if closed := at.AddDate(0, 0, -1); now.Sub(closed) < lateStartMargin {
-		return time.Time{}, usererr.WithHint(usererr.Refusef("--until: the change window closed at %s", value), "for tomorrow's window, use --until %s", at.Format(time.RFC3339))
+		return time.Time{}, usererr.WithHint(usererr.Refusef("--until: the change window closed at %s", value),
+			"for tomorrow's window, use --until %s", at.Format(time.RFC3339))
 	}
 	return at, nil
 }

@@ -108,7 +108,8 @@ func checkPeerSubnets(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		s.Affected = nodesUnableToDial(d, netip.AddrPortFrom(peerAddrs[n], analysis.PeerPort))
 		if len(s.Affected) > 0 {
 			s.Severity, s.IsLatent = diagnosis.Fail, false
-			s.With("clients", s.Affected).Impact = "etcd on {clients} cannot connect to {peerAddress}. Established connections may keep working until a node reboots."
+			s.With("clients", s.Affected)
+			s.Impact = "etcd on {clients} cannot connect to {peerAddress}. Established connections may keep working until a node reboots."
 		}
 	}
 }
@@ -146,7 +147,8 @@ func checkPeerAddresses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	if len(misaddressed) > 0 {
 		s := found.Add(&wrongPeerAddress, misaddressed...).With("peerAddresses", entries)
-		s.AddReboot(remedy.ConfirmedBySnapshot(), "Reboot {node}, so that Talos updates its peer address in etcd. Run vipctl doctor again before the next node:")
+		s.AddReboot(remedy.ConfirmedBySnapshot(),
+			"Reboot {node}, so that Talos updates its peer address in etcd. Run vipctl doctor again before the next node:")
 	}
 }
 

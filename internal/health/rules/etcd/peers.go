@@ -98,7 +98,9 @@ func checkPeerConnections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		s := found.Add(&partitioned, slices.Concat(gap.Here, gap.There)...).With("partition", gap.String())
 		if len(gap.Here) == 1 && len(gap.There) > 1 {
 			s.Summary = "etcd member {partition}"
-			s.Fix = []string{"Check the firewall, host and switch port of {node}. Port 2380 must be open in both directions, and carry full-size packets (MTU)."}
+			s.Fix = []string{
+				"Check the firewall, host and switch port of {node}. Port 2380 must be open in both directions, and carry full-size packets (MTU).",
+			}
 		}
 	}
 }

@@ -252,7 +252,8 @@ func restoreSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
 		return nil
 	}
 	if locked := d.Nodes.NamesMatching(analysis.IsEtcdVolumeUnavailable); len(locked) >= d.Etcd.Quorum.Shortfall() {
-		return s.With("locked", locked).ExpandSteps("Do not reset any node or restore etcd. The etcd data is still on {locked}, where Talos cannot unlock the disk yet.")
+		return s.With("locked", locked).ExpandSteps(
+			"Do not reset any node or restore etcd. The etcd data is still on {locked}, where Talos cannot unlock the disk yet.")
 	}
 	source := d.Etcd.BestRecoverySource()
 	if source == nil {

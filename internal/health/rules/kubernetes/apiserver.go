@@ -107,13 +107,15 @@ func Diagnose(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) 
 		return found.Add(&serverEtcdFailing, n.Name)
 	case analysis.ServerExpired:
 		s := found.Add(&certificateExpiring, n.Name).With("expires", "expired").With("date", probe.Certificate.NotAfter)
-		s.Severity, s.Breaks, s.Needs, s.Impact = diagnosis.Fail, diagnosis.LocalAPIServer, diagnosis.Machine, "Clients refuse to connect to the kube-apiserver."
+		s.Severity, s.Breaks, s.Needs = diagnosis.Fail, diagnosis.LocalAPIServer, diagnosis.Machine
+		s.Impact = "Clients refuse to connect to the kube-apiserver."
 		return s
 	case analysis.ServerPortInUse:
 		return found.Add(&portInUse, n.Name).With("names", analysis.CertificateNames(probe.Certificate))
 	case analysis.ServerPortFiltered:
 		s := found.Add(&portUnreachable, n.Name).With("evidence", "connections time out, but other nodes accept them")
-		s.AddFix("Compare the firewall rules (NetworkRuleConfig) of {nodes} with those of the other nodes:", "$ talosctl -n {cluster} get nftableschains -o yaml")
+		s.AddFix("Compare the firewall rules (NetworkRuleConfig) of {nodes} with those of the other nodes:",
+			"$ talosctl -n {cluster} get nftableschains -o yaml")
 		return s
 	case analysis.ServerHidden:
 		s := found.Add(&portUnreachable, n.Name).With("evidence", describeProbe(n)+", although Kubernetes reports the node or the pod as ready")
@@ -151,7 +153,8 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 	if n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n) {
 		s.With("pod", "Talos has not created the static pod.")
 		s.FixIfUnexplained = findFailingController
-		s.AddFix("If the controller rejects a setting, remove the setting. If the problem began with an upgrade, roll back one node at a time, which reboots the node.")
+		s.AddFix("If the controller rejects a setting, remove the setting. " +
+			"If the problem began with an upgrade, roll back one node at a time, which reboots the node.")
 	}
 	if d.Nodes.Count(d.Nodes.APIServers.HasFailed) == len(d.Snapshot.Nodes) {
 		s.Needs |= diagnosis.Leases

@@ -46,7 +46,10 @@ var (
 	certificateExpiring = diagnosis.Type{
 		Check: CertificateExpiryID, Severity: diagnosis.Warn, Logs: evidence.Certificates,
 		Summary: "the serving certificate of {nodes} {expires} on {date}",
-		Fix:     []string{"Talos normally renews the certificate after six months, and issues a new one when the node reboots.", "$ vipctl can-i reboot {node}"},
+		Fix: []string{
+			"Talos normally renews the certificate after six months, and issues a new one when the node reboots.",
+			"$ vipctl can-i reboot {node}",
+		},
 	}
 	// CertificateLacksName is the symptom of a kube-apiserver certificate that is not valid for {host}.
 	CertificateLacksName = diagnosis.Type{

@@ -39,8 +39,11 @@ var NodeIPCheck = diagnosis.Check{
 	Category: diagnosis.CategoryKubernetes,
 	Title:    "no kubelet uses the VIP as its node IP",
 	Impact:   "The node loses its node IP when the VIP moves.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.Fact("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs })},
-	Rules:    []diagnosis.Rule{checkNodeIPs},
+	Requires: []diagnosis.Requirement{
+		diagnosis.HasVIP,
+		diagnosis.Fact("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs }),
+	},
+	Rules: []diagnosis.Rule{checkNodeIPs},
 	Details: []string{
 		"To exclude the VIP, add `!VIP/32` to the kubelet's `nodeIP.validSubnets`.",
 	},
@@ -133,7 +136,8 @@ func checkCoreServices(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 		if n.DiskUsage.Reason == cluster.Absent {
 			s.Evidence += " EPHEMERAL is not mounted."
 		}
-		s.AddFix("If the log points to the machine configuration, correct the setting. Do not reboot another node that has the same setting:", diagnosis.EditConfig)
+		s.AddFix("If the log points to the machine configuration, correct the setting. Do not reboot another node that has the same setting:",
+			diagnosis.EditConfig)
 		return
 	}
 	etcd, kubelet := analysis.Service(n, "etcd"), analysis.Service(n, "kubelet")

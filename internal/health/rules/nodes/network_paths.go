@@ -18,7 +18,10 @@ var (
 		Summary:  "{hosts} {is|are} losing packets",
 		Evidence: "Connections from {clients} stall.",
 		Impact:   "Requests to {nodes} are slow and fail intermittently.",
-		Fix:      []string{"Check the cable, switch port and NIC of {nodes}. The kernel log shows whether the interface goes down:", "$ talosctl -n {addresses} dmesg"},
+		Fix: []string{
+			"Check the cable, switch port and NIC of {nodes}. The kernel log shows whether the interface goes down:",
+			"$ talosctl -n {addresses} dmesg",
+		},
 	}
 	largePacketLoss = diagnosis.Type{
 		Check: ReachableID, Severity: diagnosis.Fail, Breaks: diagnosis.Network | diagnosis.TalosAPI,

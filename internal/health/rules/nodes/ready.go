@@ -39,10 +39,13 @@ var (
 	}
 	notReadyInKubernetes = diagnosis.Type{
 		Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness,
-		Summary:          "{nodes} {is|are} NotReady in Kubernetes",
-		Evidence:         "All Talos services are running.",
-		Impact:           noNewPodsImpact,
-		FixIfUnexplained: []string{"Check the node's conditions. A node is NotReady until a CNI plugin runs on it:", "$ kubectl describe node {kubernetesName}"},
+		Summary:  "{nodes} {is|are} NotReady in Kubernetes",
+		Evidence: "All Talos services are running.",
+		Impact:   noNewPodsImpact,
+		FixIfUnexplained: []string{
+			"Check the node's conditions. A node is NotReady until a CNI plugin runs on it:",
+			"$ kubectl describe node {kubernetesName}",
+		},
 	}
 	notRegistered = diagnosis.Type{
 		Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness,
@@ -134,7 +137,8 @@ func classifyReadiness(d *diagnosis.Diagnosis, n *cluster.Node) *diagnosis.Type 
 	isRegistered := func(n *cluster.Node) bool { return n.KubernetesReady.Known() }
 	onlyAwaitsKubernetes := analysis.HasOnlyUnmetConditions(n, analysis.AwaitsNodeReady) && !n.KubernetesReady.Value
 	hasFailedPod := analysis.HasOnlyUnmetConditions(n, analysis.AwaitsStaticPods) && !analysis.HasOnlyUnmetConditions(n, analysis.Mentions("kube-apiserver"))
-	kubeletJustStarted := d.Nodes.IsKubeletRestarting(n) && analysis.HasOnlyUnmetConditions(n, analysis.AwaitsStaticPods, analysis.AwaitsNodeReady, analysis.AwaitsService("kubelet"))
+	kubeletJustStarted := d.Nodes.IsKubeletRestarting(n) &&
+		analysis.HasOnlyUnmetConditions(n, analysis.AwaitsStaticPods, analysis.AwaitsNodeReady, analysis.AwaitsService("kubelet"))
 	switch {
 	case onlyAwaitsKubernetes && isRegistered(n):
 		return &notReadyInKubernetes

@@ -46,7 +46,8 @@ var (
 	bootController     = text.LazyRegexp(`^(k8s|etcd|secrets|network|cri|files)\.`)
 	optionalController = text.LazyRegexp(`Manifest|Node(Label|Annotation|Taint|Cordoned)|ImageGC|Probe|DNS|^network\.\w*Status`)
 	// clientController matches the controllers that fail whenever the kubelet, etcd or the Kubernetes API is unavailable.
-	clientController = text.LazyRegexp(`^kubeaccess\.|\.(NodeApply|NodeStatus|ManifestApply|KubeletStaticPod|Endpoint|KubernetesPu..|Member|AdvertisedPeer)Controller`)
+	clientController = text.LazyRegexp(`^kubeaccess\.|` +
+		`\.(NodeApply|NodeStatus|ManifestApply|KubeletStaticPod|Endpoint|KubernetesPu..|Member|AdvertisedPeer)Controller`)
 	// controllerField captures the controller in a line of the kernel log.
 	controllerField = text.LazyRegexp(`^\[talos\] controller failed: (.*) \(controller=([\w.]+)`)
 )

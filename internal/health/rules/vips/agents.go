@@ -18,8 +18,12 @@ var AgentsCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "a working agent runs on every control plane node",
 	Impact:   "Fast failover requires an agent on the etcd leader's node.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP, requireAgents, diagnosis.Fact("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent })},
-	Rules:    []diagnosis.Rule{checkAgents},
+	Requires: []diagnosis.Requirement{
+		diagnosis.HasVIP,
+		requireAgents,
+		diagnosis.Fact("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent }),
+	},
+	Rules: []diagnosis.Rule{checkAgents},
 	Details: []string{
 		"If the VIP owner crashes, the agent on the etcd leader's node moves the VIP. The failover usually takes " +
 			"less than 1s. If the VIP owner was also the etcd leader, it takes 1-2s, because etcd must first elect " +

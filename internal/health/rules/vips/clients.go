@@ -64,7 +64,11 @@ var (
 		Summary:  "clients use the wrong kube-apiserver port",
 		Evidence: "Clients connect to port {used} of {host}, but the kube-apiservers listen on port {listening}.",
 		Impact:   "kubectl cannot connect unless another program forwards port {used}.",
-		Fix:      append([]string{endpointSideEffect, "Use port {listening} in {endpointSetting} on all nodes, including the workers:", diagnosis.EditAllConfigs}, fetchKubeconfig...),
+		Fix: append([]string{
+			endpointSideEffect,
+			"Use port {listening} in {endpointSetting} on all nodes, including the workers:",
+			diagnosis.EditAllConfigs,
+		}, fetchKubeconfig...),
 	}
 	kubeconfigRejected = diagnosis.Type{
 		Check: UsedID, Severity: diagnosis.Fail,

@@ -104,7 +104,10 @@ var (
 		Summary:  "{vip} is on the wrong interface of {nodes}",
 		Evidence: "The VIP is configured on {links}, but its subnet {subnet} is on {subnetLink}.",
 		Impact:   "Hosts in {subnet} may be unable to reach the VIP.",
-		Fix:      []string{"Move the VIP to {subnetLink}. Set link in Layer2VIPConfig, or put the vip setting under that interface or VLAN:", diagnosis.EditConfig},
+		Fix: []string{
+			"Move the VIP to {subnetLink}. Set link in Layer2VIPConfig, or put the vip setting under that interface or VLAN:",
+			diagnosis.EditConfig,
+		},
 	}
 	multipleLinksReply = diagnosis.Type{
 		Check: SegmentID, Severity: diagnosis.Warn,

@@ -198,7 +198,8 @@ func reportUnreachableVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 		s.AddFix("OpenStack drops packets from unknown addresses. Allow {vip} on the port of each control plane node:",
 			"$ openstack port set --allowed-address ip-address={vip} PORT")
 	case server.Reason == cluster.Silent && server.Tried > 0: // older snapshots also report Silent if no connection was established
-		s.AddFix("The VIP accepts connections, but no response arrives. Check for an MTU mismatch, and for a firewall that drops replies on an asymmetric route.")
+		s.AddFix("The VIP accepts connections, but no response arrives. " +
+			"Check for an MTU mismatch, and for a firewall that drops replies on an asymmetric route.")
 	case nodeLink != "" && vipLink != nodeLink && len(facts.ARP.Value) == 0:
 		s.With("vipLink", vipLink).With("nodeLink", nodeLink).Evidence += " {nodes} responds on {nodeLink}, but the VIP is on {vipLink}."
 		s.AddFix("Check that the switch port or bridge of {nodes} carries the VLAN or network of {vipLink}.")
@@ -276,6 +277,7 @@ func workingServer(d *diagnosis.Diagnosis, excluded netip.Addr) string {
 // addWorkaround adds the steps that point kubectl at a working server, unless the server is "".
 func addWorkaround(s *diagnosis.Symptom, server string) {
 	if s.With("working", server); server != "" {
-		s.Fallback = append(s.Fallback, s.ExpandSteps("Until this is fixed, point kubectl at a working address:", "$ kubectl --server https://{working} get nodes")...)
+		s.Fallback = append(s.Fallback,
+			s.ExpandSteps("Until this is fixed, point kubectl at a working address:", "$ kubectl --server https://{working} get nodes")...)
 	}
 }

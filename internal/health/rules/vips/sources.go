@@ -181,7 +181,8 @@ func adviseOnUnelectedOwner(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *ana
 		s.Needs = 0
 		s.AddFix("Remove {vip} from the static addresses of {nodes}, and keep it only as a VIP:", diagnosis.EditConfig)
 	case kind == vip.OwnerWithoutKey: // the election was already read, so reading it again would not help
-		s.AddReboot(remedy.OnlyIf("%s still owns %s after one minute, when its etcd lease has expired", s.Nodes[0], v.Addr), "Reboot {node} to remove the address:")
+		s.AddReboot(remedy.OnlyIf("%s still owns %s after one minute, when its etcd lease has expired", s.Nodes[0], v.Addr),
+			"Reboot {node} to remove the address:")
 	case slices.ContainsFunc(v.Findings, isOnOtherNode):
 		s.AddFix("A program such as kube-vip or keepalived adds {vip} to several nodes, so a reboot will not help. Find its pod:",
 			"$ kubectl get pods -A -o wide", "Remove {vip} from that pod's configuration.")
