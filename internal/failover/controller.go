@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/failover/agentlog"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -355,7 +356,7 @@ func (ctl *Controller) decideForNotServingOwner(s Observation, owner *Node, isDo
 	case hasJustRecovered && p.restartedLease != lease:
 		return noAction("etcd on %s has just recovered, and kube-apiserver may need a few more seconds", owner.Name)
 	case owner.Etcd.IsUp(), p.restartedLease == lease && hasReleased:
-		return s.revocationDecision(NotServing, "%s was not serving the Kubernetes API", owner.Name)
+		return s.revocationDecision(NotServing, "%s "+agentlog.NotServing, owner.Name)
 	case p.restartedLease == lease:
 		return noAction("%s has not released the VIP yet", owner.Name)
 	case owner.Etcd.FailingFor() < notServingThreshold:
@@ -395,7 +396,7 @@ func (ctl *Controller) hasAPIServerStopped(s Observation, owner *Node) bool {
 func (ctl *Controller) decideForOwnerWithoutAddress(s Observation, owner *Node) Decision {
 	switch {
 	case ctl.historyOf(owner.Name).restartedLease == s.Queue[0].Lease: // the kubelet restart has released the address
-		return s.revocationDecision(NotServing, "%s was not serving the Kubernetes API", owner.Name)
+		return s.revocationDecision(NotServing, "%s "+agentlog.NotServing, owner.Name)
 	case analysis.EtcdUptimeFromLease(s.Queue[0].Lease, owner.Status.Booted) > 0:
 		return s.revocationDecision(LeftoverLease, "%s held a stale etcd lease from before its last boot", owner.Name)
 	case s.Now-ctl.ownerSince < acquireTimeout:

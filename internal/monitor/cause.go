@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -106,13 +107,13 @@ func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:
 			return Unknown, o.Name + " rebooted or crashed (the monitor could not tell which)"
 		}
 		return Crashed, o.Name + " crashed or lost power"
-	case o.Stage == "upgrading":
+	case o.Stage == cluster.StageUpgrading:
 		return Rebooted, o.Name + " was upgraded"
-	case o.Booted || o.Stage == "rebooting":
+	case o.Booted || o.Stage == cluster.StageRebooting:
 		return Rebooted, o.Name + " rebooted"
 	case o.NotServing && (keptVIP || movedByOtherMonitor):
 		return NotServing, "kube-apiserver on " + o.Name + " " + describeServerFailure(g)
-	case o.ReleasedVIP && (o.Stage == "shutting down" || !o.Reachable):
+	case o.ReleasedVIP && (o.Stage == cluster.StageShuttingDown || !o.Reachable):
 		return ShutDown, o.Name + " was shut down or is rebooting"
 	case !o.Reachable:
 		return Silent, o.Name + " became unreachable"

@@ -154,21 +154,29 @@ func (e Event) Length() string { return e.LengthBy(e.At) }
 
 // LengthBy is like Length, but measures an ongoing outage up to now.
 func (e Event) LengthBy(now time.Time) string {
-	switch {
-	case e.Seconds == nil:
-		return text.Seconds(max(0, now.Sub(*e.StartedAt))) + " so far"
-	case e.UpperSeconds == nil && *e.LowerSeconds == 0:
-		return "an unknown time"
-	case e.UpperSeconds == nil:
-		return e.formatDowntimeWithoutBounds()
-	case *e.LowerSeconds == 0:
-		return "under " + text.Seconds(secondsToDuration(*e.UpperSeconds))
+	length := BriefLength(e, now)
+	if e.Seconds == nil || e.UpperSeconds == nil || *e.LowerSeconds == 0 {
+		return length
 	}
 	lower, upper := secondsToDuration(*e.LowerSeconds), secondsToDuration(*e.UpperSeconds)
 	if text.SecondsWithoutUnit(lower) == text.SecondsWithoutUnit(upper) {
-		return e.formatDowntimeWithoutBounds()
+		return length
 	}
-	return fmt.Sprintf("%s (%s)", e.formatDowntimeWithoutBounds(), text.DurationRange(lower, upper))
+	return fmt.Sprintf("%s (%s)", length, text.DurationRange(lower, upper))
+}
+
+// BriefLength is like Event.LengthBy, but omits the bounds.
+func BriefLength(e Event, now time.Time) string {
+	switch {
+	case e.Seconds == nil:
+		return text.Seconds(max(0, now.Sub(*e.StartedAt))) + " so far"
+	case *e.LowerSeconds != 0:
+		return e.formatDowntimeWithoutBounds()
+	case e.UpperSeconds == nil:
+		return "an unknown time"
+	default:
+		return "under " + text.Seconds(secondsToDuration(*e.UpperSeconds))
+	}
 }
 
 // Answered formats the availability as a percentage, with more decimals as it approaches 100%.

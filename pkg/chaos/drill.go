@@ -112,7 +112,7 @@ type run struct {
 // the cluster has recovered. Only Abandon cuts that wait short.
 func (d Drill) Run(ctx context.Context) Outcome {
 	r := &run{drill: d, world: d.World.withFormerNames(), limits: d.Limits, stop: ctx.Done(), out: Outcome{
-		Mode: d.Mode, Round: d.Round, Objective: d.Objective, Timeout: d.Limits.Outage, Resolution: d.Limits.Interval + d.Limits.Timeout,
+		Mode: d.Mode, Round: d.Round, Objective: d.Objective, Timeout: d.Outage, Resolution: d.Interval + d.Timeout,
 	}}
 	observing, stopObserving := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopObserving()

@@ -184,7 +184,7 @@ func warnAboutSkippedFiles(streams *cli.Streams, skipped []lint.Left) {
 	}
 	for _, key := range keys {
 		first := groups[key][0]
-		reason, command, _ := strings.Cut(first.Why, ": ")
+		reason, command := first.Explanation()
 		if command == "" { // the summary gives the reason
 			continue
 		}

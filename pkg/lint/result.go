@@ -2,6 +2,7 @@ package lint
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 )
@@ -42,6 +43,12 @@ type Left struct {
 	Found bool
 	// IsPartial is true if only parts of the file were skipped, such as the conditional blocks of a template.
 	IsPartial bool
+}
+
+// Explanation decodes Why.
+func (l Left) Explanation() (reason, command string) {
+	reason, command, _ = strings.Cut(l.Why, ": ")
+	return reason, command
 }
 
 // Result is the outcome of Lint.

@@ -139,7 +139,8 @@ func (v *VIPHistory) overviewGrid(logsBegin *time.Time) Grid {
 func (v *VIPHistory) moveGrid() Grid {
 	g := newGrid("TIME", "FROM", "TO", "DOWNTIME", "REASON")
 	for _, m := range v.Moves {
-		g.addRow(formatLocalTime(&m.At), formatMoveNode(m.From, m.PerhapsFrom), formatMoveNode(m.To, m.PerhapsTo), formatMoveDowntime(m), m.Reason)
+		downtime := cmp.Or(formatMoveDowntime(m), "unknown")
+		g.addRow(formatLocalTime(&m.At), formatMoveNode(m.From, m.PerhapsFrom), formatMoveNode(m.To, m.PerhapsTo), downtime, m.Reason)
 	}
 	if n, from := v.findRecurringMoveTime(); n > 0 {
 		g.Footer = []string{fmt.Sprintf("%d of %d VIP owner changes happened shortly after %s. Check for a scheduled job, such as a backup.",
@@ -180,7 +181,7 @@ func formatMoveNode(node string, candidates []string) string {
 	return strings.Join(candidates, ",") + "?"
 }
 
-// formatMoveDowntime formats how long the VIP had no owner. The precision is limited by the clock skew
+// formatMoveDowntime formats how long the VIP had no owner, or returns "" if that is unknown. The precision is limited by the clock skew
 // between the two nodes.
 func formatMoveDowntime(m vip.Move) string {
 	switch {
@@ -193,7 +194,7 @@ func formatMoveDowntime(m vip.Move) string {
 	case m.OverlapSeconds != nil:
 		return "none"
 	default:
-		return "unknown"
+		return ""
 	}
 }
 

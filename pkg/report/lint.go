@@ -45,7 +45,7 @@ func NewLint(r *lint.Result) *LintReport {
 		Files: append([]string{}, r.Judged...), VIPs: append([]string{}, r.VIPs...),
 	}
 	for _, file := range r.Left {
-		if reason, command, isTalosFile := strings.Cut(file.Why, ": "); isTalosFile {
+		if reason, command := file.Explanation(); reason != "" {
 			l.Skipped = append(l.Skipped, LintSkippedFile{File: file.Name, Reason: reason, Command: command, Partial: file.IsPartial})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -66,7 +67,7 @@ func (n Node) status() string {
 		return "Unreachable: " + n.Error
 	case n.Error != "":
 		return "Unknown: " + n.Error
-	case n.Stage != "" && n.Stage != "running":
+	case n.Stage != "" && n.Stage != cluster.StageRunning:
 		return "Reachable (" + n.Stage + ")"
 	default:
 		return "Reachable"

@@ -20,6 +20,9 @@ type Move struct {
 	Reason   string        // a clause, such as "cp-1 was unreachable"
 }
 
+// NotServing follows the node's name in the Reason of a move away from a failing kube-apiserver. It is part of the log format.
+const NotServing = "was not serving the Kubernetes API"
+
 const timeLayout = "2006-01-02T15:04:05.000Z"
 
 // String formats the move as a log line.

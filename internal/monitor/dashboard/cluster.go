@@ -88,8 +88,7 @@ func (m *model) renderVIP(v watch.VIP, events []monitor.Event, now time.Time) []
 	lines := []string{m.justify(v.Address+"  "+state, reachability), m.renderTimeline(v, record, now)}
 	if n := len(record.Outages); n > 0 && record.Outages[n-1].Seconds != nil {
 		last := record.Outages[n-1]
-		long, _, _ := strings.Cut(last.LengthBy(now), " (") // the event list shows the bounds
-		long = cmp.Or(m.DrillDowntime(v.Address, *last.StartedAt), long)
+		long := cmp.Or(m.DrillDowntime(v.Address, *last.StartedAt), monitor.BriefLength(last, now)) // the event list shows the bounds
 		summary := fmt.Sprintf("Last outage at %s lasted %s", last.StartedAt.Local().Format(time.TimeOnly), long)
 		if last.Reason != "" {
 			summary += ": " + last.Reason

@@ -7,10 +7,11 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // plannedStages are the Talos machine stages that show that a user requested a reboot.
-var plannedStages = []string{"rebooting", "upgrading"}
+var plannedStages = []string{cluster.StageRebooting, cluster.StageUpgrading}
 
 // plannedReboots tracks the requested reboots in one cluster. Once a node is off, nothing distinguishes its reboot
 // from a crash.

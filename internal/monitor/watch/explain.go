@@ -274,7 +274,7 @@ func (ex *explainer) releaseReasonFromLog(x *explanation) (session, election boo
 func restartedService(x *explanation, now *cluster.Node) string {
 	for _, is := range now.Services.Value {
 		wasOlder := func(was cluster.Service) bool { return was.ID == is.ID && was.Since.Before(is.Since) }
-		isRecent := is.State == "Running" && is.Since.Sub(x.ended).Abs() < maxClockSkew
+		isRecent := is.State == cluster.ServiceRunning && is.Since.Sub(x.ended).Abs() < maxClockSkew
 		if (is.ID == "etcd" || is.ID == "kubelet") && isRecent && slices.ContainsFunc(x.before.Services.Value, wasOlder) {
 			return is.ID
 		}

@@ -128,7 +128,7 @@ func (vr *vipRegistry) syncVIPs() {
 // isAwaitingBootstrap reports whether etcd still waits to be bootstrapped on every node, so that there is no VIP yet.
 func isAwaitingBootstrap(nodes []cluster.Node) bool {
 	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n cluster.Node) bool {
-		waits := slices.ContainsFunc(n.Services.Value, func(s cluster.Service) bool { return s.ID == "etcd" && s.State == "Preparing" })
+		waits := slices.ContainsFunc(n.Services.Value, func(s cluster.Service) bool { return s.ID == "etcd" && s.State == cluster.ServicePreparing })
 		return !waits || len(n.Members.Value) > 0
 	})
 }

@@ -189,7 +189,7 @@ func collectNodeMetrics(n cluster.Node, gauge func(d *prometheus.Desc, value flo
 		gauge(nodeStage, 1, n.Name, stage.Stage)
 	}
 	for _, s := range n.Services.Value {
-		gauge(serviceUp, boolToFloat(s.State == "Running" && (s.Healthy || !s.HealthKnown)), n.Name, s.ID)
+		gauge(serviceUp, boolToFloat(s.State == cluster.ServiceRunning && (s.Healthy || !s.HealthKnown)), n.Name, s.ID)
 	}
 	if etcd, ok := n.LatestEtcd().Get(); ok {
 		quota, err := strconv.ParseFloat(n.EtcdConfig.Value.ExtraArgs["quota-backend-bytes"], 64)

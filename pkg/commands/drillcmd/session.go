@@ -6,7 +6,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
@@ -50,7 +49,7 @@ func requireTerminalOrYesFlag(o drillenv.Options, streams *cli.Streams) error {
 
 // runSession locks the cluster, calls do to disrupt the nodes, and writes the report, even if do fails.
 func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, do func(context.Context, *session) error) error {
-	flush := sync.OnceFunc(f.Streams.Detach()) // a closed output pipe must not stop a drill
+	flush := f.Streams.Detach() // a closed output pipe must not stop a drill
 	defer flush()
 	if err := cmp.Or(runs.Unreadable(), checkUnfinishedRunsReadable()); err != nil { // an earlier drill might still cut a node's power
 		return &usererr.RefusedError{Err: err}

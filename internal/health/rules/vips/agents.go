@@ -3,6 +3,7 @@ package vips
 import (
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/failover/agentlog"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -103,7 +104,7 @@ func checkMoveLimit(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.
 	for _, v := range d.Snapshot.VIPs {
 		moves := 0
 		for _, m := range v.History {
-			if m.From == n.Name && strings.Contains(m.Reason, "was not serving") && d.Nodes.Clocks.Since(n, m.At) < analysis.MoveWindow {
+			if m.From == n.Name && strings.Contains(m.Reason, agentlog.NotServing) && d.Nodes.Clocks.Since(n, m.At) < analysis.MoveWindow {
 				moves++
 			}
 		}
