@@ -57,6 +57,17 @@ func WorstExitCode(codes ...ExitCode) ExitCode {
 	return ExitOK
 }
 
+// VerdictCodes maps the verdicts of a command to exit codes.
+type VerdictCodes[V comparable] map[V]ExitCode
+
+// Of returns the exit code of a verdict. An unlisted verdict is inconclusive.
+func (codes VerdictCodes[V]) Of(verdict V) ExitCode {
+	if code, isListed := codes[verdict]; isListed {
+		return code
+	}
+	return ExitInconclusive
+}
+
 // CodeError makes the program exit with Code. Err is nil if there is no message to print.
 type CodeError struct {
 	Code ExitCode

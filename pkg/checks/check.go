@@ -107,9 +107,17 @@ type Result struct {
 }
 
 // Run evaluates the checks against the snapshot and returns their results in the same order.
+//
+// A check ID of an earlier release yields the results of its replacements, and then their worst result under that ID. An
+// unknown ID yields the status Unknown.
 func (a *Assessment) Run(list []Check) []Result {
 	results := make([]Result, 0, len(list))
 	for _, c := range list {
+		if current, isRenamed := renamed[c.ID]; isRenamed {
+			replacements := slices.DeleteFunc(All(), func(other Check) bool { return !slices.Contains(current, other.ID) })
+			results = append(results, WithRenamed(a.Run(replacements))...)
+			continue
+		}
 		r := Result{ID: c.ID, Category: c.Category, Title: c.Title,
 			Doc: "https://github.com/vipctl/vipctl/blob/main/docs/checks.md#" + c.ID}
 		outcome := a.diagnosis.Run(c.ID)
@@ -234,7 +242,7 @@ func WithRenamed(results []Result) []Result {
 			continue
 		}
 		worst := slices.MinFunc(today, func(a, b Result) int { return compareSeverity(a.Status, b.Status) })
-		worst.ID = id
+		worst.ID, worst.isMissingFact = id, false // the replacement reports a missing fact
 		all = append(all, worst)
 	}
 	return all

@@ -131,9 +131,9 @@ func findBlockingBudgets(
 }
 
 func canIExitCode(items []checks.Permission) (worst cli.ExitCode) {
-	codes := map[string]cli.ExitCode{checks.Yes: cli.ExitOK, checks.No: cli.ExitProblemFound, checks.CannotSay: cli.ExitInconclusive}
+	codes := cli.VerdictCodes[string]{checks.Yes: cli.ExitOK, checks.No: cli.ExitProblemFound, checks.CannotSay: cli.ExitInconclusive}
 	for _, p := range items {
-		worst = cli.WorstExitCode(worst, codes[p.Answer])
+		worst = cli.WorstExitCode(worst, codes.Of(p.Answer))
 	}
 	return worst
 }

@@ -86,8 +86,8 @@ func etcdExitCode(doc *report.EtcdReport) cli.ExitCode {
 	if doc.Without != nil && doc.Without.Quorum == checks.Unknown {
 		return cli.ExitInconclusive
 	}
-	return map[string]cli.ExitCode{
+	return cli.VerdictCodes[string]{
 		checks.EtcdHealthy: cli.ExitOK, checks.EtcdDegraded: cli.ExitProblemFound,
 		checks.EtcdNoQuorum: cli.ExitProblemFound, checks.EtcdUnknown: cli.ExitInconclusive,
-	}[doc.Verdict]
+	}.Of(doc.Verdict)
 }

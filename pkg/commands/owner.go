@@ -201,10 +201,10 @@ func filterNodes(g *factory.Flags, rows []report.Node) []report.Node {
 func ownerExitCode(a *checks.Assessment) cli.ExitCode {
 	codes := []cli.ExitCode{}
 	for _, v := range a.VIPs {
-		code := map[vip.Ownership]cli.ExitCode{
+		code := cli.VerdictCodes[vip.Ownership]{
 			vip.Owned: cli.ExitOK, vip.Unowned: cli.ExitProblemFound, vip.Disputed: cli.ExitProblemFound,
 			vip.SplitBrain: cli.ExitSplitBrain, vip.Unknown: cli.ExitInconclusive,
-		}[v.Verdict]
+		}.Of(v.Verdict)
 		if code == cli.ExitOK && v.IsDown() {
 			code = cli.ExitProblemFound
 		}

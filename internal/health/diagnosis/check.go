@@ -42,9 +42,13 @@ const (
 	CategoryEtcd       Category = "etcd"
 )
 
-// Check returns the check with the given ID, or nil.
+// Check returns the check with the given ID. For an unknown ID, it returns a check that can never be evaluated.
 func (d *Diagnosis) Check(id string) *Check {
-	return analysis.FindFirst(d.Checks, func(c *Check) bool { return c.ID == id })
+	if check := analysis.FindFirst(d.Checks, func(c *Check) bool { return c.ID == id }); check != nil {
+		return check
+	}
+	unmet := func(*Diagnosis) Outcome { return Outcome{Status: Unknown, Message: "there is no check " + id} }
+	return &Check{ID: id, Title: "the check " + id + " passes", Requires: []Requirement{unmet}}
 }
 
 // Outcome is the result of a check.

@@ -226,3 +226,15 @@ func TestRebootIsSuggestedOnlyIfEtcdToleratesIt(t *testing.T) {
 		}
 	}
 }
+
+func TestMergedSymptomKeepsEveryBlockedAction(t *testing.T) {
+	broken := failure("{nodes} broken", 0, 0)
+	merged := diagnose(snap.Healthy(3), func(r *diagnosis.Report) {
+		r.Add(broken, "cp-1")
+		r.Add(broken, "cp-2").Blocks = diagnosis.OnlyUpgrade
+		r.Add(broken, "cp-3").MayBlock = diagnosis.OnlyReset
+	}).Symptoms()
+	if len(merged) != 1 || !merged[0].Prevents("upgrade") || !merged[0].Prevents("reset") || merged[0].Prevents("reboot") {
+		t.Errorf("%d symptoms, and the first blocks %v and may block %v; want one with upgrade and reset", len(merged), merged[0].Blocks, merged[0].MayBlock)
+	}
+}

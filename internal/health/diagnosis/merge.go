@@ -51,6 +51,8 @@ func (all Symptoms) merge() (merged Symptoms) {
 		first.Nodes = text.AppendUnique(first.Nodes, s.Nodes...)
 		first.Affected = text.AppendUnique(first.Affected, s.Affected...)
 		first.BlockedNodes = text.AppendUnique(first.BlockedNodes, s.BlockedNodes...)
+		first.Blocks = text.AppendUnique(slices.Clone(first.Blocks), s.Blocks...) // the lists are shared with the type
+		first.MayBlock = text.AppendUnique(slices.Clone(first.MayBlock), s.MayBlock...)
 		first.Past = append(first.Past, s.Past...)
 		first.Breaks |= s.Breaks
 		first.Needs |= s.Needs

@@ -212,9 +212,9 @@ and add "verified: true" to the controller in the config file.`,
 				doc.Verdict, doc.Reason = powerctl.Fail, powerctl.UnreliableStatus
 			}
 			stop()
-			return cmp.Or(f.WriteDocument(doc), cli.Exit(map[string]cli.ExitCode{
+			return cmp.Or(f.WriteDocument(doc), cli.Exit(cli.VerdictCodes[string]{
 				powerctl.Pass: cli.ExitOK, powerctl.Fail: cli.ExitProblemFound, powerctl.Unknown: cli.ExitInconclusive,
-			}[doc.Verdict]))
+			}.Of(doc.Verdict)))
 		},
 	})
 }
