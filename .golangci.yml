@@ -14,6 +14,7 @@ linters:
     - durationcheck
     - errcheck
     - errorlint
+    - exhaustive
     - govet
     - ineffassign
     - makezero
@@ -44,6 +45,11 @@ linters:
         - (net.Conn).Close
         - (net.Listener).Close
         - (net.PacketConn).Close
+    exhaustive:
+      # A switch on an enumeration must list every value or have a default case.
+      default-signifies-exhaustive: true
+      # Each reader of the lab's event log selects a few of its many kinds. The other types are not ours.
+      ignore-types: /pkg/lab/truth\.Kind$|^reflect\.|^github\.com/(siderolabs|stmcginnis)/
     forbidigo:
       analyze-types: true
       forbid:

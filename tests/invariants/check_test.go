@@ -265,6 +265,7 @@ func (l *historyLab) testRefusal(blockers []string) refusalVerdict {
 		return refusalJustified
 	case apiDownBefore, apiDownByFault:
 		return refusalUntested
+	case apiServed, apiDownAccepted:
 	}
 	doubtsReturn := slices.Contains(blockers, checks.BlockerReturn) || slices.Contains(blockers, "time-server-answers")
 	if doubtsReturn && len(l.waitForReturn(action, l.truth.healthyAt(action.at))) > 0 {

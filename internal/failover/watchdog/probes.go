@@ -212,6 +212,7 @@ func (w *Watchdog) probeOwnerEtcdPort(ctx context.Context, v *vip) {
 			owner.observed.EtcdRefusedAt = began
 		case outage.OK:
 			owner.observed.EtcdRefusedAt = 0
+		default: // proves neither that etcd runs nor that it has exited
 		}
 	}()
 }

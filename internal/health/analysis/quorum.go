@@ -83,6 +83,7 @@ func (q *Quorum) CriticalMembers() (needed, possiblyNeeded []string) {
 		switch q.SurvivesWithout(m.ID) {
 		case quorum.Lost:
 			needed = append(needed, m.Label())
+		case quorum.Won:
 		case quorum.Pending:
 			possiblyNeeded = append(possiblyNeeded, m.Label())
 		}

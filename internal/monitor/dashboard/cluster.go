@@ -71,6 +71,7 @@ func (m *model) renderVIP(v watch.VIP, events []monitor.Event, now time.Time) []
 		reachability = m.paint.good("Reachable")
 	case watch.Suspected:
 		reachability = m.paint.warn("A recent probe failed")
+	case watch.Down: // shown as the state
 	}
 	switch {
 	case !v.DownSince.IsZero():

@@ -33,6 +33,7 @@ func (m *model) renderTable(states []watch.State, now time.Time) []string {
 	header, lines := "  "+lines[0], lines[1:]
 	for i, c := range all {
 		switch c.Verdict {
+		case checks.Pass, checks.Skip, checks.Note:
 		case checks.Fail, checks.Unknown:
 			lines[i] = m.paint.bad(lines[i])
 		case checks.Warn:

@@ -107,6 +107,7 @@ func (s *Switch) handleIngressFrame(p *Port, frame []byte) {
 	}
 	line := &p.cable.lines[Out]
 	switch wait, action := line.decideFrameAction(); action {
+	case actionDrop:
 	case actionForward:
 		s.forwardOrFlood(p, frame)
 	case actionDelay:
@@ -141,6 +142,7 @@ func (s *Switch) deliver(from, to *Port, frame []byte) {
 	}
 	line := &to.cable.lines[In]
 	switch wait, action := line.decideFrameAction(); action {
+	case actionDrop:
 	case actionForward:
 		to.send(frame)
 	case actionDelay:

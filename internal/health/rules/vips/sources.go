@@ -141,6 +141,7 @@ func SymptomOfFinding(d *diagnosis.Diagnosis, v *analysis.VIP, finding vip.Findi
 		s := kubernetes.Diagnose(d, found, d.Nodes.Node(finding.Node)).On(v.Addr)
 		s.Fallback = handoverSteps(d, s, v)
 		return s
+	default: // typeByFinding covers the other kinds
 	}
 	nodes := v.SoleOwnerAsList()
 	if finding.Node != "" {

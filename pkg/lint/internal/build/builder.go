@@ -45,6 +45,7 @@ func (b *Builder) ReadAll() {
 func (b *Builder) Read(s *input.Source) {
 	s.Consumed = true
 	switch s.Format {
+	case input.UnknownFormat:
 	case input.Talconfig:
 		b.readTalconfig(s)
 	case input.Topf:
