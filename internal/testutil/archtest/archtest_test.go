@@ -57,7 +57,7 @@ var clockFunctions = strings.Fields("Now Since Until Sleep After AfterFunc NewTi
 
 // clientLibraries maps each client library to the packages that may import it.
 var clientLibraries = map[string]string{
-	"github.com/siderolabs/talos/":     "pkg/talos pkg/lint pkg/lab", // pkg/lint reads machine configurations
+	"github.com/siderolabs/talos/":     "pkg/talos pkg/lint pkg/lab internal/health/safety", // purePackages limits lint and safety
 	"github.com/cosi-project/runtime/": "pkg/talos pkg/lab",
 	"go.etcd.io/etcd/":                 "pkg/etcd pkg/lab",
 	"google.golang.org/grpc":           "pkg/talos pkg/etcd pkg/lab",
