@@ -35,7 +35,11 @@ var Failover = safety.Failover
 //   - Repairs []string: the broken nodes that a planned roll processes before Node.
 type Request = safety.Request
 
-// Restart is the period in which a roll was processing a node. Its fields are Node string, and From and To time.Time.
+// Restart is the period in which a roll was processing a node. Its fields are:
+//
+//   - Node string: the node's name.
+//   - From time.Time: when the roll began with the node.
+//   - To time.Time: when the node was done.
 type Restart = safety.Restart
 
 // Blockers returns every reason why the request is unsafe now, certain blockers first. Overrides are not an input, but

@@ -118,7 +118,7 @@ func TestSuggestedCommandsHaveRequiredFlags(t *testing.T) {
 		flag, reason string
 	}{
 		{regexp.MustCompile(`kubectl .*logs .*-l .*`), "--tail=-1", "with a selector, kubectl prints only 10 lines"},
-		{regexp.MustCompile(`talosctl -n \S+ upgrade\b.*`), "--image", "the default image has none of the node's extensions"},
+		{regexp.MustCompile(`talosctl -n \S+ upgrade[^-\w].*`), "--image", "the default image has none of the node's extensions"},
 	}
 	err := fs.WalkDir(os.DirFS(root), ".", func(name string, _ fs.DirEntry, err error) error {
 		isSource := strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go")
