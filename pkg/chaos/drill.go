@@ -144,7 +144,7 @@ func (d Drill) Run(ctx context.Context) Outcome {
 	r.out.Interrupted = ctx.Err() != nil
 	stopObserving()
 	r.observation.Measure(&r.out, r.limits)
-	r.out.Result = overallResult(r.out)
+	r.out.Result = r.out.Verdict()
 	return r.out
 }
 

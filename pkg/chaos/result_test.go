@@ -83,8 +83,8 @@ func TestOverallResult(t *testing.T) {
 	}
 	for _, tt := range tests {
 		tt.out.Objective, tt.out.Predicted.Upper = 2*time.Second, time.Minute
-		if got := overallResult(tt.out); got != tt.want {
-			t.Errorf("%s: overallResult = %q; want %q", tt.name, got, tt.want)
+		if got := tt.out.Verdict(); got != tt.want {
+			t.Errorf("%s: Verdict() = %q; want %q", tt.name, got, tt.want)
 		}
 	}
 }

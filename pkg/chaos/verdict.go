@@ -52,8 +52,8 @@ func (o Outcome) Length() Length {
 	}
 }
 
-// overallResult returns the most severe result that applies to a drill.
-func overallResult(o Outcome) Result {
+// Verdict returns the most severe result that applies to a drill. Drill.Run stores it in Result.
+func (o Outcome) Verdict() Result {
 	switch {
 	case o.Phase == NotRecovered:
 		return ResultNotRecovered

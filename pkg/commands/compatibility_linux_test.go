@@ -41,8 +41,10 @@ var intentionalChanges = map[string]string{
 	"doubtful":            "these members are indispensable if the unreachable member is confirmed to be down",
 	"vip-witnesses-agree": "apid's certificate contains its node's address, which identifies the responding node",
 	"97fb248/output/doctor-one-node-off.owner.json": "apid's certificate identifies the node that has acquired the VIP",
-	"sightings":             "a node that responds on the VIP may have just acquired it from an unreachable owner, which is not a conflict",
-	"apiserver-certificate": "the check covers the certificate served on the VIP, not the certificate of a powered-off node",
+	"sightings":                "a node that responds on the VIP may have just acquired it from an unreachable owner, which is not a conflict",
+	"logLines of etcd-alarms":  "the alarm is the cause, so no line is quoted",
+	"logLines of kubelet-runs": "the quoted line only repeated the service status",
+	"apiserver-certificate":    "the check covers the certificate served on the VIP, not the certificate of a powered-off node",
 }
 
 // TestPromise checks that this version provides the interface of every release, so that scripts and unit
@@ -141,8 +143,8 @@ func findRegression(was, is any, field string) string {
 	case map[string]any:
 		now, _ := is.(map[string]any)
 		for _, key := range slices.Sorted(maps.Keys(was)) {
-			if key == "logLines" {
-				continue // the selection of quoted lines changes with the noise filter
+			if intentionalChanges[fmt.Sprintf("%s of %v", key, was["id"])] != "" {
+				continue
 			}
 			if _, exists := now[key]; !exists {
 				return field + " has no " + key

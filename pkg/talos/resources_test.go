@@ -149,8 +149,8 @@ func TestHungMountsCallIsRarelyRepeated(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 		}
-		if got := calls.Load(); got > 4 {
-			t.Errorf("%d Mounts calls in 60 polls; want at most 4", got)
+		if got := calls.Load(); got < 2 || got > 4 {
+			t.Errorf("%d Mounts calls in 60 polls; want 2 to 4", got)
 		}
 		n.SetResponseHook(nil)
 		time.Sleep(time.Hour)

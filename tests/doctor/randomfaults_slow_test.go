@@ -120,7 +120,7 @@ func diagnoseAndFix(l *e2etest.Lab, faults []faultCase, dir string) {
 	if len(faults) > 1 || faults[0].reason != "" || slices.ContainsFunc(intermittentFaults, func(x faultCase) bool { return x.fault == faults[0].fault }) {
 		return // requires manual repair
 	}
-	for _, line := range doc.Problems[0].Do {
+	for _, line := range l.CurrentProblems(doc)[0].Do {
 		if args, ok := strings.CutPrefix(line, "talosctl "); ok {
 			l.Talosctl(dir, args)
 		}

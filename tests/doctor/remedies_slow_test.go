@@ -263,7 +263,7 @@ func testRemedy(l *e2etest.Lab, x faultCase, dir string) string {
 	}
 	if x.checkID == "" {
 		for range 3 {
-			if r, doc := l.RunDoctor(); !e2etest.IsHealthy(doc) {
+			if r, doc := l.RunDoctor(); !l.IsHealthy(doc) {
 				l.T.Errorf("%s; want no problem\n%s", doc.Problems[0].What, r)
 			}
 		}
@@ -302,8 +302,9 @@ func firstProblem(l *e2etest.Lab, text string, ids ...string) checks.Problem {
 	l.T.Helper()
 	for end := time.Now().Add(40 * time.Second); ; time.Sleep(200 * time.Millisecond) {
 		r, doc := l.RunDoctor()
-		if len(doc.Problems) > 0 && slices.Contains(ids, doc.Problems[0].ID) && strings.Contains(doc.Problems[0].What+". "+doc.Problems[0].Evidence, text) {
-			return doc.Problems[0]
+		problems := l.CurrentProblems(doc)
+		if len(problems) > 0 && slices.Contains(ids, problems[0].ID) && strings.Contains(problems[0].What+". "+problems[0].Evidence, text) {
+			return problems[0]
 		}
 		if time.Now().After(end) {
 			l.T.Fatalf("the first problem is none of %v with %q\n%s", ids, text, r)

@@ -177,7 +177,7 @@ func runWithDisruption(l *e2etest.Lab, m disruption, state, config, bmcModeFile 
 	for healthyPolls := 0; healthyPolls < 2; time.Sleep(300 * time.Millisecond) {
 		off := poweredOffNodes(l)
 		_, doc := l.RunDoctor()
-		switch healthy := off == "" && e2etest.IsHealthy(doc); {
+		switch healthy := off == "" && l.IsHealthy(doc); {
 		case healthy:
 			healthyPolls++
 		case time.Since(from) > time.Minute:

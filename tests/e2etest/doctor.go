@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// RunDoctor runs doctor and returns its result and report. The warning about earlier exits of etcd becomes a note,
-// because it lasts for ten minutes after a test has reverted its fault.
+// RunDoctor runs doctor and returns its result and report.
 func (l *Lab) RunDoctor() (Result, report.DoctorReport) {
 	l.T.Helper()
 	r := l.RunVipctl("doctor", "-o", "json", "--timeout", "3s")
@@ -21,30 +21,53 @@ func (l *Lab) RunDoctor() (Result, report.DoctorReport) {
 	if err := json.Unmarshal([]byte(r.Stdout), &doc); err != nil {
 		l.T.Fatalf("%v\n%s", err, r)
 	}
-	var current, past []checks.Problem
-	for _, p := range doc.Problems {
-		if p.ID == "etcd-voters-healthy" && strings.HasSuffix(p.What, "keeps exiting") {
-			p.Severity = string(checks.Note)
-			past = append(past, p)
-		} else {
-			current = append(current, p)
-		}
-	}
-	doc.Problems = slices.Concat(current, past)
 	return r, doc
 }
 
-// IsHealthy reports whether the report contains only notes.
-func IsHealthy(doc report.DoctorReport) bool {
-	return !slices.ContainsFunc(doc.Problems, func(p checks.Problem) bool { return p.Severity != string(checks.Note) })
+// etcdExitWarningPeriod is how long doctor warns about repeated exits of etcd, plus a margin.
+const etcdExitWarningPeriod = 11 * time.Minute
+
+// CurrentProblems returns the problems that undoing a fault can resolve, for tests that reuse a lab. The warning about
+// repeated exits of etcd outlasts its fault. It is omitted only if the lab's event log confirms the exits.
+func (l *Lab) CurrentProblems(doc report.DoctorReport) []checks.Problem {
+	l.T.Helper()
+	return slices.DeleteFunc(slices.Clone(doc.Problems), func(p checks.Problem) bool {
+		isExitWarning := p.ID == "etcd-voters-healthy" && p.Severity == string(checks.Warn) && strings.HasSuffix(p.What, "keeps exiting")
+		return isExitWarning && !slices.ContainsFunc(p.Nodes, func(node string) bool { return l.recentEtcdRestarts(node) < 2 })
+	})
 }
 
-// WaitForNoProblems waits until doctor finds no problems.
+// recentEtcdRestarts counts the recent starts of etcd on a node, except the first one after the boot.
+func (l *Lab) recentEtcdRestarts(node string) (restarts int) {
+	l.T.Helper()
+	hasStarted := false
+	for _, e := range l.EventLog() {
+		switch {
+		case e.Node != node:
+		case e.Kind == truth.PowerOn:
+			restarts, hasStarted = 0, false
+		case e.Kind == truth.ProcessStarted && e.Detail == "etcd":
+			if hasStarted && truth.Now()-e.At < etcdExitWarningPeriod {
+				restarts++
+			}
+			hasStarted = true
+		}
+	}
+	return restarts
+}
+
+// IsHealthy reports whether all current problems are notes.
+func (l *Lab) IsHealthy(doc report.DoctorReport) bool {
+	l.T.Helper()
+	return !slices.ContainsFunc(l.CurrentProblems(doc), func(p checks.Problem) bool { return p.Severity != string(checks.Note) })
+}
+
+// WaitForNoProblems waits until doctor finds no current problems.
 func (l *Lab) WaitForNoProblems() {
 	l.T.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
 		r, doc := l.RunDoctor()
-		if IsHealthy(doc) {
+		if l.IsHealthy(doc) {
 			return
 		}
 		if time.Now().After(end) {

@@ -108,12 +108,7 @@ func (w truth) measure(probes []chaos.Probe, objective time.Duration) chaos.Outc
 		observation.Probers = append(observation.Probers, chaos.Prober{Name: p.Name, Node: p.Node, Samples: samples})
 	}
 	observation.Measure(&out, chaos.Limits{Interval: w.interval, Timeout: probeTimeout, Settle: 2 * sec})
-	out.Result = out.Judged()
-	if out.Result == chaos.ResultPass {
-		if out.Result = chaos.ResultInconclusive; out.Doubt() == "" {
-			out.Result = chaos.ResultPass
-		}
-	}
+	out.Result = out.Verdict()
 	return out
 }
 

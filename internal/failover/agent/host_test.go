@@ -3,15 +3,12 @@ package agent
 import (
 	"context"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -29,34 +26,26 @@ func disableProbes(a *Agent) {
 
 // The VIP has been down for an hour. The test counts the connections to another node's etcd member.
 func TestProbesSlowDownDuringLongOutage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("counts probes for 1.5s")
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	var accepted atomic.Int32
-	go func() {
-		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			accepted.Add(1)
-			_ = c.Close()
-		}
-	}()
-	a := newLeaderAgent(t)
-	a.markUnresponsive(&a.vips[address].host, time.Hour)
-	disableProbes(a)
-	delete(a.nodes, 3)
-	a.nodes[1].addr, a.nodes[1].lastProbe = l.Addr().(*net.TCPAddr).AddrPort(), 0
-	for end := time.Now().Add(1500 * ms); time.Now().Before(end); {
+	for _, tt := range []struct {
+		outage, sinceLastProbe time.Duration
+		wantProbe              bool
+	}{
+		{outage: longOutage / 2, sinceLastProbe: slowInterval / 2, wantProbe: true},
+		{outage: time.Hour, sinceLastProbe: slowInterval / 2},
+		{outage: time.Hour, sinceLastProbe: 2 * slowInterval, wantProbe: true},
+	} {
+		a := newLeaderAgent(t)
+		a.markUnresponsive(&a.vips[address].host, tt.outage)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel() // the probes start, but send nothing
 		a.mu.Lock()
-		a.probeHosts(t.Context(), a.clock.Now())
+		now, node := a.clock.Now(), a.nodes[1]
+		node.lastProbe = now - tt.sinceLastProbe
+		a.probeHosts(ctx, now)
+		if isProbed := node.lastProbe >= now; isProbed != tt.wantProbe {
+			t.Errorf("%s into an outage and %s after a probe: probed = %t; want %t", tt.outage, tt.sinceLastProbe, isProbed, tt.wantProbe)
+		}
 		a.mu.Unlock()
-		_ = pause.For(t.Context(), tick)
-	}
-	if n := accepted.Load(); n > 2 {
-		t.Errorf("%d connections to one etcd member in 1.5s; want one per second", n)
 	}
 }
 
