@@ -31,6 +31,8 @@ type Type struct {
 	IsExemption bool
 	// Blocks lists the actions that are harmful while the symptom exists, and MayBlock those that might be.
 	Blocks, MayBlock []string
+	// MayBePlanned is true if maintenance causes the same symptom. Such a symptom does not block a roll.
+	MayBePlanned bool
 	// Supersedes lists less specific types, which are dropped on the nodes that have this symptom.
 	Supersedes []*Type
 	// Logs selects the log lines that can explain the symptom. If it is nil, no line is quoted.

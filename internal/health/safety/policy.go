@@ -121,7 +121,7 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 // checkDisruption returns the blockers of any action that stops a node's etcd member.
 func (p *Policy) checkDisruption(r Request) []Blocker {
 	ofEtcd := p.checkEtcd(r.Action, r.Node)
-	current, recent := p.checkSymptoms(r.Action, r.Node, ofEtcd)
+	current, recent := p.checkSymptoms(r, ofEtcd)
 	blockers := slices.Concat(p.checkUpgrade(r.Action, r.Node), ofEtcd, current, p.checkServesAfterBoot(r.Action, r.Node))
 	isOnlyNode := len(p.snapshot.Nodes) == 1 && slices.ContainsFunc(blockers, Blocker.IsPermanent)
 	if isOnlyNode { // the quorum blocker already reports that nothing can take over

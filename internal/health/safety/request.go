@@ -41,7 +41,7 @@ const (
 	// other nodes, because consecutive drills cause such failures.
 	Drill
 	// Roll is a step of vipctl roll. It has the blockers of Manual, and also requires that the other nodes are healthy. It
-	// can override BlockerQuorum in a cluster that is too small to tolerate a failure.
+	// can override BlockerQuorum in a cluster that is too small to tolerate a failure, and ignores graceful reboots.
 	Roll
 )
 

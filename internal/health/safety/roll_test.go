@@ -150,7 +150,7 @@ func TestQuorumSymptomIsOmittedOnlyIfItAddsNothing(t *testing.T) {
 				s.Blocks = []string{Reboot.Name}
 			}
 		})
-		current, _ := p.checkSymptoms(Reboot, "cp-1", []Blocker{tt.existing})
+		current, _ := p.checkSymptoms(Request{Action: Reboot, Node: "cp-1"}, []Blocker{tt.existing})
 		expectBlockers(t, name, current, tt.want)
 	}
 }

@@ -13,11 +13,12 @@ import (
 // checkSymptoms returns the blockers for the symptoms that block the action. current holds the blockers of
 // ongoing problems, and recent those of past failures that may recur. A symptom of the quorum check is
 // omitted if it duplicates one of the given etcd blockers.
-func (p *Policy) checkSymptoms(action Action, node string, ofEtcd []Blocker) (current, recent []Blocker) {
+func (p *Policy) checkSymptoms(r Request, ofEtcd []Blocker) (current, recent []Blocker) {
+	action, node := r.Action, r.Node
 	n := p.nodes.Node(node)
 	mayBeDown := n != nil && analysis.IsUnreachable(n) && !p.etcd.Liveness.IsRunningButUnreachable(n) // the action may then change nothing
 	for _, symptom := range p.diagnosis.Symptoms() {
-		if !symptom.Prevents(action.Name) || !slices.Contains(symptom.BlockedNodes, node) {
+		if !isBlockedBy(r, symptom) {
 			continue
 		}
 		isCertain := slices.Contains(symptom.Blocks, action.Name)
@@ -46,6 +47,13 @@ func (p *Policy) checkSymptoms(action Action, node string, ofEtcd []Blocker) (cu
 		}
 	}
 	return current, recent
+}
+
+func isBlockedBy(r Request, symptom *diagnosis.Symptom) bool {
+	if symptom.MayBePlanned && r.Procedure == Roll {
+		return false
+	}
+	return symptom.Prevents(r.Action.Name) && slices.Contains(symptom.BlockedNodes, r.Node)
 }
 
 // symptomBlockerID returns the ID under which a symptom blocks the action on the node.

@@ -36,7 +36,7 @@ var (
 		Evidence: "The last boot was {ago} ago. Find the cause of the crash before upgrading another node.",
 	}
 	followUpReboot = diagnosis.Type{
-		Check: UpID, Severity: diagnosis.Note,
+		Check: UpID, Severity: diagnosis.Note, MayBlock: diagnosis.AllActions, MayBePlanned: true,
 		Summary:  "{nodes} rebooted {gap} after {first}",
 		Evidence: "If the reboot was not planned, find its cause before taking another node down.",
 	}
@@ -94,7 +94,8 @@ func checkFollowUpReboots(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		for _, first := range d.Nodes.Each() {
 			firstAgo, firstWasShutDown := d.Nodes.Boots.LastGracefulShutdown(first)
 			if gap := firstAgo - ago; firstWasShutDown && gap >= sameMoment && gap < time.Minute {
-				found.Add(&followUpReboot, n.Name).With("gap", gap).With("first", first.Name)
+				s := found.Add(&followUpReboot, n.Name).With("gap", gap).With("first", first.Name)
+				s.BlockedNodes = d.Etcd.Quorum.NodesNeededWithout(n.Name)
 			}
 		}
 	}

@@ -173,7 +173,8 @@ var waitWithUpgrade = []string{"Do not start an upgrade until the other problems
 // isDegraded reports whether a problem must be fixed before doctor advises an upgrade.
 func isDegraded(found *diagnosis.Report) bool {
 	return slices.ContainsFunc(found.Symptoms, func(s *diagnosis.Symptom) bool {
-		return (s.Severity != diagnosis.Note && s.IsDegradation()) || s.Prevents("upgrade") || s.Is(&generatedHostname)
+		blocksUpgrade := s.Prevents("upgrade") && !s.MayBePlanned
+		return (s.Severity != diagnosis.Note && s.IsDegradation()) || blocksUpgrade || s.Is(&generatedHostname)
 	})
 }
 
