@@ -21,6 +21,7 @@ const (
 	ApiServerFlagPatch    = `{"cluster": {"apiServer": {"extraArgs": {"event-ttl": "2h"}}}}`
 	BadAPIServerFlagPatch = `{"cluster": {"apiServer": {"extraArgs": {"no-such-flag": "1"}}}}`
 	BadKubeletFlagPatch   = `{"machine": {"kubelet": {"extraArgs": {"no-such-flag": "1"}}}}`
+	BadKubeletFieldPatch  = `{"machine": {"kubelet": {"extraConfig": {"maxPod": 250}}}}`
 	BadEtcdFlagPatch      = `{"cluster": {"etcd": {"extraArgs": {"election-timeuot": "5000"}}}}`
 )
 

@@ -58,8 +58,6 @@ func runRoll(l *e2etest.Lab, shell string, nodes int, code int, want string, dis
 	_, since := rebootOrder(l, 0)
 	state, setPath := l.T.TempDir(), "PATH="+e2etest.TalosctlDir(l.T)+":$PATH; "
 	startShell := func(script string) *e2etest.Process {
-		// The lab has rebooted and crashed in earlier subtests, of which the state directory has no record.
-		script = strings.ReplaceAll(script, "vipctl roll ", "vipctl roll --accept stability ")
 		return e2etest.Start(l.T, state, "lab", "exec", "--name", l.Name, "--", "sh", "-c", setPath+script)
 	}
 	r := startShell(shell)
@@ -178,4 +176,14 @@ func TestRoll(t *testing.T) {
 func TestRollOfFiveNodes(t *testing.T) {
 	t.Parallel()
 	runRoll(e2etest.NewLab(t, "--lease-ttl", "5s", "--control-planes", "5"), "vipctl roll --all --yes", 5, 0, "5 of 5 nodes done", nil)
+}
+
+func TestRollWithoutVIP(t *testing.T) {
+	t.Parallel()
+	e2etest.ReserveDrillSlot(t)
+	l := e2etest.NewLab(t, "--workers", "1", "--vip-nodes", "worker-1", "--endpoint", "10.5.0.2")
+	l.Shell("VIPCTL_CONFIG= vipctl roll --all --yes").AssertOutput(t, 0, "not measured")
+	if order, _ := rebootOrder(l, 0); len(order) != 3 {
+		t.Errorf("rebooted nodes = %v; want three", order)
+	}
 }

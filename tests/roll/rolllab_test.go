@@ -18,7 +18,7 @@ import (
 
 // rollLab is a lab whose shell commands share a working directory and a state directory. $OWNER is the VIP owner at
 // the start, and $A, $B and so on are the other nodes in the order of a roll of the healthy cluster. The file
-// ADDRESS.name holds the name of a node.
+// ADDRESS.name holds the name of a node, and "address NAME" prints its address.
 type rollLab struct {
 	*e2etest.Lab
 	dir       string
@@ -46,8 +46,13 @@ func newRollLab(t *testing.T, spec lab.Spec) *rollLab {
 	for i, node := range slices.DeleteFunc(order, func(node string) bool { return node == doc.VIPs[0].Owner }) {
 		l.variables[string(rune('A'+i))] = node
 	}
+	if *releaseDir != "" {
+		l.prependPath(*releaseDir)
+	}
 	return l
 }
+
+func (l *rollLab) prependPath(dir string) { l.variables["PATH"] = dir + ":" + l.variables["PATH"] }
 
 func (l *rollLab) writeFile(name, text string) {
 	l.T.Helper()
@@ -72,7 +77,7 @@ func (l *rollLab) shell(line string) e2etest.Result {
 	for name, value := range l.variables {
 		args = append(args, name+"="+value)
 	}
-	r := l.Run(append(args, "sh", "-c", line)...)
+	r := l.Run(append(args, "sh", "-c", `address() { basename "$(grep -lx "$1" *.name)" .name; }; `+line)...)
 	r.Args = []string{line}
 	return r
 }

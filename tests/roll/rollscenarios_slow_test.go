@@ -58,6 +58,40 @@ var harmfulRolls = []rollScenario{
 		wantCodes: []int{e2etest.ExitNotRecovered}, wantStarted: "$A", wantError: "kubelet",
 	},
 	{
+		name:      "stops at a setting that a controller rejects",
+		args:      "$A $OWNER --node-timeout 20s --no-reboot -- " + e2etest.PatchCommand(e2etest.BadKubeletFieldPatch),
+		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantError: "maxPod",
+		check: func(l *rollLab, _ rollResult) {
+			l.shell("vipctl can-i reboot $A").AssertOutput(l.T, e2etest.ExitStopped, "maxPod")
+		},
+	},
+	{
+		name:      "names the rejected setting after a reboot",
+		args:      "$A $OWNER --node-timeout 90s -- " + e2etest.PatchCommand(e2etest.BadKubeletFieldPatch) + " --mode reboot",
+		wantCodes: []int{e2etest.ExitNotRecovered}, wantStarted: "$A", wantBooted: "$A", wantError: "maxPod",
+	},
+	{
+		name:      "stops at a rollback despite --no-reboot",
+		faults:    []string{"upgrade-rollback $A"},
+		args:      "$A $OWNER --no-reboot -- talosctl -n {} upgrade --image registry.test/installer:v1.14.9",
+		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantBooted: "$A", wantError: "instead of v1.14.9",
+	},
+	{
+		name:      "does not reboot a node 4s after another lost power",
+		args:      `$A --node-timeout 25s -- sh -c 'vipctl lab fault inject power-off $B; sleep 4; talosctl -n {} reboot'`,
+		wantCodes: []int{e2etest.ExitNotRecovered}, wantStarted: "$A", wantError: "$B",
+		check: checkNoSequenceOnTarget,
+	},
+	{
+		name:      "refuses an unsupported version step",
+		spec:      lab.Spec{TalosVersion: "v1.13.9"},
+		args:      "--all --dry-run -- talosctl -n {} upgrade --image registry.test/installer:v1.9.0",
+		wantCodes: []int{e2etest.ExitRefused}, wantError: "too new",
+		check: func(l *rollLab, _ rollResult) {
+			l.shell("vipctl can-i upgrade $A --image registry.test/installer:v1.9.0").AssertOutput(l.T, e2etest.ExitStopped, "too new")
+		},
+	},
+	{
 		name:      "stops at a rollback to another schematic",
 		faults:    []string{"upgrade-rollback $A"},
 		args:      "$A -- talosctl -n {} upgrade --image " + e2etest.OtherSchematicImage,
@@ -172,6 +206,24 @@ var commandRolls = []rollScenario{
 		args:      `$A --no-reboot -- sh -c ': {}; cp "$KUBECONFIG" seen'`,
 		wantCodes: []int{0}, wantStarted: "$A",
 		check: checkCommandContext,
+	},
+	{
+		name:      "gives the command default signal handling",
+		args:      `$A --no-reboot -- sh -c ': {}; yes 2>errors | head -1; test ! -s errors'`,
+		wantCodes: []int{0}, wantStarted: "$A",
+	},
+	{
+		name: "continues at once after the workstation lost its network",
+		args: `$A --node-timeout 20s --no-reboot -- sh -c ': {}; test -e cut && exit; touch cut
+			for node in $A $B $OWNER; do vipctl lab fault inject partition $node --from workstation; done'`,
+		wantCodes: []int{e2etest.ExitNotRecovered}, wantStarted: "$A",
+		check: func(l *rollLab, _ rollResult) {
+			l.Fault("undo", "--all")
+			l.WaitForExitCode(0, "doctor")
+			if r := l.roll("--continue"); r.Code != 0 {
+				l.T.Error(r.Result)
+			}
+		},
 	},
 	{
 		name:      "redacts the output of a failed command",

@@ -1,0 +1,78 @@
+//go:build linux && (integration || slow)
+
+package roll
+
+import (
+	"flag"
+	"path/filepath"
+	"testing"
+
+	"github.com/vipctl/vipctl/pkg/lab"
+	"github.com/vipctl/vipctl/pkg/lab/truth"
+	"github.com/vipctl/vipctl/tests/e2etest"
+)
+
+var releaseDir = flag.String("release", "", "directory with the vipctl binary of an earlier release, to run the rolls with that binary")
+
+// releasedScripts worked in release d4a542c1, which -release verifies. A script that needs another flag has found a break in
+// compatibility: fix vipctl, and leave the script unchanged. For the variables, see rollLab.
+var releasedScripts = []struct {
+	name, talosVersion, script string
+	wantBooted                 string
+}{
+	{
+		name:   "kubectl with an explicit kubeconfig",
+		script: `vipctl roll $A --yes --no-reboot -- sh -c 'kubectl --kubeconfig "$KUBECONFIG" get --raw /readyz # {}'`,
+	},
+	{
+		name:   "kubectl through a proxy with its own CA",
+		script: `with-proxy vipctl roll $A --yes --no-reboot -- sh -c 'kubectl get --raw /readyz # {}'`,
+	},
+	{
+		name:         "patch release with an etcd flag that the next minor release rejects",
+		talosVersion: "v1.13.8",
+		script: `echo 'cluster: {etcd: {extraArgs: {experimental-memory-mlock: "false"}}}' >patch.yaml
+			talosctl -n $(address $A) patch machineconfig --patch @patch.yaml --mode no-reboot
+			vipctl roll $A --yes -- talosctl -n {} upgrade --image ghcr.io/siderolabs/installer:v1.13.9`,
+		wantBooted: "$A",
+	},
+	{
+		name: "roll after two manual reboots",
+		script: `for node in $A $B; do
+				talosctl -n $(address $node) reboot
+				while vipctl etcd --timeout 1s; do :; done
+				vipctl doctor --wait 1m
+				sleep 10
+			done
+			vipctl roll $OWNER --yes`,
+		wantBooted: "$A $B $OWNER",
+	},
+	{
+		name: "staged patch, and can-i inside the command",
+		script: `echo 'machine: {nodeLabels: {rack: a}}' >patch.yaml
+			vipctl roll $A --yes -- sh -c 'talosctl -n {} patch machineconfig --patch @patch.yaml --mode staged &&
+				vipctl can-i reboot {} --wait 1m && talosctl -n {} reboot'`,
+		wantBooted: "$A",
+	},
+}
+
+func TestScriptsOfEarlierReleases(t *testing.T) {
+	t.Parallel()
+	for _, tt := range releasedScripts {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			e2etest.ReserveDrillSlot(t)
+			l := newRollLab(t, lab.Spec{TalosVersion: tt.talosVersion})
+			for _, program := range []string{"kubectl", "with-proxy"} {
+				l.prependPath(filepath.Dir(e2etest.ProgramPath(t, program)))
+			}
+			l.since = truth.Now()
+			if r := l.shell("set -e; " + tt.script); r.Code != 0 {
+				t.Fatal(r)
+			}
+			if got, want := l.nodesWith(truth.PowerOn), l.expand(tt.wantBooted); got != want {
+				t.Errorf("booted nodes = %q; want %q", got, want)
+			}
+		})
+	}
+}
