@@ -236,7 +236,7 @@ Refusing a repair, or a roll of a cluster without faults, is always unnecessary.
 func (l *historyLab) testRefusal(blockers []string) refusalVerdict {
 	l.T.Helper()
 	h, node, name := l.history, l.target(), "reboot"
-	isFaultFree := len(l.injections) == 0 || l.isContinuing
+	isFaultFree := l.isFaultFree() || l.isContinuing
 	if h.variant == rollRepair || (h.command == commandRoll && isFaultFree) {
 		return refusalUnnecessary
 	}

@@ -30,6 +30,7 @@ import (
 // shares no code with vipctl's probes, and uses the lab's own etcd credentials. Its commands are:
 //
 //	probe                      print a probeSuccess for every successful probe
+//	offline, online            cut and restore the network of the workstation's other programs
 //	version ADDRESS            print the Talos version of a node
 //	move-leader FROM TO        transfer etcd leadership between the members at two addresses
 //	remove-member VIA ADDRESS  remove the etcd member at ADDRESS through the member at VIA
@@ -66,6 +67,9 @@ const (
 )
 
 func runLabClient(ctx context.Context, verb string, args []string) error {
+	if verb == "offline" || verb == "online" {
+		return setRoutingRules(verb == "offline")
+	}
 	if verb == "version" {
 		return printTalosVersion(ctx, args[0])
 	}
@@ -142,7 +146,7 @@ func probeAllEndpoints(ctx context.Context, clients map[string]*clientv3.Client)
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}
+	transport := &http.Transport{TLSClientConfig: config, DisableKeepAlives: true, DialContext: exemptDialer.DialContext}
 	httpClient := &http.Client{Transport: transport, Timeout: labProbeTimeout}
 	var mu sync.Mutex // guards out
 	out := json.NewEncoder(os.Stdout)

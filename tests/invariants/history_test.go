@@ -127,6 +127,8 @@ type history struct {
 	userDelay time.Duration
 	// rebootDelay is how long a roll's command runs before it reboots the node.
 	rebootDelay time.Duration
+	// networkLoss is how long the workstation loses its network, starting networkLossAt after the first confirmation.
+	networkLoss, networkLossAt time.Duration
 
 	withoutKubeconfig bool
 	// acceptsSuggestion makes the user repeat a refused command with the --accept flag that vipctl suggests.
@@ -155,6 +157,9 @@ func (h history) String() string {
 	}
 	if h.rebootDelay > 0 {
 		parts = append(parts, fmt.Sprintf("reboots after %s", h.rebootDelay))
+	}
+	if h.networkLoss > 0 {
+		parts = append(parts, fmt.Sprintf("workstation offline for %s after %s", h.networkLoss, h.networkLossAt))
 	}
 	if h.continues {
 		parts = append(parts, "continues")

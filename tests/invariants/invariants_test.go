@@ -100,7 +100,7 @@ func runHistory(t *testing.T, h history, mustAct bool, replay string) historyRes
 	if len(d.actions) == 0 && mustAct {
 		r.violations = append(r.violations, "vipctl did not act")
 	}
-	if len(l.injections) == 0 && !h.isBadChange() && !isExpectedWithoutFaults(d.lastInvocation().Code) {
+	if l.isFaultFree() && !h.isBadChange() && !isExpectedWithoutFaults(d.lastInvocation().Code) {
 		r.violations = append(r.violations, "the command failed in a cluster without faults")
 	}
 	r.took = time.Since(start)

@@ -32,6 +32,8 @@ type historyLab struct {
 	injected map[stage]bool
 	// isContinuing is true once the user resumes a stopped roll.
 	isContinuing bool
+	// isOffline is true while vipctl cannot reach the nodes.
+	isOffline bool
 }
 
 // injection is a fault that the test injected between from and to.

@@ -28,6 +28,7 @@ const (
 	rollAPIServerFlag    = "apiserver-flag"
 	rollBadAPIServerFlag = "bad-apiserver-flag"
 	rollBadKubeletFlag   = "bad-kubelet-flag"
+	rollBadKubeletField  = "bad-kubelet-field" // Talos accepts the patch, and a controller rejects it
 	rollBadEtcdFlag      = "bad-etcd-flag"
 )
 
@@ -41,6 +42,7 @@ var rollCommands = map[string]string{
 	rollAPIServerFlag:    e2etest.PatchCommand(e2etest.ApiServerFlagPatch),
 	rollBadAPIServerFlag: e2etest.PatchCommand(e2etest.BadAPIServerFlagPatch),
 	rollBadKubeletFlag:   e2etest.PatchCommand(e2etest.BadKubeletFlagPatch),
+	rollBadKubeletField:  e2etest.PatchCommand(e2etest.BadKubeletFieldPatch),
 	rollBadEtcdFlag:      e2etest.PatchCommand(e2etest.BadEtcdFlagPatch),
 }
 
@@ -68,6 +70,9 @@ func (h history) isBadChange() bool {
 func (h history) nodeTimeout() time.Duration {
 	const recovery, reboot = 15 * time.Second, 10 * time.Second
 	timeout := recovery + 2*h.apiServerStartTime // the pod status lags behind the server
+	if h.networkLoss == briefNetworkLoss {
+		timeout += 3 * briefNetworkLoss // the node must be stable again afterward
+	}
 	if h.variant == rollAPIServerFlag {
 		return timeout + historyKubeletDelay + podRestartTime
 	}
@@ -118,7 +123,7 @@ func (l *historyLab) continueRoll() decision {
 	l.waitUntilHealthy()
 	l.isContinuing = true
 	// Talos reports a recovery a few seconds after the probes succeed.
-	l.WaitForExitCode(0, "roll", "--all", "--dry-run", "--accept", "stability") // this run has no record of the roll's reboots
+	l.WaitForExitCode(0, "doctor")
 	return l.runDrillOrRoll()
 }
 
@@ -149,6 +154,7 @@ var rollWeights = []weighted[string]{
 	{value: rollAPIServerFlag, weight: 2},
 	{value: rollBadAPIServerFlag, weight: 1},
 	{value: rollBadKubeletFlag, weight: 1},
+	{value: rollBadKubeletField, weight: 2},
 	{value: rollBadEtcdFlag, weight: 1},
 }
 
@@ -165,6 +171,10 @@ func generateRollHistory(seed uint64) history {
 	nodes := slices.Clone(electionOrder)
 	random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	h.targets = nodes[:2] // a bad change needs a second node to spread to
+	if (h.variant == rollReboot || h.variant == rollPatch) && random.IntN(2) == 0 {
+		h.planNetworkLoss(random)
+		return h
+	}
 	switch h.variant {
 	case rollReboot:
 		h.targets = nodes[:1+random.IntN(2)]

@@ -79,7 +79,9 @@ func (l *historyLab) invoke(args []string) invocation {
 			l.injectFaults(duringBaseline)
 		}
 		l.serveRollScript(home)
+		l.setOffline(l.isNetworkLossDue(run.confirmed))
 	}
+	l.setOffline(false)
 	err := <-exited
 	if run.timedOut = errors.Is(err, context.DeadlineExceeded); err != nil && !run.timedOut {
 		l.T.Fatalf("%q: %v", args, err)
