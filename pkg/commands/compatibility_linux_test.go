@@ -41,10 +41,11 @@ var intentionalChanges = map[string]string{
 	"doubtful":            "these members are indispensable if the unreachable member is confirmed to be down",
 	"vip-witnesses-agree": "apid's certificate contains its node's address, which identifies the responding node",
 	"97fb248/output/doctor-one-node-off.owner.json": "apid's certificate identifies the node that has acquired the VIP",
-	"sightings":                "a node that responds on the VIP may have just acquired it from an unreachable owner, which is not a conflict",
-	"logLines of etcd-alarms":  "the alarm is the cause, so no line is quoted",
-	"logLines of kubelet-runs": "the quoted line only repeated the service status",
-	"apiserver-certificate":    "the check covers the certificate served on the VIP, not the certificate of a powered-off node",
+	"sightings":                     "a node that responds on the VIP may have just acquired it from an unreachable owner, which is not a conflict",
+	"dropped internal Raft message": "etcd logs this line whenever a peer reboots",
+	"logLines of etcd-alarms":       "the alarm is the cause, so no line is quoted",
+	"logLines of kubelet-runs":      "the quoted line only repeated the service status",
+	"apiserver-certificate":         "the check covers the certificate served on the VIP, not the certificate of a powered-off node",
 }
 
 // TestPromise checks that this version provides the interface of every release, so that scripts and unit
@@ -161,7 +162,8 @@ func findRegression(was, is any, field string) string {
 			if !isID {
 				id = fmt.Sprint(fields["id"])
 			}
-			exemption := intentionalChanges[id] + intentionalChanges[field]
+			message, _, _ := strings.Cut(fmt.Sprint(fields["line"]), " since ")
+			exemption := intentionalChanges[id] + intentionalChanges[field] + intentionalChanges[message]
 			if exemption == "" && !slices.ContainsFunc(now, func(other any) bool { return findRegression(item, other, "") == "" }) {
 				return fmt.Sprintf("%s has no item like %v", field, item)
 			}

@@ -28,6 +28,7 @@ import (
 //   - ecbb7a51: log events in the snapshot
 //   - 1ee4703b: log digests in the snapshot, and an idle watch in a run
 //   - d4a542c1: versions and overrides in a roll, which was killed after cp-1
+//   - ea91978e: schematics and a quoted log line in the snapshot, and an attempt in a roll that was killed while cp-3 rebooted
 const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.

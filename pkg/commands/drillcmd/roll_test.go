@@ -106,12 +106,16 @@ func TestAcceptedBlockers(t *testing.T) {
 func TestReleasedRoll(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	for release, tt := range map[string]struct {
-		clusterID, current string
-		versions           []runstate.NodeVersions
-		overrides          runstate.Overrides
+		clusterID, current, attempt string
+		versions                    []runstate.NodeVersions
+		overrides                   runstate.Overrides
 	}{
 		"c835e09":  {clusterID: "7DhBFuRijSMmpj5X6YHaqdQ3GyjgNqwX0f84lsQ2Qjw=", current: "cp-2"},
 		"9004fa46": {clusterID: "3gGXERa9mVJ2kra6cPgxl1KZ3P1GHraYd0aE9byXaMs=", current: "cp-2"},
+		"ea91978e": {
+			clusterID: "mBqNS6eQaKKTxzV2sO8Ax4IWOQSTr5-LVKIbiCOWeMo=", current: "cp-3", attempt: "cp-3",
+			versions: []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.1"}},
+		},
 		"d4a542c1": {
 			clusterID: "smmQThCHiLEsHQ8rIuwIdUTDVVLblQcg5x1qozcyJDU=",
 			versions:  []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.2"}},
@@ -139,11 +143,14 @@ func TestReleasedRoll(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: loadProgress() = %v", release, err)
 		}
-		if !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(o.Left, []string{"cp-2", "cp-3"}) {
+		if !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(slices.Sorted(slices.Values(o.Left)), []string{"cp-2", "cp-3"}) || o.Left[0] != cmp.Or(tt.current, "cp-2") {
 			t.Errorf("%s: done %v, left %v; want cp-1 done, and cp-2 and cp-3 left", release, o.Done, o.Left)
 		}
 		if current := cmp.Or(o.Current, &cluster.Node{}).Name; current != tt.current {
 			t.Errorf("%s: Current = %q; want %q", release, current, tt.current)
+		}
+		if tt.attempt != "" && (o.Attempt == nil || o.Attempt.Node.Name != tt.attempt) {
+			t.Errorf("%s: Attempt = %+v; want one for %s", release, o.Attempt, tt.attempt)
 		}
 		if !slices.Equal(o.Versions, tt.versions) {
 			t.Errorf("%s: Versions = %+v; want %+v", release, o.Versions, tt.versions)
