@@ -162,6 +162,22 @@ func TestChartGrantsAgentOnlyRequiredCapabilities(t *testing.T) {
 	}
 }
 
+func TestResetPatchMatchesChart(t *testing.T) {
+	var patch map[string]any
+	if err := yaml.UnmarshalStrict([]byte(readRepoFile(t, "deploy/reset-connections.yaml")), &patch); err != nil {
+		t.Fatal(err)
+	}
+	summarize := func(daemonSet map[string]any) string {
+		container := agentContainer(t, daemonSet)
+		capabilities := container["securityContext"].(map[string]any)["capabilities"].(map[string]any)
+		return fmt.Sprint(container["name"], container["args"], capabilities["add"], strings.Contains(fmt.Sprint(daemonSet), "runAsUser:0"))
+	}
+	chart := chartObject(t, "agent.yaml", "agent:\n  enabled: false", "agent:\n  enabled: true", "resetConnections: false", "resetConnections: true")
+	if got, want := summarize(patch), summarize(chart); got != want {
+		t.Errorf("the patch sets %s; the chart sets %s", got, want)
+	}
+}
+
 // TestAgentCanReadCertificates reads a file with the permissions of an etcd certificate, using only the user
 // and capabilities of the agent container.
 func TestAgentCanReadCertificates(t *testing.T) {
