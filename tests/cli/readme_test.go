@@ -64,8 +64,9 @@ func TestREADMEMatchesMeasuredFailoverTimes(t *testing.T) {
 	rows := []string{fmt.Sprintf("| Reboot or shutdown | less than %.1fs |", math.Ceil(planned*10)/10)}
 	for _, role := range []struct{ readme, measurements string }{{"follower", "follows"}, {"leader", "leads"}} {
 		shortest, longest := measuredTimes(t, "| hard | "+role.measurements+" |", rangeColumn)
-		fastShortest, fastLongest := measuredTimes(t, "| "+role.measurements+" |", shortestColumn, longestColumn)
-		rows = append(rows, fmt.Sprintf("as etcd %s | %.0f-%.0fs | %.1f-%.1fs |", role.readme, shortest, longest, fastShortest, fastLongest))
+		fastShortest, fastLongest := measuredTimes(t, "| "+role.measurements+" | agents |", shortestColumn, longestColumn)
+		fast := slices.Compact([]string{fmt.Sprintf("%.1f", fastShortest), fmt.Sprintf("%.1f", fastLongest)})
+		rows = append(rows, fmt.Sprintf("as etcd %s | %.0f-%.0fs | %ss |", role.readme, shortest, longest, strings.Join(fast, "-")))
 	}
 	readme := readRepoFile(t, "README.md")
 	for _, want := range rows {
@@ -99,6 +100,23 @@ func TestREADMEHasEveryPage(t *testing.T) {
 	for _, path := range pages {
 		if row := "](docs/" + filepath.Base(path) + ") |"; !strings.Contains(readme, row) {
 			t.Errorf("its table has no row with %q", row)
+		}
+	}
+}
+
+// hack/check-release tests the commands of that page after a release. Elsewhere, they would fail unnoticed.
+func TestOnlyTheReleasesPageNeedsARelease(t *testing.T) {
+	const page = "docs/releases.md"
+	needsRelease := regexp.MustCompile(`/releases/(latest|download)|ghcr\.io/vipctl|/cmd/vipctl@(latest|v\d)`)
+	for _, name := range documentPaths(t) {
+		if found := needsRelease.FindString(readRepoFile(t, name)); found != "" && name != page {
+			t.Errorf("%s has %q, which belongs in %s", name, found, page)
+		}
+	}
+	script := readRepoFile(t, "hack/check-release")
+	for line := range strings.Lines(fence.FindStringSubmatch(readRepoFile(t, page))[2]) {
+		if words := strings.Fields(line); len(words) > 0 && words[0] != "#" && !strings.Contains(script, "\t\""+words[0]+" ") {
+			t.Errorf("hack/check-release has no case for %q", line)
 		}
 	}
 }
