@@ -31,7 +31,7 @@ type Drill struct {
 	// Leader selects whether the VIP owner must be the etcd leader when the fault is injected. It is
 	// LeaderOwner, LeaderOther, or "" to accept either.
 	Leader string
-	// Objective is the longest acceptable outage of the VIP or the Kubernetes API. Zero means no limit.
+	// Objective is the longest acceptable outage of the VIP or the Kubernetes API. If it is zero, only Limits.Outage applies.
 	Objective time.Duration
 	// DryRun stops the drill just before the fault would be injected.
 	DryRun bool

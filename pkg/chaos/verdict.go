@@ -75,7 +75,8 @@ func (o Outcome) Verdict() Result {
 	return result
 }
 
-// Judged evaluates only the downtime. It returns ResultObjectiveMissed if the lower bound exceeds a limit, ResultPass if
+// Judged evaluates only the downtime and the move of the VIP.
+// It returns ResultObjectiveMissed if the lower bound exceeds a limit or the VIP moved unexpectedly, ResultPass if
 // the drill was observed and the upper bound is within the limits, and otherwise ResultInconclusive. Unlike Result, it
 // reveals a missed objective even if the drill was interrupted.
 func (o Outcome) Judged() Result {
