@@ -48,7 +48,7 @@ func (r *DrillReport) Back() string {
 	last := r.Drills[len(r.Drills)-1]
 	node, owner := last.Target+" is done.", cmp.Or(last.NewOwner, "an unknown node")
 	if back := last.formatRecoveryTime(); back != "" {
-		node = last.Target + " was reachable again after " + back + "."
+		node = last.Target + " was back after " + back + "."
 	}
 	if r.VIP == "" {
 		return node

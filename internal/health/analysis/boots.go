@@ -20,14 +20,19 @@ const bootLimit = 70 * time.Minute
 // DescribeBlockingServices describes the services other than etcd and the kubelet that keep a node from finishing its boot, and
 // returns the time left until Talos reboots the node. The description is "" if there are no such services.
 func (b *Boots) DescribeBlockingServices(n *cluster.Node) (which string, left time.Duration) {
+	var blocking []string
 	for _, service := range FailingServices(n) {
 		if n.Stage.Value.Stage != cluster.StageBooting || !n.BootTime.Known() || b.IsStarting(n) || service.ID == "etcd" || service.ID == "kubelet" {
 			return "", 0
 		}
-		which = strings.TrimPrefix(which+"; "+service.ID+": "+cmp.Or(FailureMessage(service), service.State), "; ")
+		state := service.State
+		if state == cluster.ServiceRunning {
+			state = "unhealthy"
+		}
+		blocking = append(blocking, service.ID+": "+cmp.Or(FailureMessage(service), state))
 		left = bootLimit - b.cluster.TakenAt.Sub(n.BootTime.Value)
 	}
-	return which, left
+	return strings.Join(blocking, "; "), left
 }
 
 // StoppingSince returns the time at which a node began to stop its services, and the ID of a service that is

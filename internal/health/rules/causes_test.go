@@ -55,6 +55,20 @@ func TestCauseIsNamed(t *testing.T) {
 			problems: "fail nodes-ready [cp-3]; warn etcd-voters-healthy [cp-3]",
 		},
 		{
+			name: "a scheduler and its node are not ready",
+			snapshot: snap.Healthy(3, snap.SetStage(3, cluster.Stage{
+				Stage: "running", Unmet: []string{"staticPods: kube-system/kube-scheduler-cp-3 not ready", "nodeReady: node is not ready"},
+			}), snap.EditNode(3, func(n *cluster.Node) { n.KubernetesReady = cluster.Got(false) })),
+			problems: "fail nodes-ready [cp-3]",
+		},
+		{
+			name: "a running service is unhealthy, so the boot is incomplete",
+			snapshot: snap.Healthy(3, snap.SetStage(3, cluster.Stage{Stage: "booting"}), snap.EditNode(3, func(n *cluster.Node) {
+				n.Services.Value = append(n.Services.Value, cluster.Service{ID: "trustd", State: "Running", HealthKnown: true})
+			})),
+			problems: "fail nodes-ready [cp-3]",
+		},
+		{
 			name:     "the first member advertises its VPN address",
 			snapshot: snapshot(t, "../causes/first-member-advertises-its-vpn-address"),
 			problems: "fail etcd-peer-addresses [cp-1]; note vip-release [cp-1 cp-2]",

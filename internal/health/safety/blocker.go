@@ -64,7 +64,8 @@ const (
 	// Rules: checkMove, checkMoveFromOwner, checkLastAPIServer, checkFailoverSuccessor, checkReconfiguration.
 	BlockerSuccessor = "successor"
 
-	// BlockerReturn means that etcd or kube-apiserver would not start again after a boot.
+	// BlockerReturn means that the kubelet, etcd or kube-apiserver would not start again after a boot. Most causes are
+	// symptoms in internal/health/rules that block diagnosis.WithBoot.
 	// Rules: checkServicesStartAfterBoot, checkSymptoms, Risks.
 	BlockerReturn = "return"
 

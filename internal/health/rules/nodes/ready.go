@@ -66,7 +66,7 @@ var (
 	bootIncomplete = diagnosis.Type{
 		Check: ReadyID, Severity: diagnosis.Fail, Breaks: diagnosis.Readiness, Blocks: diagnosis.AllActions,
 		Summary:     "{nodes} {has|have} been booting for {uptime}",
-		Evidence:    "Not all services are running ({services}).",
+		Evidence:    "Not all services are ready ({services}).",
 		Impact:      "Talos reboots a node whenever its services are not all running within 70 minutes. The next reboot is in {remaining}.",
 		BlockReason: "Talos will reboot {nodes} in {remaining} unless the incomplete boot is fixed first",
 	}
@@ -192,11 +192,21 @@ func explainUnmetConditions(unmet []cluster.Condition) (needs diagnosis.Componen
 		case cluster.ConditionNodeReady:
 			needs, logs = needs|podNeeds, cmp.Or(logs, evidence.Kubelet)
 		case cluster.ConditionStaticPods:
-			needs, logs = needs|podNeeds, evidence.APIServer
+			needs, logs = needs|podNeeds, evidence.StaticPod(firstUnreadyPod(condition))
 		case cluster.ConditionTime, cluster.ConditionNetwork: // reportWaitingNode explains these
 		}
 	}
 	return needs, logs
+}
+
+// firstUnreadyPod returns the most important control plane pod that a condition names, or else the kube-apiserver.
+func firstUnreadyPod(condition cluster.Condition) string {
+	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+		if strings.Contains(condition.Reason, name) {
+			return name
+		}
+	}
+	return "kube-apiserver"
 }
 
 const podNeeds = diagnosis.Network | diagnosis.LocalEtcd | diagnosis.LocalKubelet | diagnosis.LocalAPIServer | diagnosis.EtcdQuorum | diagnosis.EtcdData
