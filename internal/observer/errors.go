@@ -26,7 +26,7 @@ func (o *Observer) explainWrongPort(ctx context.Context, snap *cluster.Snapshot)
 	if len(wrong.Causes) == 0 {
 		return nil
 	}
-	return usererr.WithHint(wrong, "remove the port from --endpoints or the talosconfig. The Talos API listens on port 50000")
+	return usererr.WithHint(wrong, "in --endpoints or the talosconfig, use a node's address without a scheme or port. The Talos API listens on port 50000")
 }
 
 // hasWrongPort reports whether an endpoint that failed has the port of the kube-apiserver, or another port on a host that

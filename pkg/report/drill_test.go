@@ -102,7 +102,7 @@ func TestPlan(t *testing.T) {
 	var out strings.Builder
 	for _, drills := range [][]chaos.Drill{
 		{{Mode: mode("hard")}, {Mode: mode("graceful")}},
-		{{Mode: mode("forfeit")}},
+		{{Mode: mode("forfeit")}, {Mode: mode("forfeit")}},
 		{{Mode: mode("graceful"), Target: "cp-2"}},
 	} {
 		out.WriteString(strings.Join(Plan("192.0.2.50", now, drills), "\n") + "\n\n")

@@ -24,8 +24,11 @@ func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 			will = "would"
 		}
 		if i > 0 {
-			lines = append(lines, fmt.Sprintf("After that, drill %d %s %s (expected downtime %s).",
-				i+1, will, d.Mode.On(cmp.Or(d.Target, "the VIP owner")), downtime))
+			action := d.Mode.Does // the node is not known yet
+			if d.Target != "" {
+				action = d.Mode.On(d.Target)
+			}
+			lines = append(lines, fmt.Sprintf("After that, drill %d %s %s (expected downtime %s).", i+1, will, action, downtime))
 			continue
 		}
 		if n, err := chaos.SelectTarget(d, now); err == nil {

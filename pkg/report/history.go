@@ -188,7 +188,7 @@ func formatMoveDowntime(m vip.Move) string {
 	case m.GoneSeconds != nil && *m.GoneSeconds >= vip.Handover.Seconds():
 		return formatTenthsOfSecond(*m.GoneSeconds)
 	case m.GoneAtMostSeconds != nil:
-		return "up to " + formatTenthsOfSecond(*m.GoneAtMostSeconds)
+		return "up to " + formatSeconds(math.Ceil(*m.GoneAtMostSeconds*10)/10) // an upper bound is never rounded down
 	case m.GoneSeconds != nil || (m.OverlapSeconds != nil && *m.OverlapSeconds < vip.Handover.Seconds()):
 		return "under " + text.Seconds(vip.Handover)
 	case m.OverlapSeconds != nil:

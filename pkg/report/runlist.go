@@ -110,7 +110,7 @@ func (l *RunList) Grids(wide bool) []Grid {
 			g.addRow(r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, downtime, expected, result)
 		}
 		if r.Unfinished && !r.Running {
-			g.addFooter("warning: a run did not finish or is still running. To restore the cluster:", "$ vipctl recover "+text.ShellQuote(r.RunID))
+			g.addFooter("warning: a run did not finish. To restore the cluster:", "$ vipctl recover "+text.ShellQuote(r.RunID))
 		}
 	}
 	if len(l.Items) == 0 {

@@ -32,6 +32,9 @@ func (f *Factory) ConfigureRoot(root *cobra.Command, commands ...*cobra.Command)
 	root.SetOut(f.Streams.Out)
 	root.SetErr(f.Streams.Err)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if args := cmd.Flags().Args(); len(args) > 0 && cmd.HasSubCommands() { // the flag may belong to the intended command
+			return cobrautil.RejectUnknownCommand(cmd, args)
+		}
 		return usererr.WithHint(&usererr.UsageError{Err: err}, "%s", flagHint(cmd, err))
 	})
 	f.Flags.bindFormat(root, root.PersistentFlags(), nil)
@@ -62,6 +65,9 @@ func flagHint(cmd *cobra.Command, err error) string {
 	}
 	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && bad.GetFlag().Value.Type() == "duration" {
 		return "durations require a unit, for example 200ms, 5s or 2m"
+	}
+	if cmd.Flags().NArg() > 0 && strings.Contains(cmd.Use, "-- COMMAND") {
+		return "if the flag belongs to your own command, put -- before that command"
 	}
 	return `run "` + cmd.CommandPath() + ` --help" for usage`
 }

@@ -134,6 +134,8 @@ func (a *Agent) connectEtcd(ctx context.Context) bool {
 		}
 		if errors.Is(err, fs.ErrPermission) {
 			err = fmt.Errorf("%w (if SELinux is enforcing, see %s#selinux)", err, manual)
+		} else if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("%w (the agent must run on a control plane node, see %s)", err, manual)
 		}
 		a.mu.Lock()
 		a.updateReadiness(fmt.Errorf("failed to read the etcd certificates: %w", err), 0)

@@ -35,7 +35,7 @@ milliseconds. With os:operator, or through a proxy such as Omni, failover
 restarts the kubelet on the VIP owner instead, which requires that node to be
 up.
 
-To fail over automatically after a crash, use "vipctl monitor --fast-failover".
+To fail over automatically after a crash, see "vipctl agent --help".
 To measure the downtime of a reboot or crash, use "vipctl failover-test".`,
 		Example: `  vipctl failover --dry-run
   vipctl failover

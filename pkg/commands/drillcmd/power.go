@@ -60,7 +60,7 @@ func newPowerStatusCommand(f *factory.Factory) *cobra.Command {
 		Short:   "Show the power state of nodes",
 		Long:    "status queries the power controller of one node, or of all configured nodes.\nIt does not change the power state.",
 		Example: "  vipctl power status\n  vipctl power status cp-1 -o json",
-		Args:    cobrautil.RangeArgs(0, 1, "one node", "cp-1"),
+		Args:    cobrautil.RangeArgs(0, 1, "one node as an argument, without -n", "NODE"),
 		RunE: func(cmd *cobra.Command, nodes []string) error {
 			cfg, err := f.Config()
 			if err != nil {
@@ -181,7 +181,7 @@ The exit code is 0 if all checks pass, 3 if one fails, and 7 if vipctl cannot
 verify that the controller belongs to the node. In that case, verify it manually
 and add "verified: true" to the controller in the config file.`,
 		Example: "  vipctl power test cp-1",
-		Args:    cobrautil.RangeArgs(1, 1, "one node", "cp-1"),
+		Args:    cobrautil.RangeArgs(1, 1, "one node as an argument, without -n", "NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			sw, err := openPowerController(f, args[0])
 			if err != nil {

@@ -83,7 +83,7 @@ func TestPower(t *testing.T) {
 		{line: "status cp-4", code: 2, err: "nodes.cp-4.power"},
 		{line: "on cp-2", out: "cp-2  exec    on", requests: "on cp-2"},
 		{line: "on cp-1", out: "cp-1  exec    on"},
-		{line: "on", code: 2, err: "vipctl power on expects one node\nhint: for example: vipctl power on cp-1"},
+		{line: "on", code: 2, err: "vipctl power on expects one node as an argument, without -n\nhint: for example: vipctl power on NODE"},
 		{line: "off cp-1", code: 2, err: "--yes"},
 		{line: "off cp-1 --yes", out: "cp-1  exec    off", requests: "off cp-1"},
 		{line: "off cp-1", typed: "cp-1", out: "cp-1  exec    off", err: "Type cp-1", requests: "off cp-1"},

@@ -28,7 +28,7 @@ func newPowerOnCommand(f *factory.Factory) *cobra.Command {
 		Short:   "Power on a node",
 		Long:    "on powers on a node and waits until its power controller confirms the change.",
 		Example: "  vipctl power on cp-1",
-		Args:    cobrautil.RangeArgs(1, 1, "one node", "cp-1"),
+		Args:    cobrautil.RangeArgs(1, 1, "one node as an argument, without -n", "NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			sw, err := openPowerController(f, args[0])
 			if err != nil {
@@ -82,7 +82,7 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 		accept []string
 	)
 	f.WithClusterFlags(cmd)
-	cmd.Args = cobrautil.RangeArgs(1, 1, "one node", "cp-1")
+	cmd.Args = cobrautil.RangeArgs(1, 1, "one node as an argument, without -n", "NODE")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !yes && !f.Streams.Interactive {
 			return missingYesError("cut power without a prompt")

@@ -51,7 +51,7 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 		if len(roll.Left) > 0 {
 			next = append(next, "Or, to also process the remaining nodes:", "$ vipctl roll --continue "+text.ShellQuote(run.ID))
 		}
-		streams.Errorf("warning: a %s%s did not finish or is still running. To restore the cluster:", what, of)
+		streams.Errorf("warning: a %s%s did not finish. To restore the cluster:", what, of)
 		streams.WriteLines(next)
 	}
 }

@@ -49,7 +49,7 @@ var (
 	}
 	notRegistered = diagnosis.Type{
 		Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness,
-		Summary:  "{nodes} {is|are} not registered in Kubernetes",
+		Summary:  "Talos finds no Kubernetes Node object for {nodes}",
 		Evidence: "The kubelet is running.",
 		Impact:   noNewPodsImpact,
 		FixIfUnexplained: []string{
