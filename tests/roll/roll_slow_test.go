@@ -70,6 +70,11 @@ func runRoll(l *e2etest.Lab, shell string, nodes int, code int, want string, dis
 	if code != 0 {
 		l.Fault("undo", "--all")
 		l.WaitForNoProblems()
+		// doctor does not read the election, in which a member that was removed leaves a key until its lease expires.
+		e2etest.Eventually(l.T, "no stale election key", func() (e2etest.Result, bool) {
+			election := l.RunVipctl("owner", "--election")
+			return election, election.Code == 0 && !strings.Contains(election.Stdout, "stale")
+		})
 		if got := startShell("vipctl roll --continue --yes").Wait(); got.Code != 0 {
 			l.T.Fatalf("want roll --continue to finish\n%s", got)
 		}
@@ -147,8 +152,9 @@ func TestRoll(t *testing.T) {
 				r.Signal(syscall.SIGINT)
 			}},
 		{"the change window is too short", `vipctl roll --all --yes --until "$(date -u -d '1 minute' +%FT%TZ)"`, 3, "vipctl roll --continue", nil},
+		// The command connects directly, because another node's connection to the target is stale after the power cycle.
 		{"a second Ctrl-C", `exec vipctl roll --all --yes -- sh -c '
-			test -e $XDG_STATE_HOME/x && exec talosctl -n {} reboot; touch $XDG_STATE_HOME/x; exec sleep 600'`,
+			test -e $XDG_STATE_HOME/x && exec talosctl -e {} -n {} reboot; touch $XDG_STATE_HOME/x; exec sleep 600'`,
 			5, "vipctl roll --continue", func(lab *e2etest.Lab, r *e2etest.Process) {
 				r.WaitForStderr("Running the command")
 				r.Signal(syscall.SIGINT)
