@@ -2,6 +2,7 @@ package rules_test
 
 import (
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
@@ -106,6 +107,7 @@ var singleFactSnapshots = map[string]string{
 	"kubelet-1.34-crashing-kubelet-owns-vip.json":        "only the services show that the kubelet keeps exiting",
 	"firewall-next-owner.json":                           needsLocalProbe,
 	"delay-owner.json":                                   needsDirectProbe,
+	"kubelet-1.34-healthy-after-apiserver-restart.json":  needsDirectProbe,
 	"talos-main-quorum-just-restored.json":               needsDirectProbe,
 	"partition-persistent.json":                          needsBothPeers,
 	"large-packets-lost-between-members-leader-off.json": needsPeerConnections,
@@ -138,11 +140,12 @@ func TestMissingFactsCauseNoFalseClaims(t *testing.T) {
 		snapshots[name] = snapshot(t, name)
 		baselines[name] = evaluate(checks.Assess(snapshots[name]))
 	}
-	rng := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // fixed seed for reproducibility
 	reported := map[string]bool{}
 	for i := range missingFactIterations {
 		file := files[i%len(files)]
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
+		// Each snapshot has its own seeds, so that a new snapshot does not change the cases of the others.
+		rng := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(name))), uint64(i/len(files))))
 		reduced, lost := *snapshots[name], ""
 		reduced.Nodes, reduced.VIPs = slices.Clone(reduced.Nodes), slices.Clone(reduced.VIPs) // a shallow copy suffices: facts are replaced, not mutated
 		for range 1 + rng.IntN(2) {
