@@ -161,6 +161,7 @@ var errorNoise = regexp.MustCompile(strings.Join([]string{
 	`^(Running pre state|Creating service runner|Starting service|Sending SIG|Service finished).*`,
 	`^(Failed to run pre stage|task "[^"]*" failed): `,
 	`[IWEF]\d{4} [\d:.]+ +\d+ \S+\] ("command failed" err=)?`,
+	`^1 error occurred: \* `,
 	`(Head|Get) "[^"]*": `,
 	`(?P<before>[ "])/([\w.-]+/){3,}`,
 	`\s*Usage:.*`,

@@ -26,6 +26,9 @@ func TestFailingControllers(t *testing.T) {
 	justBooted := snap.EditNode(1, func(n *cluster.Node) {
 		n.Kernel.Value.BootedAt, n.StaticPod.Value.StartedAt = snap.TestTime.Add(-50*time.Second), snap.TestTime.Add(-5*time.Second)
 	})
+	kubeletStarted := func(offset time.Duration) snap.Change {
+		return editKubelet(1, func(s *cluster.Service) { s.Since = snap.TestTime.Add(offset) })
+	}
 	unreadable := snap.EditNode(1, func(n *cluster.Node) {
 		n.FailingControllers = cluster.Fact[[]cluster.ControllerFailure]{Reason: cluster.Silent}
 	})
@@ -67,6 +70,16 @@ func TestFailingControllers(t *testing.T) {
 				failing("k8s.KubeletStaticPodController", "Authorization error", 3, 45*time.Second),
 			},
 			want: checks.Pass, answer: checks.Yes,
+		},
+		{
+			name:    "a setting has been rejected since the boot, but the node is ready",
+			changes: []snap.Change{justBooted, kubeletStarted(-40 * time.Second), failing("k8s.ControlPlaneStaticPodController", rejected, 9, 25*time.Second)},
+			want:    checks.Fail, answer: checks.No,
+		},
+		{
+			name:    "a route failed until the network was ready",
+			changes: []snap.Change{justBooted, kubeletStarted(0), failing("network.RouteSpecController", "error adding route", 9, 25*time.Second)},
+			want:    checks.Pass, answer: checks.Yes,
 		},
 		{name: "the log is unreadable", changes: []snap.Change{unreadable}, want: checks.Skip, answer: checks.CannotSay},
 	} {

@@ -113,9 +113,11 @@ func keepsFailing(d *diagnosis.Diagnosis, n *cluster.Node, f cluster.ControllerF
 	if clientController().MatchString(f.Controller) {
 		return isPersistent && !logline.IsSecondary(f.Error) && hadWorkingDependencies(d, n, f)
 	}
-	podStarted := n.StaticPod.Value.StartedAt
-	beganWithBoot := f.First.Sub(n.Kernel.Value.BootedAt) < transientFailurePeriod && (podStarted.IsZero() || f.First.Before(podStarted))
-	return isPersistent || (!beganWithBoot && !logline.IsSecondary(f.Error))
+	// Talos starts the kubelet once the network and the clock are ready, which a controller may have lacked until then.
+	kubelet := analysis.Service(n, "kubelet")
+	outlastedBoot := kubelet.State == cluster.ServiceRunning && f.Last.After(kubelet.Since)
+	isPartOfBoot := f.First.Sub(n.Kernel.Value.BootedAt) < transientFailurePeriod && !outlastedBoot
+	return isPersistent || (!isPartOfBoot && !logline.IsSecondary(f.Error))
 }
 
 // hadWorkingDependencies reports whether the kubelet, etcd and the kube-apiserver of a node had completed their start at
