@@ -129,11 +129,11 @@ func (d Drill) hintLines() []string { return optionalLine("hint: ", d.Hint) }
 
 // notes returns everything to report about a drill except its failures.
 func (d Drill) notes() []string {
-	lines := slices.Concat(d.hintLines(), d.Caveats, d.unobservedLines(), d.explanationLines(), d.additionalOutageLines())
-	if d.MovedByAgent != nil && d.Cause != "" {
-		lines = text.AppendUnique(lines, d.Cause)
+	explanation := d.explanationLines()
+	if d.MovedByAgent != nil && d.Cause != "" && d.Length != chaos.Longer {
+		explanation = []string{d.Cause} // has the details of the agent's move
 	}
-	return lines
+	return slices.Concat(d.hintLines(), d.Caveats, d.unobservedLines(), explanation, d.additionalOutageLines())
 }
 
 // additionalOutageLines reports the outages other than the one that the downtime measures.
