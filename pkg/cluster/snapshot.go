@@ -289,6 +289,8 @@ type Node struct {
 	Memory    Fact[Capacity]  `json:"memory,omitzero"`
 	// StaticPods lists the control plane pods for which Talos has a manifest.
 	StaticPods Fact[[]StaticPod] `json:"staticPods,omitzero"`
+	// NodeIPSubnets lists the subnets from which the kubelet's node IP is chosen.
+	NodeIPSubnets Fact[[]string] `json:"nodeIPSubnets,omitzero"`
 	// FailingControllers lists the Talos controllers whose last attempt failed, sorted by name.
 	FailingControllers Fact[[]ControllerFailure] `json:"failingControllers,omitzero"`
 	// Schematic is the Image Factory schematic ID of the running image, or "" if the image has none.

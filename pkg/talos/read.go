@@ -271,6 +271,8 @@ func nodeHealthQueries(n *cluster.Node) []query {
 		factQuery(Described, &n.Memory, readMemory),
 		factQuery(Described, &n.StaticPods, readStaticPods),
 		factQuery(Complete, &n.FailingControllers, readFailingControllers),
+		factQuery(Described, &n.NodeIPSubnets,
+			getResource(k8s.KubeletID, func(r *k8s.NodeIPConfig) []string { return r.TypedSpec().ValidSubnets })),
 		factQuery(Described, &n.Schematic, readSchematic),
 	}
 }

@@ -309,6 +309,7 @@ func TestReadEverything(t *testing.T) {
 
 			StaticPods:         cluster.Got([]cluster.StaticPod{{Name: "kube-apiserver", Status: cluster.APIServerPod{Phase: "Running", Ready: true}}}),
 			Schematic:          cluster.Got(""),
+			NodeIPSubnets:      cluster.Got([]string{"0.0.0.0/0"}),
 			FailingControllers: cluster.Got([]cluster.ControllerFailure{}),
 		}
 		g, v := reflect.ValueOf(got), reflect.ValueOf(want)

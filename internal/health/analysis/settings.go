@@ -134,10 +134,11 @@ func (s *Nodes) AreAlarmsForbidden() bool {
 // ReportsAlarms reports whether the node returned the etcd alarms of all members.
 func ReportsAlarms(n *cluster.Node) bool { return n.Alarms.Known() || n.LatestEtcd().Known() }
 
-// UnmatchedAdvertisedSubnets returns the node's etcd advertisedSubnets if the node has no address in any of them.
-// Otherwise it returns nil.
-func UnmatchedAdvertisedSubnets(n *cluster.Node) []string {
-	subnets := n.EtcdConfig.Value.AdvertisedSubnets
+// UnmatchedSubnets returns the subnets if the node is known to have no address in any of them. Otherwise it returns nil.
+func UnmatchedSubnets(n *cluster.Node, subnets []string) []string {
+	if !n.Addresses.Known() {
+		return nil
+	}
 	for _, subnet := range subnets {
 		prefix, err := netip.ParsePrefix(subnet)
 		isIn := func(a cluster.Address) bool { return prefix.Contains(a.Prefix.Addr()) }

@@ -26,7 +26,15 @@ func TestCauseIsNamed(t *testing.T) {
 			n.Stage = cluster.Got(cluster.Stage{Stage: "running", Unmet: []string{"staticPods: kube-system/kube-scheduler-cp-3 not ready"}})
 		})
 	}
+	otherSubnet := snap.EditNode(3, func(n *cluster.Node) { n.NodeIPSubnets = cluster.Got([]string{"10.50.0.0/24"}) })
 	expectProblems(t, "doctor-causes.txt", []doctorCase{
+		{name: "the kubelet's subnet matches no address", snapshot: snap.Healthy(3, otherSubnet), problems: "warn kubelet-runs [cp-3]"},
+		{
+			name: "the kubelet's subnet matches no address, after a reboot",
+			snapshot: snap.Healthy(3, otherSubnet, editKubelet(3, func(s *cluster.Service) { s.ID = "cri" }),
+				snap.SetStage(3, cluster.Stage{Stage: "running", Unmet: []string{"services: kubelet not running"}})),
+			problems: "fail kubelet-runs [cp-3]",
+		},
 		{
 			name: "Talos has not created the kubelet service",
 			snapshot: snap.Healthy(3, editKubelet(3, func(s *cluster.Service) { s.ID = "cri" }),

@@ -29,7 +29,8 @@ func (p *Policy) checkServesAfterBoot(action Action, node string) []Blocker {
 // checkServicesStartAfterBoot returns the reasons why etcd or kube-apiserver might not start after a boot.
 func (p *Policy) checkServicesStartAfterBoot(n *cluster.Node) []Blocker {
 	var blockers []Blocker
-	isConfigUnknown := analysis.IsRequestFailure(n.EtcdConfig) || (analysis.IsRequestFailure(n.Stage) && !n.Services.Known())
+	isStateUnknown := analysis.IsRequestFailure(n.Stage) && !n.Services.Known()
+	isConfigUnknown := analysis.IsRequestFailure(n.EtcdConfig) || analysis.IsRequestFailure(n.NodeIPSubnets) || isStateUnknown
 	if isConfigUnknown && p.etcd.HasHealthyMember(n) { // a reboot cannot make an unhealthy member worse
 		blockers = append(blockers, uncertainBlocker(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s after a boot", n.Name))
 	}

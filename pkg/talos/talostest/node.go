@@ -65,9 +65,11 @@ func (w *Network) StartNode(name, addr string) *Node {
 	identity.TypedSpec().NodeID = "id-of-" + name
 	typ := config.NewMachineType()
 	typ.SetMachineType(machinetype.TypeControlPlane)
+	nodeIPConfig := k8s.NewNodeIPConfig(k8s.NamespaceName, k8s.KubeletID)
+	nodeIPConfig.TypedSpec().ValidSubnets = []string{"0.0.0.0/0"}
 	nodeIP := k8s.NewNodeIP(k8s.NamespaceName, k8s.KubeletID)
 	nodeIP.TypedSpec().Addresses = []netip.Addr{netip.MustParseAddr(addr)}
-	n.PutResources(identity, typ, nodeIP)
+	n.PutResources(identity, typ, nodeIP, nodeIPConfig)
 	n.AddAddress(addr + "/24")
 	n.SetMembers()
 	n.SetMounts(&machineapi.MountStat{Filesystem: "/dev/sda4", MountedOn: "/var", Size: 100 << 30, Available: 90 << 30})

@@ -207,7 +207,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 		found.Add(&memberOnWorker, n.Name)
 		return
 	}
-	cause, unmatchedSubnets := analysis.EtcdFailureCause(n), analysis.UnmatchedAdvertisedSubnets(n)
+	cause, unmatchedSubnets := analysis.EtcdFailureCause(n), analysis.UnmatchedSubnets(n, n.EtcdConfig.Value.AdvertisedSubnets)
 	if d.Nodes.Boots.IsStarting(n) && len(unmatchedSubnets) == 0 {
 		s := found.Add(&memberInTransition, n.Name).With("stage", cluster.StageBooting)
 		s.Breaks, s.Needs = diagnosis.AllOfNode, diagnosis.EtcdNeeds

@@ -23,7 +23,7 @@ var KubeletCheck = diagnosis.Check{
 	Title:    "the kubelet is running on every control plane node",
 	Impact:   "Without a kubelet, the node's static pods cannot start, and Kubernetes marks the node NotReady.",
 	Requires: []diagnosis.Requirement{diagnosis.Fact("kubelet status", kubeletStatus)},
-	Rules:    []diagnosis.Rule{checkKubelets},
+	Rules:    []diagnosis.Rule{checkKubelets, checkSubnetFilters},
 	Details: []string{
 		"Talos releases the VIP when it stops the kubelet, but a node whose kubelet exits can still own the VIP. " +
 			"A restart is only a warning for the first 20s.",

@@ -25,7 +25,8 @@ var (
 		Summary:    "the kube-apiserver on {nodes} is being OOM-killed",
 		Impact:     "Each OOM kill interrupts the Kubernetes API on that node.",
 		Fix: []string{
-			"Find and stop the client that sends too many or too large requests. It is often the most recently installed workload:",
+			"If the machine configuration limits the memory of the kube-apiserver, raise the limit.",
+			"Otherwise, find and stop the client that sends too many or too large requests. It is often the most recently installed workload:",
 			diagnosis.ListProcesses,
 			"$ kubectl get --raw /metrics | grep ^apiserver_request_total",
 			"If all clients are needed, add memory to the nodes. A reboot only shifts the load to other nodes.",
