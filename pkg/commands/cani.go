@@ -28,9 +28,8 @@ func newCanICommand(f *factory.Factory) *cobra.Command {
 	var wait time.Duration
 	var image string
 	cmd := &cobra.Command{
-		Use:        "can-i ACTION [NODE]",
-		Short:      "Check whether it is safe to take a control plane node down",
-		SuggestFor: []string{"reboot"},
+		Use:   "can-i ACTION [NODE]",
+		Short: "Check whether it is safe to take a control plane node down",
 		Long: `Check whether etcd keeps quorum and the VIP stays available if a control plane
 node goes down now. ACTION is reboot, shutdown, upgrade, reset or remove. This
 command changes nothing.

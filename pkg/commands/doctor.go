@@ -107,6 +107,9 @@ func (opts *doctorOptions) parse(cmd *cobra.Command) (err error) {
 		return err
 	}
 	if opts.selected, err = checks.Choose(opts.Choice); err != nil {
+		if _, categoryErr := checks.Choose(checks.Choice{Categories: opts.Only}); len(opts.Only) > 0 && categoryErr == nil {
+			return usererr.WithHint(&usererr.UsageError{Err: err}, "to select a category of checks, use --category")
+		}
 		return &usererr.UsageError{Err: err}
 	}
 	if !cmd.Flags().Changed("since") {

@@ -14,6 +14,7 @@ func TestUsageErrorsNameTheMistake(t *testing.T) {
 		"power of cp-2 --yes": `unknown command "of"`,
 		"roll --all talosctl -n {} upgrade --image IMAGE": "put -- before",
 		"power off -n cp-2":   "vipctl power off NODE",
+		"doctor --only etcd":  "--category",
 		"failover-test --yes": "required with --yes",
 	} {
 		if _, stderr, code := vipctl(t, line); code != cli.ExitUsage || !strings.Contains(stderr, want) {

@@ -149,7 +149,7 @@ func TestBadInput(t *testing.T) {
 		{args: "check", wantCode: 2, wantError: `unknown command "check"`, wantHint: "vipctl doctor --help"},
 		{args: "upgrade", wantCode: 2, wantError: `unknown command "upgrade"`, wantHint: "vipctl roll --help"},
 		{args: "frobnicate", wantCode: 2, wantError: `unknown command "frobnicate"`, wantHint: "vipctl --help"},
-		{args: "reboot cp-2", wantCode: 2, wantError: `unknown command "reboot"`, wantHint: "can-i"},
+		{args: "reboot cp-2", wantCode: 2, wantError: `unknown command "reboot"`, wantHint: "roll --help"},
 		{args: "health", wantCode: 2, wantError: `unknown command "health"`, wantHint: "vipctl doctor --help"},
 		{args: "help ownr", wantCode: 2, wantError: `unknown command "ownr"`, wantHint: "did you mean owner or power?"},
 		{args: "help lab falt", wantCode: 2, wantError: `unknown command "falt"`, wantHint: "did you mean fault?"},

@@ -193,7 +193,7 @@ type header struct {
 }
 
 // apiVersionHint is the hint for a file without a valid apiVersion.
-const apiVersionHint = `start the file with "apiVersion: ` + APIVersion + `"`
+const apiVersionHint = `start the file with "apiVersion: ` + APIVersion + `". For a talosconfig or kubeconfig, use --talosconfig or --kubeconfig instead`
 
 // validationError is an Error with the path of the offending YAML key.
 type validationError struct {

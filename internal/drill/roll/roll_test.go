@@ -189,7 +189,8 @@ func TestRollVerifiesTheImage(t *testing.T) {
 			setUp:   from(0, editPod(1, schedulerPod, func(p *cluster.StaticPod) { p.Version = "v1.30.0" })),
 			command: upgrade + ":v1.13.10", want: chaos.ResultRefused, wantErr: "Kubernetes 1.30.0 is too old",
 		},
-		"literal SCHEMATIC": {command: upgrade + "/SCHEMATIC:v1.14.1", want: chaos.ResultRefused, wantErr: "not a valid installer image"},
+		"version instead of an image": {command: "talosctl -n {} upgrade --image v1.14.1", want: chaos.ResultRefused, wantErr: "not a valid installer image"},
+		"literal SCHEMATIC":           {command: upgrade + "/SCHEMATIC:v1.14.1", want: chaos.ResultRefused, wantErr: "not a valid installer image"},
 		"operator role": {
 			setUp: operator, command: "talosctl -n {} upgrade",
 			want: chaos.ResultRefused, wantErr: "requires the os:admin role",

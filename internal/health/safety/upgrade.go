@@ -35,7 +35,8 @@ func ParseImage(reference string) Image {
 
 func isValidImage(reference string) bool {
 	lacksSchematic := strings.HasPrefix(reference, "factory.talos.dev/") && ParseImage(reference).Schematic == ""
-	return referencePattern().MatchString(reference) && !lacksSchematic
+	isOnlyVersion := !strings.ContainsAny(reference, "/:") && TalosRelease(reference) != ""
+	return referencePattern().MatchString(reference) && !lacksSchematic && !isOnlyVersion
 }
 
 // TalosRelease returns the release in a version or image tag, such as v1.14.1, or "" if there is none.

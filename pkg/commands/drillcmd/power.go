@@ -146,8 +146,9 @@ func openPowerController(f *factory.Factory, node string) (*powerController, err
 	}
 	p := cfg.Nodes[node].Power
 	if p == nil {
-		return nil, usererr.WithHint(usererr.Usagef("no power controller is configured for %s", node),
-			"add nodes.%s.power to the config file (--config). Configured nodes: %s", node, cmp.Or(strings.Join(nodesWithPowerController(cfg), ", "), "none"))
+		return nil, usererr.WithHint(usererr.Usagef("the config file has no power controller under the hostname %s", node),
+			"use a configured hostname, or add nodes.HOSTNAME.power to the config file (--config). Configured nodes: %s",
+			cmp.Or(strings.Join(nodesWithPowerController(cfg), ", "), "none"))
 	}
 	sw, err := powerctl.Open(node, p)
 	return &powerController{sw, node, p, cfg}, err

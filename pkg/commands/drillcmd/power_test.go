@@ -80,7 +80,7 @@ func TestPower(t *testing.T) {
 		{line: "status cp-1", out: "cp-1  exec    on"},
 		{line: "status cp-2 -o json", out: `"power": "off"`},
 		{line: "status", code: 1, out: "cp-3  exec    unknown: ", err: "hint: cp-3: "},
-		{line: "status cp-4", code: 2, err: "nodes.cp-4.power"},
+		{line: "status cp-4", code: 2, err: "nodes.HOSTNAME.power"},
 		{line: "on cp-2", out: "cp-2  exec    on", requests: "on cp-2"},
 		{line: "on cp-1", out: "cp-1  exec    on"},
 		{line: "on", code: 2, err: "vipctl power on expects one node as an argument, without -n\nhint: for example: vipctl power on NODE"},

@@ -28,16 +28,13 @@ import (
 
 // run confirms the plan, runs the roll and prints its progress.
 func (o *rollOptions) run(ctx context.Context, f *factory.Factory) (err error) {
-	if err := requireTerminalOrYesFlag(o.Options, f.Streams); err != nil {
-		return err
-	}
 	var earlier *runs.Run
 	if o.Continue {
 		earlier, err = o.loadProgress(ctx, f)
 	} else if len(o.Command) > 0 {
 		o.Directory, err = os.Getwd()
 	}
-	if err != nil {
+	if err := cmp.Or(err, requireTerminalOrYesFlag(o.Options, f.Streams)); err != nil {
 		return err
 	}
 	if len(o.Command) > 0 {

@@ -107,6 +107,9 @@ func newRunsShowCommand(f *factory.Factory) *cobra.Command {
 			if err != nil {
 				return explainRunError(args[0], run, err)
 			}
+			if len(doc.Drills) == 0 && f.IsTableOutput() { // the report can be a single error
+				f.Streams.Errorf("Run %s disrupted no node. Its result was:", run.ID)
+			}
 			return f.WriteDocument(doc)
 		},
 	}

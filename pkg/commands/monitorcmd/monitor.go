@@ -233,6 +233,9 @@ func listen(opts *monitorOptions) (net.Listener, error) {
 	if err := web.ValidateConfig(opts.WebConfig); err != nil {
 		return nil, usererr.WithHint(asUsageError("--web.config.file", err), "specify a file in the Prometheus web configuration format")
 	}
+	if _, _, err := net.SplitHostPort(opts.Listen); err != nil {
+		return nil, usererr.WithHint(usererr.Usagef("--listen: expected HOST:PORT, got %q", opts.Listen), "for example, --listen 127.0.0.1:9633")
+	}
 	l, err := net.Listen("tcp", opts.Listen)
 	if err != nil {
 		return nil, usererr.WithHint(asUsageError("--listen", err), "specify an address with an unused port, such as 127.0.0.1:9633")
