@@ -174,31 +174,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 		notes.add(quietNote, "evenVoters", "use three or five control plane nodes",
 			"%d voting members have the same fault tolerance as %d", e.Voters, e.Voters-1)
 	}
-	var versions, talos []string
-	for _, m := range e.Members {
-		if m.Version != "" {
-			versions = text.AppendUnique(versions, m.Version)
-		}
-		if m.TalosVersion != "" {
-			talos = text.AppendUnique(talos, m.TalosVersion)
-		}
-		n := a.Snapshot.Node(m.Node)
-		if m.Fragmentation > fragmentationThreshold && m.DBInUse > minBytesInUse {
-			notes.add(shownNote, "fragmentation", a.talosctlOn(m.Node)+" etcd defrag",
-				"%.0f%% of the etcd database on %s (%d MiB) is unused space", 100*m.Fragmentation, m.Label(), m.DBSize>>20)
-		}
-		if n != nil && a.diagnosis.Nodes.IsDatabaseNearQuota(n) {
-			notes.add(quietNote, "databaseSize", a.talosctlOn(m.Node)+" etcd defrag",
-				"the etcd database on %s (%d MiB) is close to its quota", m.Label(), m.DBSize>>20)
-		}
-	}
-	if len(versions) > 1 {
-		notes.add(shownNote, "etcdVersions", "if vipctl can-i upgrade allows it, finish the Talos upgrade",
-			"the members run %d different etcd versions", len(versions))
-	}
-	if len(talos) > 1 {
-		notes.add(quietNote, "talosVersions", "", "the nodes run different Talos versions: %s", strings.Join(talos, ", "))
-	}
+	notes.addForMembers(a, e)
 	for _, v := range a.VIPs {
 		leads := analyzed.Leadership(v.Owner) == vip.OwnerLeads && analyzed.Quorum.SurvivesWithout(v.Owner) == quorum.Won
 		if leads && !a.Timing().Agents {
@@ -235,6 +211,35 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 		}
 	}
 	return notes
+}
+
+// addForMembers adds the notes about the databases and the versions of the members.
+func (l *noteList) addForMembers(a *Assessment, e *EtcdState) {
+	var versions, talos []string
+	for _, m := range e.Members {
+		if m.Version != "" {
+			versions = text.AppendUnique(versions, m.Version)
+		}
+		if m.TalosVersion != "" {
+			talos = text.AppendUnique(talos, m.TalosVersion)
+		}
+		n := a.Snapshot.Node(m.Node)
+		if m.Fragmentation > fragmentationThreshold && m.DBInUse > minBytesInUse {
+			l.add(shownNote, "fragmentation", a.talosctlOn(m.Node)+" etcd defrag",
+				"%.0f%% of the etcd database on %s (%d MiB) is unused space", 100*m.Fragmentation, m.Label(), m.DBSize>>20)
+		}
+		if n != nil && a.diagnosis.Nodes.IsDatabaseNearQuota(n) {
+			l.add(quietNote, "databaseSize", a.talosctlOn(m.Node)+" etcd defrag",
+				"the etcd database on %s (%d MiB) is close to its quota", m.Label(), m.DBSize>>20)
+		}
+	}
+	if len(versions) > 1 {
+		l.add(shownNote, "etcdVersions", "if vipctl can-i upgrade allows it, finish the Talos upgrade",
+			"the members run %d different etcd versions", len(versions))
+	}
+	if len(talos) > 1 {
+		l.add(quietNote, "talosVersions", "", "the nodes run different Talos versions: %s", strings.Join(talos, ", "))
+	}
 }
 
 // formatRange formats a prediction in the form "61-64s".
