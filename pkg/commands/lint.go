@@ -144,7 +144,7 @@ func (opts *lintOptions) run(f *factory.Factory, args []string) error {
 	mayHaveMissedVIP := hasSyntaxError || hasInvalidFile || hasUncheckedFile
 	if len(result.VIPs) == 0 && !mayHaveMissedVIP {
 		f.Streams.Errorf("note: no VIP is configured in these files")
-		f.Streams.Errorf("hint: include a control plane machine configuration. To generate a patch that adds a VIP, run:")
+		f.Streams.Errorf("hint: the VIP belongs in a control plane machine configuration. To generate a patch that adds a VIP, run:")
 		f.Streams.Errorf("  $ vipctl lint --vip ADDRESS --link INTERFACE")
 	}
 	result.Skip(opts.Skip...)

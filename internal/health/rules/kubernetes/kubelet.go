@@ -108,7 +108,7 @@ func checkKubeletExists(found *diagnosis.Report, n *cluster.Node) {
 	s.FixIfUnexplained = findFailingController
 }
 
-var findFailingController = []string{"Find the Talos controller that is failing:", "$ talosctl -n {address} logs controller-runtime"}
+var findFailingController = []string{"Check whether a Talos controller is failing:", "$ talosctl -n {address} logs controller-runtime"}
 
 // withExitError completes the status of a kubelet that has just been restarted. Talos reports the error of the last exit
 // only until the next start, so the error comes from another node's kubelet that exits with the same message.
