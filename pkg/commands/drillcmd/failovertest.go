@@ -132,7 +132,8 @@ var nonEmptyFlags = []string{"talosconfig", "context", "nodes", "endpoints", "cl
 // validateAndDerive validates the flags and sets the fields that are derived from them.
 func (o *failoverOptions) validateAndDerive() error {
 	if len(o.ModeNames) == 0 {
-		return usererr.WithHint(usererr.Usagef("--mode is required with --yes or without a terminal"), "for example, --mode graceful reboots the VIP owner. See --help for all modes")
+		return usererr.WithHint(usererr.Usagef("--mode is required with --yes or without a terminal"),
+			"for example, --mode graceful reboots the VIP owner. See --help for all modes")
 	}
 	for _, name := range o.ModeNames {
 		mode, isKnown := chaos.ModeNamed(name)
