@@ -120,6 +120,9 @@ func (d *Downtime) worstSeconds() float64 {
 	return *cmp.Or(d.Seconds, d.UpperSeconds, &d.LowerSeconds)
 }
 
+// String formats the downtime with its bounds, as in the result of a drill.
+func (d *Downtime) String() string { return d.outage().String() }
+
 // DowntimeAt formats the downtime of the drill whose longest outage was in progress at the given time, give or take a
 // second. It returns "" if there is no such drill.
 func (r *DrillReport) DowntimeAt(at time.Time) string {

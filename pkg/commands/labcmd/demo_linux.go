@@ -211,7 +211,7 @@ func (s demoSummary) Grids(bool) []report.Grid {
 		if d.NewOwner != "" {
 			failover = d.OldOwner + " -> " + d.NewOwner
 		}
-		grid.Rows = append(grid.Rows, []string{d.label, failover, d.Outage.String(), strings.ToUpper(string(d.Result))})
+		grid.Rows = append(grid.Rows, []string{d.label, failover, d.Downtime.String(), strings.ToUpper(string(d.Result))})
 	}
 	return []report.Grid{grid}
 }
