@@ -26,7 +26,7 @@ func TestLabShellHasJobControl(t *testing.T) {
 	e2etest.RunCommand(t, e2etest.Command(t, "lab", "exec", "--name", lab.Name)).AssertOutput(t, 2, "")
 
 	s := openScreen(t, 100, 30, e2etest.Command(t, "lab", "exec", "--name", lab.Name))
-	s.waitFor("lab$")
+	s.waitFor(`lab\$`)
 	s.press("stty size; vipctl owner --watch\r")
 	s.waitFor("30 100")
 	s.waitFor("10.5.0.50")
