@@ -283,23 +283,35 @@ func (ctl *Controller) trackOwner(s Observation) {
 	if s.Queue[0].Lease == ctl.owner.Lease {
 		return
 	}
-	wasEvicted := ctl.eviction.lease == ctl.owner.Lease && s.Now-ctl.eviction.decidedAt <= maxObservationGap
-	// An agent can move the VIP before a monitor has probed the owner's readiness.
-	wasRefusing := s.Listening.LastFailure > 0 && s.Now-s.Listening.LastFailure < time.Second
 	switch last := s.node(ctl.owner.Hostname); {
 	case last == nil:
 	case s.Queue[0].Hostname == last.Name: // a node has one key per interface with the VIP
 		ctl.forgetReconnectedOwners(s)
-	case last.TCP.FailingFor() > 0 && !missedUpdates:
-		ctl.RecordLostOwner(last.Name, last.TCP.FailingSince)
-	case wasEvicted && !missedUpdates: // the node reconnected between the revocation and this read
-		ctl.RecordLostOwner(last.Name, ctl.eviction.unreachableAt)
-	case last.Ready.FailingSince > 0, wasRefusing, ctl.wasOwnerFailing:
-		ctl.historyOf(last.Name).moves.record(s.Now)
 	default:
-		ctl.forgetReconnectedOwners(s)
+		ctl.recordMoveFrom(s, last, missedUpdates)
 	}
 	ctl.owner, ctl.ownerSince = s.Queue[0], s.Now
+}
+
+// recordMoveFrom records why a node has lost the VIP. Probes that have failed for less than the failure threshold are
+// ambiguous: the node may be partitioned, or its response may be late. Both causes can therefore be recorded.
+func (ctl *Controller) recordMoveFrom(s Observation, last *Node, missedUpdates bool) {
+	wasEvicted := ctl.eviction.lease == ctl.owner.Lease && s.Now-ctl.eviction.decidedAt <= maxObservationGap
+	wasDown := !missedUpdates && (wasEvicted || ctl.isFailing(last.TCP))
+	// An agent can move the VIP before a monitor has probed the owner's readiness.
+	wasRefusing := s.Listening.LastFailure > 0 && s.Now-s.Listening.LastFailure < time.Second
+	wasNotServing := last.Ready.FailingSince > 0 || wasRefusing || ctl.wasOwnerFailing
+	if wasNotServing && !wasDown {
+		ctl.historyOf(last.Name).moves.record(s.Now)
+	}
+	switch {
+	case last.TCP.FailingFor() > 0 && !missedUpdates:
+		ctl.RecordLostOwner(last.Name, last.TCP.FailingSince)
+	case wasDown: // the node reconnected between the revocation and this read
+		ctl.RecordLostOwner(last.Name, ctl.eviction.unreachableAt)
+	case !wasNotServing:
+		ctl.forgetReconnectedOwners(s)
+	}
 }
 
 // forgetReconnectedOwners cancels the announcements that a move away from a healthy owner has made unnecessary. Another

@@ -177,6 +177,28 @@ func TestOnlyMovesFromAFailingOwnerCount(t *testing.T) {
 	}
 }
 
+// To an agent, a node is failing for as long as its probe is pending after another node has responded.
+func TestMoveCountsUnlessTheOwnerWasDown(t *testing.T) {
+	for _, tt := range []struct {
+		unresponsiveFor time.Duration
+		want            int
+	}{
+		{unresponsiveFor: time.Microsecond, want: 1},
+		{unresponsiveFor: failureThreshold - 1, want: 1},
+		{unresponsiveFor: failureThreshold},
+	} {
+		s, ctl := newHealthyObservation(), Controller{}
+		s.Nodes[0].Ready = failing
+		ctl.Decide(s)
+		s.Nodes[0].TCP = ProbeHistory{LastSuccess: now - time.Second, FailingSince: now - tt.unresponsiveFor, LastFailure: now}
+		s.Queue = newQueue("cp-2/b1 cp-3/c1")
+		ctl.Decide(s)
+		if got := len(ctl.historyOf("cp-1").moves.times); got != tt.want {
+			t.Errorf("unresponsive for %v: %d moves count; want %d", tt.unresponsiveFor, got, tt.want)
+		}
+	}
+}
+
 func TestMoveHistoryAges(t *testing.T) {
 	for _, tt := range []struct {
 		age           time.Duration
