@@ -91,6 +91,8 @@ type Node struct {
 	// Status is the node's latest self-reported state. It is queried only while a decision depends on it (see
 	// Controller.NeedsAddressQuery).
 	Status NodeStatus
+
+	downAt time.Duration // when the host was last down, which clears the failures in Ready and Etcd
 }
 
 // NodeStatus is the state that a node reports about itself. The zero value means that the state is unknown.
@@ -105,6 +107,7 @@ type NodeStatus struct {
 func (n *Node) RecordTCPProbe(began time.Duration, ok bool) {
 	n.TCP.Add(began, ok)
 	if n.TCP.FailingFor() >= failureThreshold { // failed service probes are meaningless while the host is down
+		n.downAt = n.TCP.LastFailure
 		n.Ready.clearFailures()
 		n.Etcd.clearFailures()
 	}

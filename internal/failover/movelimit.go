@@ -48,5 +48,8 @@ func (h *moveHistory) allowsMove(s Observation, hasAPIServerStopped bool) bool {
 // isStable reports whether a candidate has passed all readiness probes of the last stablePeriod.
 func (s *Observation) isStable(c cluster.Candidate) bool {
 	n := s.node(c.Hostname)
-	return n != nil && n.TCP.IsUp() && n.Ready.IsUp() && s.Now-n.Ready.LastFailure >= stablePeriod
+	if n == nil || !n.TCP.IsUp() || !n.Ready.IsUp() {
+		return false
+	}
+	return s.Now-max(n.Ready.LastFailure, n.downAt) >= stablePeriod
 }

@@ -146,6 +146,12 @@ func TestSecondMoveRequiresAStableStandby(t *testing.T) {
 		"never probed":                {change: func(n *Node) { n.Ready = ProbeHistory{} }},
 		"unreachable":                 {change: func(n *Node) { n.TCP = failing }},
 		"not a known node":            {change: func(n *Node) { n.Name = "other" }},
+		"failed, and then briefly down": {change: func(n *Node) {
+			n.TCP, n.Ready.LastFailure = ProbeHistory{}, now-3*time.Second
+			n.RecordTCPProbe(now-2*time.Second, false)
+			n.RecordTCPProbe(now-time.Second, false)
+			n.RecordTCPProbe(now, true)
+		}},
 	} {
 		s, moves := newHealthyObservation(), moveHistory{}
 		s.Queue = newQueue("cp-1/a1 cp-2/b1")
