@@ -26,6 +26,9 @@ var healthyTopologies = []string{
 // pollTolerance is the amount by which an outage may be overestimated, because a failed poll takes time.
 const pollTolerance = 3 * time.Second
 
+// rebootLimit is how long a reboot may take. A node whose etcd member cannot reach its peers never finishes booting.
+const rebootLimit = time.Minute
+
 // TestCanIMatchesOutcome runs can-i for the owner while the next owner has a fault, and then reboots the owner. After a
 // yes, the VIP must be serving within the predicted time. A no is unnecessary if the reboot causes no outage
 // and the node rejoins the election. At most 10% of the refusals may be unnecessary.
@@ -131,7 +134,8 @@ func testCanI(l *e2etest.Lab, p *canICase, fault, dir string) {
 	if answer.Answer == checks.Yes {
 		limit += p.maxDowntime()
 	}
-	p.downtime = measureDowntime(l, limit, func() bool { return bootCount(l, owner) > before })
+	deadline := time.Now().Add(rebootLimit)
+	p.downtime = measureDowntime(l, limit, func() bool { return bootCount(l, owner) > before || time.Now().After(deadline) })
 	p.isHarmless = p.downtime < pollTolerance && rejoinsElection(l, owner)
 	l.T.Logf("%s: %s; down for %s", answer.Answer, answer.Reason, p.downtime)
 	undetectable := fault != "" && slices.Contains(undetectableFaults, strings.Fields(fault)[0])
@@ -176,9 +180,9 @@ func bootCount(l *e2etest.Lab, node string) (count int) {
 	return count
 }
 
-// measureDowntime polls until the owner is back and the VIP has been serving for several seconds. It returns
+// measureDowntime polls until the reboot is over and the VIP has been serving for several seconds. It returns
 // the longest continuous downtime, and stops as soon as a downtime exceeds limit.
-func measureDowntime(l *e2etest.Lab, limit time.Duration, hasRebooted func() bool) (longest time.Duration) {
+func measureDowntime(l *e2etest.Lab, limit time.Duration, isRebootOver func() bool) (longest time.Duration) {
 	l.T.Helper()
 	const steady = 4 * time.Second
 	for serves, since := true, time.Now(); ; time.Sleep(100 * time.Millisecond) {
@@ -193,7 +197,7 @@ func measureDowntime(l *e2etest.Lab, limit time.Duration, hasRebooted func() boo
 		switch lasts := polledAt.Sub(since); {
 		case !serves && lasts > limit:
 			return lasts
-		case serves && lasts >= steady && hasRebooted():
+		case serves && lasts >= steady && isRebootOver():
 			return longest
 		}
 	}
