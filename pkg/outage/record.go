@@ -38,9 +38,12 @@ func NewRecord(samples []Sample, cfg Config) Record {
 	if n := len(usable); n > 0 {
 		r.Period.To = max(r.Period.To, usable[n-1].Sent)
 	}
-	r.Unobserved = e.findGaps(usable, r.Period, cfg)
+	gaps := e.findGaps(usable, r.Period, cfg)
+	r.Unobserved = gaps.Within(r.Period)
 
-	var down, proven, possible Spans
+	// Like a failed probe, a gap allows for an outage since the last good sample, even if that sample precedes the period.
+	possible := slices.DeleteFunc(slices.Clone(gaps), func(gap Span) bool { return gap.To <= r.Period.From })
+	var down, proven Spans
 	for _, failed := range e.failurePeriods(cfg.Fault) {
 		first, last, w := failed[0], failed[len(failed)-1], e.outageWindow(failed)
 		down = append(down, Span{From: w.Start, To: w.End})
@@ -58,8 +61,8 @@ func NewRecord(samples []Sample, cfg Config) Record {
 // maxGap is the longest time between two samples that counts as observed.
 func (cfg Config) maxGap() time.Duration { return cfg.Interval + maxDelay }
 
-// findGaps returns the stretches of a period that have no usable sample. A gap ends with the next failed probe or the next
-// response.
+// findGaps returns the stretches without a usable sample, up to the end of a period. A gap ends with the next failed probe
+// or the next response.
 func (e sampleIndex) findGaps(usable []Sample, period Span, cfg Config) Spans {
 	var gaps Spans
 	previous := period.From
@@ -76,7 +79,7 @@ func (e sampleIndex) findGaps(usable []Sample, period Span, cfg Config) Spans {
 	if period.To-previous > cfg.maxGap() {
 		gaps = append(gaps, Span{From: previous, To: period.To})
 	}
-	return Union(gaps).Within(period)
+	return Union(gaps)
 }
 
 // RecordOf returns the record of a period for which only the outages are known, as in the report of an earlier release.

@@ -68,3 +68,19 @@ func TestElapsedIncludesSleep(t *testing.T) {
 		t.Errorf("after the clock was set back, Elapsed = %s; want 2s", got)
 	}
 }
+
+func TestDiscardingTheFirstFailureKeepsTheUpperBound(t *testing.T) {
+	cfg := Config{Interval: time.Second, Timeout: maxDelay, Fault: 1900 * time.Millisecond, End: 7 * time.Second}
+	var samples []Sample
+	for i, result := range []Result{OK, OK, Timeout, OK, OK, OK, OK, OK} {
+		sent := time.Duration(i) * cfg.Interval
+		samples = append(samples, Sample{Sent: sent, Done: sent + maxDelay, Result: result})
+	}
+	// A second prober extends the outage, so that the resolution does not determine the bound.
+	other := RecordOf([]Window{{Start: 2 * time.Second, Value: 3 * time.Second, Upper: 3 * time.Second}}, 0)
+	before := NewRecord(samples, cfg).And(other).Downtime().Upper
+	samples[2].Suspect = true
+	if after := NewRecord(samples, cfg).And(other).Downtime().Upper; after < before {
+		t.Errorf("the upper bound fell from %v to %v", before, after)
+	}
+}
