@@ -107,16 +107,19 @@ func generateRepository(n int) (all []File, size int) {
 	return all, size
 }
 
-// TestUnrelatedManifestsAreNotParsed relies on the fact that parsing a file allocates several times its size.
+// TestUnrelatedManifestsAreNotParsed relies on the fact that parsing a file allocates about 50 times its size. Skipping
+// the file allocates a third of its size, or about its size with the race detector, which empties a sync.Pool at random.
 func TestUnrelatedManifestsAreNotParsed(t *testing.T) {
+	const maxAllocationRatio = 5
 	all, size := generateRepository(200)
 	Lint(all[:1], nil, nil) // what is only made once
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	result := Lint(all, nil, nil)
 	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; used > uint64(size) || len(result.Judged) != 1 {
-		t.Errorf("files with %d bytes take %d bytes, and %q are judged; want less than their size, and one file", size, used, result.Judged)
+	if used := after.TotalAlloc - before.TotalAlloc; used > maxAllocationRatio*uint64(size) || len(result.Judged) != 1 {
+		t.Errorf("linting %d bytes allocated %d bytes and checked %q; want at most %d times the size, and one file",
+			size, used, result.Judged, maxAllocationRatio)
 	}
 }
 
