@@ -20,6 +20,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
+const apiPortFiltered = "port 6443 is filtered"
+
 // factLosses lists the ways in which facts go missing in practice. The sorted keys determine the random sequence.
 var factLosses = map[string]func(s *cluster.Snapshot, n *cluster.Node){
 	"the node cannot be reached from here": func(_ *cluster.Snapshot, n *cluster.Node) {
@@ -57,7 +59,7 @@ var factLosses = map[string]func(s *cluster.Snapshot, n *cluster.Node){
 			APIServer: cluster.Got(cluster.APIServer{Reason: cluster.Silent, Error: "no answer"}),
 		}
 	},
-	"port 6443 is filtered": func(s *cluster.Snapshot, _ *cluster.Node) { // the apid certificate then identifies the VIP owner
+	apiPortFiltered: func(s *cluster.Snapshot, _ *cluster.Node) { // the apid certificate then identifies the VIP owner
 		filtered := cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "no connection"})
 		for i := range s.Nodes {
 			s.Nodes[i].APIServer = filtered
@@ -106,8 +108,9 @@ var singleFactSnapshots = map[string]string{
 	"kubelet-1.34-just-bootstrapped.json":                "only the services show that the node has just started",
 	"kubelet-1.34-crashing-kubelet-owns-vip.json":        "only the services show that the kubelet keeps exiting",
 	"firewall-next-owner.json":                           needsLocalProbe,
-	"delay-owner.json":                                   needsDirectProbe,
+	"delay-owner.json":                                   "high latency: without the member lists and the direct probes, a slow node appears to have failed",
 	"kubelet-1.34-healthy-after-apiserver-restart.json":  needsDirectProbe,
+	"kubelet-1.34-firewall-2380-all.json":                needsDirectProbe,
 	"talos-main-quorum-just-restored.json":               needsDirectProbe,
 	"partition-persistent.json":                          needsBothPeers,
 	"large-packets-lost-between-members-leader-off.json": needsPeerConnections,
@@ -129,7 +132,10 @@ const (
 // anything.
 func TestMissingFactsCauseNoFalseClaims(t *testing.T) {
 	files, err := filepath.Glob(sharedTestdata + "snapshots/*.json")
-	files = slices.DeleteFunc(files, func(file string) bool { return singleFactSnapshots[filepath.Base(file)] != "" })
+	files = slices.DeleteFunc(files, func(file string) bool {
+		reason := singleFactSnapshots[filepath.Base(file)]
+		return reason != "" && reason != needsDirectProbe // the latter are tested with all other losses
+	})
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
 	}
@@ -150,6 +156,9 @@ func TestMissingFactsCauseNoFalseClaims(t *testing.T) {
 		reduced.Nodes, reduced.VIPs = slices.Clone(reduced.Nodes), slices.Clone(reduced.VIPs) // a shallow copy suffices: facts are replaced, not mutated
 		for range 1 + rng.IntN(2) {
 			lossName, n := lossNames[rng.IntN(len(lossNames))], &reduced.Nodes[rng.IntN(len(reduced.Nodes))]
+			if lossName == apiPortFiltered && singleFactSnapshots[filepath.Base(file)] == needsDirectProbe {
+				continue
+			}
 			factLosses[lossName](&reduced, n)
 			lost += fmt.Sprintf(" %s (%s);", lossName, n.Name)
 		}
@@ -159,6 +168,15 @@ func TestMissingFactsCauseNoFalseClaims(t *testing.T) {
 				t.Errorf("%s, where%s: %s", name, lost, claim)
 			}
 		}
+	}
+}
+
+// A node that is stuck in its boot has no kube-apiserver to lose, but only a probe can show that.
+func TestStoppedKubeletIsNoCertainBlockerWithoutProbe(t *testing.T) {
+	s := snapshot(t, "quota-check-blocks-the-boot")
+	factLosses[apiPortFiltered](s, nil)
+	if p, _ := checks.Assess(s).CanI(checks.Reboot, "cp-3"); p.Answer != checks.CannotSay {
+		t.Errorf("can-i reboot cp-3 = %s (%s); want %s", p.Answer, p.Reason, checks.CannotSay)
 	}
 }
 

@@ -81,6 +81,14 @@ func TestFailingControllers(t *testing.T) {
 			changes: []snap.Change{justBooted, kubeletStarted(0), failing("network.RouteSpecController", "error adding route", 9, 25*time.Second)},
 			want:    checks.Pass, answer: checks.Yes,
 		},
+		{
+			name: "only the services could show whether a failure is part of the boot",
+			changes: []snap.Change{
+				justBooted, failing("k8s.KubeletSpecController", rejected, 9, 25*time.Second),
+				snap.EditNode(1, func(n *cluster.Node) { n.Services = snap.Missing[[]cluster.Service](cluster.Silent) }),
+			},
+			want: checks.Skip, answer: checks.CannotSay,
+		},
 		{name: "the log is unreadable", changes: []snap.Change{unreadable}, want: checks.Skip, answer: checks.CannotSay},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

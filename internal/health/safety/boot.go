@@ -29,7 +29,9 @@ func (p *Policy) checkServesAfterBoot(action Action, node string) []Blocker {
 // checkServicesStartAfterBoot returns the reasons why etcd or kube-apiserver might not start after a boot.
 func (p *Policy) checkServicesStartAfterBoot(n *cluster.Node) []Blocker {
 	var blockers []Blocker
-	isStateUnknown := analysis.IsRequestFailure(n.Stage) && !n.Services.Known()
+	// The services substitute for the stage, and show whether a controller failure was part of a normal boot.
+	needsServices := analysis.IsRequestFailure(n.Stage) || len(n.FailingControllers.Value) > 0
+	isStateUnknown := needsServices && !n.Services.Known()
 	isConfigUnknown := analysis.IsRequestFailure(n.EtcdConfig) || analysis.IsRequestFailure(n.NodeIPSubnets) || isStateUnknown
 	if isConfigUnknown && p.etcd.HasHealthyMember(n) { // a reboot cannot make an unhealthy member worse
 		blockers = append(blockers, uncertainBlocker(BlockerReturn, "cannot verify that etcd and kube-apiserver would start again on %s after a boot", n.Name))
@@ -40,7 +42,8 @@ func (p *Policy) checkServicesStartAfterBoot(n *cluster.Node) []Blocker {
 	if !p.needsKubelet(n) {
 		return blockers
 	}
-	if n.Services.Known() && !analysis.MayRebootUnnoticed(n) {
+	isServerRunning := n.APIServer.Value.Answered || n.StaticPod.Value.Ready
+	if isServerRunning && n.Services.Known() && !analysis.MayRebootUnnoticed(n) {
 		return append(blockers, certainBlocker(BlockerReturn, "kube-apiserver would not start again on %s because the kubelet is not running", n.Name))
 	}
 	return append(blockers, uncertainBlocker(BlockerReturn, "kube-apiserver may not start again on %s because the kubelet is not running", n.Name))

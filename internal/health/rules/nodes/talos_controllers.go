@@ -23,6 +23,7 @@ var ControllersCheck = diagnosis.Check{
 	Impact:   "Talos cannot apply the settings that this controller manages.",
 	Requires: []diagnosis.Requirement{
 		diagnosis.OptionalFact("controller log", func(n *cluster.Node) cluster.Fact[[]cluster.ControllerFailure] { return n.FailingControllers }),
+		diagnosis.OptionalFact("services", func(n *cluster.Node) cluster.Fact[[]cluster.Service] { return n.Services }),
 	},
 	Rules: []diagnosis.Rule{checkTalosControllers},
 	Details: []string{
