@@ -3,6 +3,8 @@ package lint
 import (
 	"fmt"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -110,7 +112,10 @@ func generateRepository(n int) (all []File, size int) {
 // TestUnrelatedManifestsAreNotParsed relies on the fact that parsing a file allocates about 50 times its size. Skipping
 // the file allocates a third of its size, or about its size with the race detector, which empties a sync.Pool at random.
 func TestUnrelatedManifestsAreNotParsed(t *testing.T) {
-	const maxAllocationRatio = 5
+	maxAllocationRatio := uint64(1)
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		maxAllocationRatio = 5
+	}
 	all, size := generateRepository(200)
 	Lint(all[:1], nil, nil) // what is only made once
 	var before, after runtime.MemStats
