@@ -41,10 +41,13 @@ func (s *segment) tap(host string) tap {
 	return tap{conn, s.t}
 }
 
-// send broadcasts a frame with the number.
-func (c tap) send(n byte) {
-	c.write(append([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 2, 0, 0, 0, 0, 9, 0x88, 0xb5}, n))
+// broadcastFrame returns a frame of testType whose payload is n.
+func broadcastFrame(n byte) []byte {
+	return []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 2, 0, 0, 0, 0, 9, 0x88, 0xb5, n}
 }
+
+// send broadcasts a frame with the number.
+func (c tap) send(n byte) { c.write(broadcastFrame(n)) }
 
 func (c tap) write(frame []byte) {
 	c.t.Helper()
@@ -243,17 +246,13 @@ func acrossSilence(t *testing.T, port string, way Way, delay, slack time.Duratio
 	s := newSegment(t)
 	defer s.close()
 	s.wantAnswer("10.9.0.2", "b") // both links have their carrier
-	from, to := s.tap("a"), s.tap("b")
+	to := s.tap("b")
 	s.sw.Impair(port, way, Impairment{Delay: delay})
 	begin := time.Now()
-	from.send(1)
-	from.send(2)
-	line := &s.ports[port].cable.lines[way]
-	s.until("both frames are on the cable", func() bool {
-		line.mu.Lock()
-		defer line.mu.Unlock()
-		return len(line.queue) >= 2 || time.Since(begin) > delay
-	})
+	// Pass the frames directly to the switch, so that both are queued before the silence. The queue length
+	// would not prove this, because it also counts the last segments of the connection above.
+	s.sw.handleIngressFrame(s.ports["a"], broadcastFrame(1))
+	s.sw.handleIngressFrame(s.ports["a"], broadcastFrame(2))
 	silence(s)
 	took = time.Since(begin)
 	return to.receiveAtLeast(want, delay+slack), took
