@@ -82,21 +82,3 @@ func (r *Run) LastFault() (last Fault, open bool, err error) {
 	}
 	return last, open, err
 }
-
-// mayHaveDisrupted reports whether the run requested a fault that was not rejected, or has an unreadable journal.
-func (r *Run) mayHaveDisrupted() bool {
-	isRequested := false
-	for e, err := range r.events() {
-		switch {
-		case err != nil:
-			return !errors.Is(err, fs.ErrNotExist)
-		case e.Kind == "injecting":
-			isRequested = true
-		case e.Phase == "refused", e.Phase == "aborted":
-			isRequested = false
-		case isRequested:
-			return true
-		}
-	}
-	return isRequested
-}

@@ -18,7 +18,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Last is the name that Find resolves to the newest run that disrupted a node, or else to the newest run.
+// Last is the name that Find resolves to the newest run that is not a dry run, or else to the newest dry run.
 const Last = "last"
 
 // All lists the IDs of the runs on this host, newest last.
@@ -107,7 +107,7 @@ func Find(run string) (*Run, error) {
 			return nil, cmp.Or(Unreadable(), errors.New("no runs found"))
 		}
 		slices.Reverse(all)
-		run = all[max(0, slices.IndexFunc(all, func(id string) bool { return runByID(id).mayHaveDisrupted() }))]
+		run = all[max(0, slices.IndexFunc(all, func(id string) bool { return !runByID(id).isDryRun() }))]
 	}
 	dir := run
 	isID := run == filepath.Base(run) && run != "." && filepath.IsLocal(run)
@@ -129,6 +129,13 @@ func Find(run string) (*Run, error) {
 		return nil, err
 	}
 	return r, nil
+}
+
+func (r *Run) isDryRun() bool {
+	var report struct {
+		DryRun bool `json:"dryRun"`
+	}
+	return r.ReadReport(&report) == nil && report.DryRun
 }
 
 // Began returns the start time of the run with millisecond precision, or the zero time if the ID is not a

@@ -179,30 +179,31 @@ func TestFindByIDReadsNoOtherRun(t *testing.T) {
 	}
 }
 
-func TestLastSkipsRunsThatDisruptedNothing(t *testing.T) {
+// A job that publishes the last report must not publish an earlier pass in place of a refusal.
+func TestLastSkipsOnlyDryRuns(t *testing.T) {
 	xdg.StateHome = t.TempDir()
-	begin := func(events ...map[string]string) string {
+	store := func(result string, isDryRun bool) *Run {
 		r := beginRun(t)
-		for _, event := range events {
-			if err := r.Journal(event); err != nil {
-				t.Fatal(err)
-			}
+		if err := r.Report(map[string]any{"result": result, "dryRun": isDryRun}); err != nil {
+			t.Fatal(err)
 		}
-		return r.ID
+		return r
 	}
-	requireLast := func(want, why string) {
+	requireLast := func(want *Run, why string) {
 		t.Helper()
-		if r, err := Find(Last); err != nil || r.ID != want {
+		if r, err := Find(Last); err != nil || r.ID != want.ID {
 			t.Errorf("Find(Last) = %+v, %v; want %s", r, err, why)
 		}
 	}
-	injecting, refused := map[string]string{"kind": "injecting"}, map[string]string{"kind": "phase", "phase": "refused"}
-	begin()
-	requireLast(begin(refused), "the newest run")
-	drill := begin(injecting, map[string]string{"kind": "accepted"}, refused)
-	begin(map[string]string{"kind": "phase", "phase": "aborted"})
-	begin(injecting, refused)
-	begin()
-	requireLast(drill, "the drill, whose second round was refused")
-	requireLast(begin(injecting), "the run that was killed during its fault")
+	store("pass", true)
+	requireLast(store("pass", true), "the newest dry run, because there is no other run")
+	drill := store("pass", false)
+	if err := drill.Journal(map[string]string{"kind": "injecting"}); err != nil {
+		t.Fatal(err)
+	}
+	store("pass", true)
+	store("refused", true)
+	requireLast(drill, "the drill before the dry runs")
+	requireLast(store("refused", false), "the refusal")
+	requireLast(beginRun(t), "the run without a report")
 }

@@ -60,6 +60,9 @@ stop the warnings about it. The run is not deleted.`,
 			if len(args) == 0 {
 				return recoverLatestRun(cmd.Context(), f, wait)
 			}
+			if args[0] == runs.Last {
+				args[0] = latestRunWithFault()
+			}
 			if forget {
 				return withOpenRun(args[0], func(run *runs.Run) error { return recovery.DismissUnfinishedRun(f.Streams.Errorf, run) })
 			}
@@ -70,6 +73,20 @@ stop the warnings about it. The run is not deleted.`,
 	cmd.Flags().BoolVar(&forget, "forget", false, "stop warning about the run without changing the cluster")
 	cmd.Flags().DurationVar(&wait, "wait", 30*time.Minute, "how long to wait for the cluster to recover")
 	return cmd
+}
+
+// latestRunWithFault skips refusals, which must not hide the unfinished run that caused them.
+func latestRunWithFault() string {
+	for _, id := range slices.Backward(runs.All()) {
+		run, err := runs.Find(id)
+		if err != nil {
+			return id
+		}
+		if fault, _ := run.OpenFault(); fault.Target != "" || run.Unfinished() {
+			return id
+		}
+	}
+	return runs.Last
 }
 
 // withOpenRun calls do with the run that the user specified.

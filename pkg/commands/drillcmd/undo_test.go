@@ -100,6 +100,18 @@ func TestForgetAPowerCycle(t *testing.T) {
 	}
 }
 
+func TestRecoverLastSkipsRefusals(t *testing.T) {
+	beginPowerCycle(t, "cp-1")
+	refused, err := runs.Begin()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer refused.Close()
+	if _, stderr, code := newHarness(t).RunLine("recover last --forget"); code != 0 || len(runs.Unfinished()) > 0 {
+		t.Errorf("vipctl recover last --forget = %d\n%s\nwant 0 and no unfinished run", code, stderr)
+	}
+}
+
 // The command of a killed roll may still be running, so its run must not be dismissed.
 func TestRecoverWhileDrillIsRunning(t *testing.T) {
 	run, u, _ := beginPowerCycle(t, "cp-1")
