@@ -13,33 +13,39 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/collect"
 	"github.com/vipctl/vipctl/pkg/kube"
+	"github.com/vipctl/vipctl/pkg/talos"
 )
 
 // explainWrongPort returns an error that names the endpoints with a wrong port, or nil if there are none.
 func (o *Observer) explainWrongPort(ctx context.Context, snap *cluster.Snapshot) error {
 	wrong := &collect.NoNodeAvailableError{}
+	var hosts []string
 	for _, e := range snap.Endpoints {
-		if o.hasWrongPort(ctx, e) {
-			wrong.Causes = append(wrong.Causes, e.Name+" is not the port of the Talos API")
+		if !snap.Forwarded && o.hasWrongPort(ctx, e) {
+			host, _ := talos.EndpointHost(e.Name) // validated with the talosconfig
+			hosts = append(hosts, host)
+			wrong.Causes = append(wrong.Causes, e.Name+" does not use the port of the Talos API")
 		}
 	}
 	if len(wrong.Causes) == 0 {
 		return nil
 	}
-	return usererr.WithHint(wrong, "in --endpoints or the talosconfig, use a node's address without a scheme or port. The Talos API listens on port 50000")
+	return usererr.WithHint(wrong, "the Talos API listens on port 50000. Use node addresses without a scheme or port, as in --endpoints %s",
+		strings.Join(hosts, ","))
 }
 
 // hasWrongPort reports whether an endpoint that failed has the port of the kube-apiserver, or another port on a host that
 // serves the default port. The port of a local tunnel can have any other number.
 func (o *Observer) hasWrongPort(ctx context.Context, e cluster.Endpoint) bool {
-	_, port, err := net.SplitHostPort(strings.TrimPrefix(e.Name, "https://"))
-	if err != nil || port == strconv.Itoa(kube.TalosPort) || len(e.Addresses) == 0 {
+	address, isHTTPS := strings.CutPrefix(strings.TrimSuffix(e.Name, "/"), "https://") // an HTTPS URL defaults to port 443
+	_, port, err := net.SplitHostPort(strings.TrimPrefix(address, "http://"))
+	if (err != nil && !isHTTPS) || port == strconv.Itoa(kube.TalosPort) || len(e.Addresses) == 0 {
 		return false
 	}
 	if port == "6443" {
 		return true
 	}
-	if e.Addresses[0].IsLoopback() {
+	if port != "" && e.Addresses[0].IsLoopback() {
 		return false
 	}
 	_, err = o.Kube.Certificate(ctx, netip.AddrPortFrom(e.Addresses[0], kube.TalosPort))

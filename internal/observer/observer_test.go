@@ -1,12 +1,17 @@
 package observer
 
 import (
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
@@ -78,5 +83,29 @@ func TestWrongPortIsExplained(t *testing.T) {
 		if err := (&Observer{}).explainWrongPort(t.Context(), snap); (err != nil) != want {
 			t.Errorf("%s: explainWrongPort = %v; want an error: %t", name, err, want)
 		}
+	}
+}
+
+// The Talos client connects to port 443 for a URL without a port, which is correct only for a proxy such as Omni.
+func TestURLEndpointIsCorrected(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.44.3:50000")
+	if err != nil {
+		t.Skip(err) // macOS has only one loopback address
+	}
+	node := &httptest.Server{Listener: listener, Config: &http.Server{}}
+	node.StartTLS()
+	defer node.Close()
+	o := &Observer{}
+	if o.Kube, err = kube.New(&kube.Config{}, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	endpoint := cluster.Endpoint{Name: "https://127.0.44.3/", Addresses: []netip.Addr{netip.MustParseAddr("127.0.44.3")}}
+	snap := &cluster.Snapshot{Endpoints: []cluster.Endpoint{endpoint}}
+	if hint := usererr.HintOf(o.explainWrongPort(t.Context(), snap)); !strings.Contains(hint, "--endpoints 127.0.44.3") {
+		t.Errorf("hint = %q; want the corrected flag", hint)
+	}
+	snap.Forwarded = true
+	if err := o.explainWrongPort(t.Context(), snap); err != nil {
+		t.Errorf("explainWrongPort = %v behind a proxy; want nil", err)
 	}
 }
