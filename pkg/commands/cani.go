@@ -106,12 +106,25 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 			f.Streams.Errorf("warning: cannot check whether PodDisruptionBudgets would block a drain: %v", budgetErr)
 		}
 		writeErr := f.WriteDocument(doc)
+		printUpgradeHints(f.Streams, doc.Items)
 		if running != nil {
 			f.Streams.Errorf("hint: %s", usererr.HintOf(running))
 		} else if checksBudgets {
 			f.Streams.WriteLines(live.KubeconfigHint(assessment.Snapshot, "check PodDisruptionBudgets"))
 		}
 		return cmp.Or(writeErr, saveErr, cli.Exit(canIExitCode(doc.Items)))
+	}
+}
+
+func printUpgradeHints(streams *cli.Streams, items []checks.Permission) {
+	var printed []string
+	for _, p := range items {
+		for _, b := range p.Blockers {
+			if b.ID == safety.Upgrade.Name && b.Fix() != "" && !slices.Contains(printed, b.Fix()) {
+				streams.Errorf("hint: %s", b.Fix())
+				printed = append(printed, b.Fix())
+			}
+		}
 	}
 }
 

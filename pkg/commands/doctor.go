@@ -107,7 +107,7 @@ func (opts *doctorOptions) parse(cmd *cobra.Command) (err error) {
 		return err
 	}
 	if opts.selected, err = checks.Choose(opts.Choice); err != nil {
-		if _, categoryErr := checks.Choose(checks.Choice{Categories: opts.Only}); len(opts.Only) > 0 && categoryErr == nil {
+		if areCategories(opts.Only...) {
 			return usererr.WithHint(&usererr.UsageError{Err: err}, "to select a category of checks, use --category")
 		}
 		return &usererr.UsageError{Err: err}
@@ -121,6 +121,11 @@ func (opts *doctorOptions) parse(cmd *cobra.Command) (err error) {
 	return err
 }
 
+func areCategories(names ...string) bool {
+	_, err := checks.Choose(checks.Choice{Categories: names})
+	return len(names) > 0 && err == nil
+}
+
 // newExplainCommand returns the command that prints the documentation of a check. The command works offline.
 func newExplainCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
@@ -132,7 +137,7 @@ func newExplainCommand(f *factory.Factory) *cobra.Command {
 		ValidArgsFunction: cobrautil.CompleteArgs(1, completeCheckIDs),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if _, err := checks.Choose(checks.Choice{Only: args}); err != nil {
-				return &usererr.UsageError{Err: err}
+				return suggestExplanation(&usererr.UsageError{Err: err}, args[0])
 			}
 			for i, id := range checks.ResolveID(args[0]) {
 				if i > 0 {

@@ -42,7 +42,8 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
   vipctl etcd --without cp-2,cp-3
   vipctl etcd --save snapshot.json
   vipctl etcd --from snapshot.json`,
-		Args: cobrautil.NoArgs,
+		SuggestFor: []string{"members", "quorum"},
+		Args:       cobrautil.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := snapshot.validate(cmd); err != nil {
 				return err

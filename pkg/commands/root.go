@@ -65,6 +65,7 @@ without a cluster, use "vipctl lab" on any Linux machine.`,
 	root.Flags().BoolVar(&showVersion, "version", false, "print the vipctl version")
 	f.ConfigureRoot(root, allCommands(f)...)
 	groupCommands(root)
+	addCorrections(root)
 	for _, path := range disruptiveCommands {
 		if cmd, rest, err := root.Find(strings.Fields(path)); err == nil && len(rest) == 0 { // lab has subcommands only on Linux
 			cobrautil.MarkDisruptive(cmd)

@@ -300,7 +300,7 @@ func TestBadInput(t *testing.T) {
 			args:      "doctor explain nodes-anser",
 			wantCode:  2,
 			wantError: `unknown check "nodes-anser"`,
-			wantHint:  "did you mean nodes-answer?",
+			wantHint:  "vipctl doctor explain nodes-answer",
 		},
 		{
 			args:      "doctor --skip etcd-qourum",

@@ -53,6 +53,9 @@ func (f *Factory) ConfigureRoot(root *cobra.Command, commands ...*cobra.Command)
 // flagHint returns the hint for a flag parsing error.
 func flagHint(cmd *cobra.Command, err error) string {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && len(unknown.GetSpecifiedName()) > 2 {
+		if cmd.Name() == "roll" && unknown.GetSpecifiedName() == "image" {
+			return "put -- before an upgrade command: vipctl roll NODE... -- talosctl -n {} upgrade --image IMAGE"
+		}
 		var names []string
 		cmd.Flags().VisitAll(func(flag *pflag.Flag) {
 			if !flag.Hidden {

@@ -1,6 +1,7 @@
 package safety
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
@@ -35,7 +36,7 @@ func ParseImage(reference string) Image {
 
 func isValidImage(reference string) bool {
 	lacksSchematic := strings.HasPrefix(reference, "factory.talos.dev/") && ParseImage(reference).Schematic == ""
-	isOnlyVersion := !strings.ContainsAny(reference, "/:") && TalosRelease(reference) != ""
+	isOnlyVersion := !strings.ContainsAny(reference, "/:") && strings.HasPrefix(strings.TrimPrefix(reference, "v"), "1.")
 	return referencePattern().MatchString(reference) && !lacksSchematic && !isOnlyVersion
 }
 
@@ -77,13 +78,24 @@ func (p *Policy) checkUpgrade(action Action, node string) (blockers []Blocker) {
 	}
 	if action.Image != "" && !isValidImage(action.Image) {
 		b := certainBlocker(Upgrade.Name, "%q is not a valid installer image", action.Image)
-		return append(blockers, b.WithFix("copy the installer image from https://factory.talos.dev. Its schematic ID has 64 hexadecimal digits"))
+		return append(blockers, b.WithFix(suggestImage(action.Image, p.snapshot.Node(node))))
 	}
 	target, n := knownRelease(ParseImage(action.Image).Version), p.snapshot.Node(node)
 	if target == nil || n == nil {
 		return blockers
 	}
 	return append(blockers, checkCompatibility(n, target)...)
+}
+
+// suggestImage completes an invalid image with the node's current schematic. n may be nil.
+func suggestImage(invalid string, n *cluster.Node) string {
+	schematic := "SCHEMATIC"
+	if n != nil && schematicPattern().MatchString(n.Schematic.Value) {
+		schematic = n.Schematic.Value
+	}
+	version := cmp.Or(TalosRelease(invalid), ParseImage(invalid).Version, "VERSION")
+	return "copy the installer image from https://factory.talos.dev. On bare metal without SecureBoot, " +
+		"use --image factory.talos.dev/metal-installer/" + schematic + ":" + version
 }
 
 // checkCompatibility repeats the checks of the Talos installer, except that of the kubelet version.

@@ -7,12 +7,25 @@ import (
 	"github.com/agnivade/levenshtein"
 )
 
-// Hint suggests the closest known word, or lists all known words.
+// Hint suggests similar known words, or lists all known words.
 func Hint(word string, known []string) string {
-	if near := Closest(word, known); near != "" {
-		return "did you mean " + near + "?"
+	if similar := Similar(word, known); len(similar) > 0 {
+		return "did you mean " + strings.Join(similar, " or ") + "?"
 	}
 	return "expected one of " + strings.Join(known, ", ")
+}
+
+// Similar returns the closest known word, or else the known words in which a hyphenated part starts with word.
+func Similar(word string, known []string) (similar []string) {
+	if near := Closest(word, known); near != "" {
+		return []string{near}
+	}
+	for _, k := range known {
+		if len(word) > 2 && strings.Contains("-"+k, "-"+strings.ToLower(word)) {
+			similar = append(similar, k)
+		}
+	}
+	return similar
 }
 
 // Closest returns the known word that is closest to word, or "" if none is close. The maximum edit distance is

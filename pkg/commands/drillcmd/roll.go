@@ -33,7 +33,7 @@ func newRollCommand(f *factory.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "roll NODE...|--all|--continue [-- COMMAND...]",
 		Short:      "Reboot, upgrade or reconfigure control plane nodes one at a time",
-		SuggestFor: []string{"reboot", "upgrade"},
+		SuggestFor: []string{"reboot", "upgrade", "patch", "apply-config"},
 		Long: `roll reboots control plane nodes one at a time: broken nodes first, and the VIP
 owner last. A node is done when it has booted, runs its current static pods,
 serves, and has no new problem. Otherwise, roll stops. Resume with --continue.
