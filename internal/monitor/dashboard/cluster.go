@@ -33,26 +33,42 @@ func (m *model) renderCluster(s watch.State, now time.Time) []string {
 		return lines
 	}
 	lines = append(lines, "")
-	shown := map[string]bool{}
-	for _, e := range slices.Backward(events) {
-		if e.ID != "" && e.Type != monitor.Down && shown[e.ID] { // show only the last event of an outage, which has the cause
-			continue
-		}
-		shown[e.ID] = true
-		if e.Type == monitor.CauseUpdate { // the update replaces the outage in this list
-			e.Type = monitor.Outage
+	for _, e := range listEvents(events) {
+		message := e.Sentence()
+		if downtime := m.drillDowntimes[e.ID]; downtime != "" && e.Type == monitor.Outage {
+			message = strings.Replace(message, e.Length(), downtime, 1)
 		}
 		at := time.TimeOnly
 		if now.Sub(e.At) > 12*time.Hour {
 			at = time.DateTime
 		}
-		entry := m.wrapWithLabel(m.paint.dim(e.At.Local().Format(at))+"  ", e.Sentence())
+		entry := m.wrapWithLabel(m.paint.dim(e.At.Local().Format(at))+"  ", message)
 		lines = append(lines, entry...)
 		if room -= len(entry); room <= 0 {
 			break
 		}
 	}
 	return lines
+}
+
+// listEvents returns the events to list, newest first. Each event is dated by its start.
+func listEvents(events []monitor.Event) (list []monitor.Event) {
+	shown := map[string]bool{}
+	for _, e := range slices.Backward(events) {
+		if e.ID != "" && shown[e.ID] { // show only the last event of an outage, which has the cause
+			continue
+		}
+		shown[e.ID] = true
+		if e.Type == monitor.CauseUpdate { // the update replaces the outage in this list
+			e.Type = monitor.Outage
+		}
+		if e.StartedAt != nil {
+			e.At = *e.StartedAt
+		}
+		list = append(list, e)
+	}
+	slices.SortStableFunc(list, func(a, b monitor.Event) int { return b.At.Compare(a.At) })
+	return list
 }
 
 // renderVIP renders a VIP's owner or downtime, its timeline, and its last outage.
@@ -87,9 +103,13 @@ func (m *model) renderVIP(v watch.VIP, events []monitor.Event, now time.Time) []
 		}
 	}
 	lines := []string{m.justify(v.Address+"  "+state, reachability), m.renderTimeline(v, record, now)}
+	if v.Reachability == watch.Down || !v.DownSince.IsZero() {
+		return lines
+	}
 	if n := len(record.Outages); n > 0 && record.Outages[n-1].Seconds != nil {
 		last := record.Outages[n-1]
-		long := cmp.Or(m.DrillDowntime(v.Address, *last.StartedAt), monitor.BriefLength(last, now)) // the event list shows the bounds
+		m.drillDowntimes[last.ID] = cmp.Or(m.DrillDowntime(v.Address, *last.StartedAt), m.drillDowntimes[last.ID])
+		long := cmp.Or(m.drillDowntimes[last.ID], monitor.BriefLength(last, now)) // the event list shows the bounds
 		summary := fmt.Sprintf("Last outage at %s lasted %s", last.StartedAt.Local().Format(time.TimeOnly), long)
 		if last.Reason != "" {
 			summary += ": " + last.Reason

@@ -42,7 +42,7 @@ func Run(ctx context.Context, source Source, in io.Reader, out io.Writer, color 
 	if !color {
 		renderer.SetColorProfile(termenv.Ascii)
 	}
-	m := &model{Source: source, paint: painter{renderer}}
+	m := &model{Source: source, paint: painter{renderer}, drillDowntimes: map[string]string{}}
 	if terminal, ok := out.(*os.File); ok {
 		m.isResized = func() bool {
 			width, height, err := term.GetSize(int(terminal.Fd()))
@@ -69,6 +69,8 @@ type model struct {
 	open, selected string
 	showsHelp      bool
 	reboots        map[string]*plannedReboots // by context
+	// drillDowntimes holds the results of DrillDowntime by event ID, because DrillDowntime covers only the last run.
+	drillDowntimes map[string]string
 }
 
 type redraw struct{}

@@ -57,7 +57,7 @@ func newTestModel(width, height int, states []watch.State, events ...monitor.Eve
 	source := Source{Clusters: func() []watch.State { return states }, Events: func() []monitor.Event { return events }}
 	source.IsLocked = func(*cluster.Snapshot) bool { return false }
 	source.DrillDowntime = func(string, time.Time) string { return "" }
-	return &model{Source: source, paint: painter{plain}, width: width, height: height}
+	return &model{Source: source, paint: painter{plain}, width: width, height: height, drillDowntimes: map[string]string{}}
 }
 
 // TestScreens compares the screen in each state with a golden file.
