@@ -41,6 +41,8 @@ type Owner struct {
 	Stage string
 	// Booted is true if the node has booted since the outage began.
 	Booted bool
+	// AllNodesDown is true if the other control plane nodes were down at the same time.
+	AllNodesDown bool
 	// SessionLost is true if the node's log shows that it released the VIP because its etcd session ended.
 	SessionLost bool
 	// ConfirmedDown is true if the node was also unreachable from the other nodes when a monitor revoked its
@@ -98,6 +100,10 @@ func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:
 		return o.Found, o.FoundReason
 	case o.Name == "":
 		return Unknown, "the previous VIP owner is unknown"
+	case o.AllNodesDown && o.ReleasedVIP:
+		return Rebooted, "all control plane nodes were down at the same time"
+	case o.AllNodesDown:
+		return Crashed, "all control plane nodes went down, as in a power failure"
 	case o.StaleNeighbors != "":
 		return Revoked, o.StaleNeighbors
 	case o.RevokedAsNotServing:

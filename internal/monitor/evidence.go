@@ -96,6 +96,7 @@ func (e Evidence) Outages() []Downtime {
 		if i+1 < len(all) {
 			until = min(until, all[i+1].Start)
 		}
+		g.Start -= e.DisconnectedTimeBeforeOutage(g) // no probe succeeded between a move in that time and the outage
 		all[i].From, all[i].To, e.Changes = findOldAndNewOwner(g, until, e.Changes)
 	}
 	for _, g := range e.movesWithoutFailedProbes() { // moves before, between and after the outages

@@ -168,10 +168,15 @@ func (od *outageDetector) evaluateSuspectedOutage(v *watchedVIP) {
 	od.closeSuspectedOutage(v)
 	v.samples = e.LastSamples(samplesAfterOutage)
 	outages := slices.DeleteFunc(e.Outages(), func(g monitor.Downtime) bool { return g.Open }) // open outages carry over to the next suspected outage
+	var whole *clusterOutage
 	for _, downtime := range outages {
 		x := od.explainer.addOutage(v, d, downtime)
 		// The VIP still responded before the suspected outage.
 		x.disconnected = min(e.DisconnectedTimeBeforeOutage(downtime), downtime.Start-d.since+monitor.Interval)
+		if whole == nil { // only one event accounts for the period
+			whole = measureClusterOutage(e, d.since, downtime)
+			x.clusterOutage = whole
+		}
 		od.record(x.Event)
 		d.id, d.owner = ulid.Make().String(), x.NewOwner // for the next outage
 	}
@@ -179,7 +184,7 @@ func (od *outageDetector) evaluateSuspectedOutage(v *watchedVIP) {
 		od.pollNow()
 		return
 	}
-	od.recordConnectivityGap(v, d, e)
+	od.addConnectivityGap(v, d, e)
 	od.countLostProbes(v, d, e)
 }
 
@@ -276,9 +281,9 @@ func (od *outageDetector) confirmOutage(v *watchedVIP) (downtime monitor.Downtim
 	return downtime, confirmed
 }
 
-// recordConnectivityGap records a period in which no node was reachable either. It counts as an outage only if the owner
+// addConnectivityGap queues a period in which no node was reachable either. It counts as an outage only if the owner
 // turns out to have rebooted.
-func (od *outageDetector) recordConnectivityGap(v *watchedVIP, d *suspectedOutage, e monitor.Evidence) {
+func (od *outageDetector) addConnectivityGap(v *watchedVIP, d *suspectedOutage, e monitor.Evidence) {
 	var disconnected time.Duration
 	for _, b := range e.Disconnected {
 		disconnected += b.To - max(b.From, d.since)
@@ -292,14 +297,14 @@ func (od *outageDetector) recordConnectivityGap(v *watchedVIP, d *suspectedOutag
 	}
 	lasted := until - since
 	x := od.explainer.addOutage(v, d, monitor.Downtime{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
-	x.onlyIfRebooted = true
-	od.record(monitor.Event{
+	x.onlyIfRebooted, x.clusterOutage = true, measureClusterOutage(e, d.since, x.downtime)
+	x.gap = &monitor.Event{
 		ID:        d.id,
 		Type:      monitor.Gap,
 		VIP:       x.VIP,
 		StartedAt: x.StartedAt,
 		Seconds:   x.Seconds,
 		Reason:    "all nodes were unreachable from this machine (the VIP is reachable again)",
-	})
+	}
 	od.pollNow()
 }

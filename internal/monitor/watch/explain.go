@@ -40,6 +40,10 @@ type explanation struct {
 	// onlyIfRebooted is true if the period counts as an outage only if the previous owner turns out to have
 	// rebooted.
 	onlyIfRebooted bool
+	// gap is recorded instead of such an outage, unless the next poll shows the reboot.
+	gap *monitor.Event
+	// clusterOutage replaces the downtime if the next poll shows that all nodes were down. It may be nil.
+	clusterOutage *clusterOutage
 	// created, began and ended include monotonic clock readings, so that clock adjustments do not affect
 	// comparisons.
 	created, began, ended time.Time
@@ -54,15 +58,9 @@ func (ex *explainer) addOutage(v *watchedVIP, d *suspectedOutage, downtime monit
 	x := &explanation{addr: v.addr, downtime: downtime, before: d.before[owner], observed: ex.ownerStateDuringOutage(d, downtime), created: ex.wall}
 	x.began, x.ended = ex.wall.Add(downtime.Start-ex.now), ex.wall.Add(downtime.End-ex.now)
 	x.Event = monitor.Event{
-		ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), StartedAt: new(ex.toWallTime(downtime.Start)),
-		Seconds: new(downtime.Value.Seconds()), LowerSeconds: new(downtime.Lower.Seconds()), OldOwner: owner, NewOwner: cmp.Or(downtime.To, owner, v.owner),
+		ID: d.id, Type: monitor.Outage, VIP: v.addr.String(), OldOwner: owner, NewOwner: cmp.Or(downtime.To, owner, v.owner),
 	}
-	switch {
-	case downtime.Upper != outage.Unbounded:
-		x.UpperSeconds = new(downtime.Upper.Seconds())
-	case downtime.Lower > 0: // the outage began before this monitor started and may also have ended before then
-		x.Seconds = x.LowerSeconds
-	}
+	ex.setDowntime(x, downtime.Window)
 	for _, r := range v.revoked {
 		at := ex.toProbeTime(r.At)
 		if at < downtime.Start-revocationMargin || at > downtime.End+revocationMargin {
@@ -84,6 +82,23 @@ func (ex *explainer) addOutage(v *watchedVIP, d *suspectedOutage, downtime monit
 	return x
 }
 
+func (ex *explainer) setDowntime(x *explanation, w outage.Window) {
+	x.StartedAt, x.Seconds, x.LowerSeconds = new(ex.toWallTime(w.Start)), new(w.Value.Seconds()), new(w.Lower.Seconds())
+	switch {
+	case w.Upper != outage.Unbounded:
+		x.UpperSeconds = new(w.Upper.Seconds())
+	case w.Lower > 0: // the outage began before this monitor started and may also have ended before then
+		x.Seconds, x.UpperSeconds = x.LowerSeconds, nil
+	}
+}
+
+func (ex *explainer) recordPendingGap(x *explanation) {
+	if x.gap != nil {
+		ex.record(*x.gap)
+		x.gap = nil
+	}
+}
+
 // recordOutageCauses records the causes of the outages that ended before the last poll began. It records an outage again
 // when a later poll reveals more about the cause.
 func (ex *explainer) recordOutageCauses(began time.Time) {
@@ -91,9 +106,15 @@ func (ex *explainer) recordOutageCauses(began time.Time) {
 		if x.created.After(began) {
 			return false
 		}
+		if ex.wereAllNodesDown(x) {
+			ex.setDowntime(x, x.clusterOutage.Window)
+			x.disconnected, x.observed.AllNodesDown = 0, len(ex.nodes) > 1
+		}
+		x.clusterOutage = nil // later boots are unrelated
 		ex.applyAgentLog(x)
 		owner := ex.previousOwnerState(x)
 		if x.onlyIfRebooted && !owner.Booted {
+			ex.recordPendingGap(x)
 			return owner.Reachable || ex.wall.Sub(x.ended) > monitor.Silent.LearnsFor()
 		}
 		x.onlyIfRebooted = false
@@ -157,7 +178,11 @@ func (ex *explainer) reportCause(x *explanation, owner monitor.Owner) {
 // because the cause cannot be determined now.
 func (ex *explainer) recordOutagesWithUnknownCause(before time.Time, reason string) {
 	for _, x := range ex.unexplained {
-		if !x.reported && !x.onlyIfRebooted && x.created.Before(before) {
+		switch {
+		case x.reported || !x.created.Before(before):
+		case x.onlyIfRebooted:
+			ex.recordPendingGap(x)
+		default:
 			x.reported, x.Cause, x.Reason = true, monitor.Unknown, reason
 			ex.recordDisconnection(x, false)
 			if f, found := ex.findAddressConflict(x); found && !x.Moved() && !x.observed.ReleasedVIP {
