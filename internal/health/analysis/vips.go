@@ -97,7 +97,7 @@ func (v *VIP) AddFinding(trouble vip.Trouble, node, format string, args ...any) 
 }
 
 // lastOwner returns the most likely previous owner, or "". It prefers the node that responds on the VIP, then
-// an unreachable node that another source names, then an unreachable node whose discovery entry includes the
+// an unreachable node that another source names, then the only failed node if its discovery entry includes the
 // VIP.
 func lastOwner(s *cluster.Snapshot, addr netip.Addr, observations []vip.Witness) string {
 	isUnreachable := func(name string) bool { return s.Node(name) != nil && IsUnreachable(s.Node(name)) }
@@ -106,24 +106,38 @@ func lastOwner(s *cluster.Snapshot, addr netip.Addr, observations []vip.Witness)
 			return w.Owner
 		}
 	}
-	for _, w := range observations {
+	for _, w := range slices.Backward(observations) { // the election is more recent than a neighbor entry
 		if isUnreachable(w.Owner) {
 			return w.Owner
 		}
+		if w.Owner != "" {
+			return ""
+		}
 	}
+	// The discovery entry of a failed node keeps the VIP after a failover. With a second failure, the entry may
+	// therefore name an earlier owner.
+	var failed []*cluster.Node
+	for _, n := range s.Each() {
+		if etcd := Service(n, "etcd"); IsUnreachable(n) || (etcd.ID != "" && !etcd.Healthy) {
+			failed = append(failed, n)
+		}
+	}
+	if len(failed) == 1 && IsUnreachable(failed[0]) && isDiscoveredWith(s, failed[0], addr) {
+		return failed[0].Name
+	}
+	return ""
+}
+
+// isDiscoveredWith reports whether a discovery entry of the node includes the address.
+func isDiscoveredWith(s *cluster.Snapshot, node *cluster.Node, addr netip.Addr) bool {
 	for _, n := range s.Nodes {
 		for _, p := range n.Discovery.Value {
-			if !slices.Contains(p.Addresses, addr) {
-				continue
-			}
-			for _, other := range s.Each() {
-				if matchesDiscoveryEntry(other, p) && IsUnreachable(other) {
-					return other.Name
-				}
+			if slices.Contains(p.Addresses, addr) && matchesDiscoveryEntry(node, p) {
+				return true
 			}
 		}
 	}
-	return ""
+	return false
 }
 
 // PresentsCertificate reports whether a kube-apiserver or apid presented a certificate.

@@ -59,6 +59,18 @@ func TestVIPOwnership(t *testing.T) {
 			wantLastOwner: "cp-1",
 		},
 		{
+			name:     "the VIP may have moved before a second node lost power",
+			snapshot: snap.Healthy(3, snap.PoweredOff(1), snap.PoweredOff(3), snap.VIPUnreachable, discovered),
+		},
+		{
+			name:     "the VIP may have moved before a second etcd member stopped",
+			snapshot: snap.Healthy(3, snap.PoweredOff(1), snap.EtcdStopped(3), snap.VIPUnreachable, discovered),
+		},
+		{
+			name:     "etcd has elected another node since the discovery entry was written",
+			snapshot: snap.Healthy(3, snap.PoweredOff(1), snap.VIPUnreachable, discovered, snap.AddElectionView(9, "cp-2")),
+		},
+		{
 			name:      "outdated discovery data lists the VIP on a reachable node",
 			snapshot:  snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable, discovered),
 			wantOwner: "",
