@@ -50,7 +50,6 @@ func (c *Client) VIPLog(ctx context.Context, n cluster.Node) vip.Log {
 		return vip.Log{Node: n.Name, Error: err.Error()}
 	}
 	log.Node = n.Name
-	markKubeletRestart(log.Turns, n.Services.Value)
 	return log
 }
 
@@ -111,6 +110,7 @@ func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error
 	if !isComplete && err == nil {
 		log.Log = mergeLogs(kernel.Log, log.Log)
 	}
+	markKubeletRestart(log.Turns, n.Services.Value) // only in this boot, because a reboot starts the kubelet too
 	return mergeLogs(conn.readEarlierBootLogs(ctx), log.Log), nil
 }
 

@@ -467,3 +467,27 @@ func TestMoveAtKubeletRestartHasReason(t *testing.T) {
 		}
 	}
 }
+
+// After a quick reboot, the kubelet starts as soon after the release as after a kubelet restart.
+func TestMoveAtRebootHasReason(t *testing.T) {
+	for released, want := range map[string]string{
+		"2023-11-14T22:13:18": "cp-1 rebooted",
+		"2023-11-14T22:11:00": "cp-1 rebooted",
+		"2023-11-14T21:00:00": "",
+	} {
+		runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
+			n := w.StartNode("cp-1", "10.5.0.2")
+			n.SetLog("controller-runtime", booted)
+			n.SetLog(logFile, firstBoot+strings.Replace(firstRemoving, "2023-11-03T08:00:00", released, 1)+booted)
+			node, now := snapshotNode, parseUTC(t, "2023-11-14T22:13:26")
+			node.Services = cluster.Got([]cluster.Service{{ID: "kubelet", Since: now}})
+			logs := []vip.Log{
+				newTestClient(t, w, "10.5.0.2").VIPLog(t.Context(), node),
+				{Node: "cp-2", Since: now.AddDate(-1, 0, 0), Turns: []vip.Turn{{VIP: talostest.VIP, At: parseUTC(t, released), Took: true}}},
+			}
+			if moves := vip.Moves(talostest.VIP, "cp-2", logs, 0, now); len(moves) != 1 || moves[0].Reason != want {
+				t.Errorf("release at %s: moves are %+v; want one with the reason %q", released, moves, want)
+			}
+		})
+	}
+}

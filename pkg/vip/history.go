@@ -284,6 +284,8 @@ func (t tenure) endReason() string {
 		return t.node + " rebooted without logging a VIP release"
 	case t.release.SessionLost:
 		return joinReasons(t.node+" lost its etcd session", t.describeKernelError())
+	case t.endedInReboot && !t.release.Replaced:
+		return joinReasons(t.node+" rebooted", t.describeKernelError())
 	case t.release.KubeletRestarted:
 		return "the kubelet on " + t.node + " restarted"
 	default:

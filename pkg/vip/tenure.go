@@ -14,6 +14,7 @@ type tenure struct {
 	isCurrent      bool       // the node still owns the VIP; ended is then the end of the history
 	endUnknown     bool       // only an agent's log shows the tenure; ended then equals began
 	isOnOtherLink  bool       // the node's previous tenure ended on a different link
+	endedInReboot  bool       // the node booted soon after the release
 	release        Turn       // the event that ended the tenure
 	agentMove      *AgentMove // the move that began the tenure, if an agent caused it
 }
@@ -66,7 +67,23 @@ func (l *Log) tenures(addr netip.Addr, now time.Time) (all []tenure) {
 			all = append(all, tenure{node: l.Node, began: l.Since, ended: t.At, beganBeforeLog: true, release: t})
 		}
 	}
+	l.markReboots(all)
 	return all
+}
+
+// maxRebootDuration is the longest time from a release to the next boot for which the reboot explains the release.
+const maxRebootDuration = 3 * time.Minute
+
+// markReboots marks the last tenure before each boot, if the tenure ended shortly before the boot.
+func (l *Log) markReboots(tenures []tenure) {
+	for _, gap := range l.Gaps {
+		for i, t := range slices.Backward(tenures) {
+			if !t.ended.After(gap.From) {
+				tenures[i].endedInReboot = t.endedInReboot || gap.To.Sub(t.ended) < maxRebootDuration
+				break
+			}
+		}
+	}
 }
 
 // newTenure returns the tenure that begins with an acquisition and follows the node's earlier tenures.
