@@ -51,7 +51,7 @@ func newAPIServers(nodes *Nodes) *APIServers {
 }
 
 func (a *APIServers) evaluate(n *cluster.Node) ServerState {
-	probe := n.APIServer.Value
+	probe := a.Probe(n)
 	switch {
 	case a.cluster.Clocks.HasExpired(probe.Certificate):
 		return ServerExpired
@@ -67,6 +67,8 @@ func (a *APIServers) evaluate(n *cluster.Node) ServerState {
 		return ServerDown
 	case hasProbeFailed(n):
 		return a.evaluateUnresponsive(n)
+	case isDownBehindFirewall(n, probe):
+		return ServerDown
 	case IsAPIServerPodUnready(n):
 		return ServerNotReady
 	case a.mayBeStarting(n):
@@ -76,6 +78,13 @@ func (a *APIServers) evaluate(n *cluster.Node) ServerState {
 	default:
 		return ServerServing
 	}
+}
+
+// isDownBehindFirewall reports whether a kube-apiserver whose port is blocked refuses connections at a VIP, or has no pod
+// definition. Without a kubelet, a pod keeps running after its definition was removed.
+func isDownBehindFirewall(n *cluster.Node, probe cluster.APIServer) bool {
+	isUndefined := n.APIServerPort.Reason == cluster.Absent && n.StaticPod.Reason == cluster.Absent && IsKubeletHealthy(n)
+	return IsPortBlocked(n.APIServer, n.Reachable.Known()) && (probe.Reason == cluster.Refused || isUndefined)
 }
 
 // hasProbeFailed reports whether a kube-apiserver was probed directly and did not respond.

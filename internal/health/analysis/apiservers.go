@@ -42,6 +42,21 @@ func IsPortBlocked(server cluster.Fact[cluster.APIServer], talosResponds bool) b
 	return talosResponds && KubeAPILayerReached(server) == NoResponse
 }
 
+// Probe returns the response of the node's kube-apiserver. If the port is blocked at the node's own address, Probe returns
+// the response at a VIP that the node owns and at which a certificate names the node.
+func (a *APIServers) Probe(n *cluster.Node) cluster.APIServer {
+	if !IsPortBlocked(n.APIServer, n.Reachable.Known()) {
+		return n.APIServer.Value
+	}
+	for _, v := range a.cluster.VIPs {
+		named := slices.Concat(v.APIServer.Value.Certificate.Addresses, v.Apid.Value.Addresses)
+		if _, isOwner := n.Holds(v.Addr); isOwner && slices.Contains(named, n.Addr) {
+			return v.APIServer.Value
+		}
+	}
+	return n.APIServer.Value
+}
+
 // IsBlockedByFirewall reports whether a firewall blocks the node's kube-apiserver: connections from this machine time out, while
 // another node's kube-apiserver is reachable.
 func (a *APIServers) IsBlockedByFirewall(n *cluster.Node) bool {

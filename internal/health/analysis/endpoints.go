@@ -53,7 +53,7 @@ func (e *ClientEndpoints) SoleNodeWithAddress(addrs []netip.Addr) (name string) 
 func (e *ClientEndpoints) NodesWithoutSAN(host string, at cluster.Endpoint) []string {
 	only := e.SoleNodeWithAddress(at.Addresses)
 	return e.cluster.NamesMatching(func(n *cluster.Node) bool {
-		server := n.APIServer.Value
+		server := e.cluster.APIServers.Probe(n)
 		isKnown := len(server.Certificate.DNSNames) > 0 && !IsForeignServer(server)
 		return (only == "" || only == n.Name) && isKnown && !IsValidForHost(server.Certificate, host)
 	})

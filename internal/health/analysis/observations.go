@@ -141,17 +141,26 @@ func addressOrigin(n *cluster.Node, addr netip.Addr) vip.Origin {
 // certificates, or apid certificates if the kube-apiserver presented none.
 func observeOwnerByCertificate(s *cluster.Snapshot, v *cluster.VIP) []vip.Witness {
 	w := vip.Witness{Source: vip.Certificate, From: fromThisMachine}
-	isNamed := func(n *cluster.Node) bool { return slices.Contains(v.Apid.Value.Addresses, n.Addr) }
+	served := v.APIServer.Value.Certificate
+	isNamed := func(n *cluster.Node) bool {
+		return slices.Contains(slices.Concat(served.Addresses, v.Apid.Value.Addresses), n.Addr)
+	}
+	isOnlyNamed := func(n *cluster.Node) bool { return isNamed(n) && newNodes(s).Count(isNamed) == 1 }
 	switch {
 	case v.APIServer.Reason == cluster.NotAsked && v.Apid.Reason == cluster.NotAsked:
 		return nil
-	case v.APIServer.Value.Certificate.Fingerprint != "":
-		w = identifyHost(s, v, w, v.APIServer.Value.Certificate.Fingerprint, func(n *cluster.Node) string { return n.APIServer.Value.Certificate.Fingerprint })
+	case served.Fingerprint != "":
+		w = identifyHost(s, v, w, served.Fingerprint, func(n *cluster.Node) string {
+			if IsPortBlocked(n.APIServer, n.Reachable.Known()) && isOnlyNamed(n) { // the node's own certificate is unavailable
+				return served.Fingerprint
+			}
+			return n.APIServer.Value.Certificate.Fingerprint
+		})
 	case v.Apid.Value.Fingerprint != "":
 		w = identifyHost(s, v, w, v.Apid.Value.Fingerprint, func(n *cluster.Node) string {
 			// Talos issues a new certificate when the node acquires the VIP.
 			mayBeOutdated := !slices.Contains(n.Apid.Value.Addresses, v.Addr)
-			if mayBeOutdated && isNamed(n) && newNodes(s).Count(isNamed) == 1 {
+			if mayBeOutdated && isOnlyNamed(n) {
 				return v.Apid.Value.Fingerprint
 			}
 			return n.Apid.Value.Fingerprint

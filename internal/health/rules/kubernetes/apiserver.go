@@ -99,7 +99,7 @@ func checkAPIServers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 
 // Diagnose reports and returns the symptom of a node's kube-apiserver. It returns nil if there is no known problem.
 func Diagnose(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) *diagnosis.Symptom {
-	probe := n.APIServer.Value
+	probe := d.Nodes.APIServers.Probe(n)
 	switch state := d.Nodes.APIServers.State(n); state {
 	case analysis.ServerNotReady, analysis.ServerDown:
 		return reportFailedServer(d, found, n)
@@ -118,7 +118,7 @@ func Diagnose(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) 
 			"$ talosctl -n {cluster} get nftableschains -o yaml")
 		return s
 	case analysis.ServerHidden:
-		s := found.Add(&portUnreachable, n.Name).With("evidence", describeProbe(n)+", although Kubernetes reports the node or the pod as ready")
+		s := found.Add(&portUnreachable, n.Name).With("evidence", describeProbe(probe)+", although Kubernetes reports the node or the pod as ready")
 		s.AddFix("Retry in 30s, because the ready status can be up to 15s old.",
 			"If the problem persists, check that no firewall blocks port {port} from this machine.")
 		s.Needs = diagnosis.APIServerNeeds
@@ -140,8 +140,8 @@ func Diagnose(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) 
 
 func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) *diagnosis.Symptom {
 	const statusUnauthorized = 401
-	probe, pod := n.APIServer.Value, n.StaticPod.Value
-	s := found.Add(&serverFailed, n.Name).With("condition", "responding").With("probe", describeProbe(n)).With("pod", d.Nodes.DescribePod(n, pod))
+	probe, pod := d.Nodes.APIServers.Probe(n), n.StaticPod.Value
+	s := found.Add(&serverFailed, n.Name).With("condition", "responding").With("probe", describeProbe(probe)).With("pod", d.Nodes.DescribePod(n, pod))
 	s.Error = pod.Message
 	if d.Nodes.APIServers.State(n) == analysis.ServerNotReady {
 		s.With("condition", "ready")
@@ -174,8 +174,8 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 }
 
 // describeProbe returns a clause with the result of the request for /readyz.
-func describeProbe(n *cluster.Node) string {
-	switch probe := n.APIServer.Value; {
+func describeProbe(probe cluster.APIServer) string {
+	switch {
 	case probe.Answered:
 		return fmt.Sprintf("/readyz returned HTTP %d", probe.Status)
 	case probe.Error != "":
