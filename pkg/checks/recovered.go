@@ -36,7 +36,7 @@ func (a *Assessment) Recovered(before *cluster.Snapshot, drill DrillTarget, rebo
 	if reboots {
 		unmet = append(unmet, a.policy.CheckRebooted(earlier, drill.Target)...)
 	}
-	remaining := existing.Remaining(unmet, drill.Accept)
+	remaining := existing.Remaining(a.policy.WithoutOldExtensionFailures(earlier, unmet), drill.Accept)
 	if len(remaining) == 0 {
 		return nil
 	}

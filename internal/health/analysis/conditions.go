@@ -23,6 +23,20 @@ func AwaitsService(id string) ConditionFilter {
 	}
 }
 
+// AwaitsExitingExtensions selects a condition that lists only extension services that keep exiting on the given node. Such
+// a service does not block a boot, unlike a service that never starts.
+func (s *Nodes) AwaitsExitingExtensions(n *cluster.Node) ConditionFilter {
+	return func(c cluster.Condition) bool {
+		for service := range strings.SplitSeq(c.Reason, ", ") {
+			id, _, _ := strings.Cut(service, " ")
+			if !strings.HasPrefix(id, "ext-") || !s.KeepsExiting(n, Service(n, id)) {
+				return false
+			}
+		}
+		return true
+	}
+}
+
 // Mentions selects the conditions whose reason contains the text.
 func Mentions(text string) ConditionFilter {
 	return func(c cluster.Condition) bool { return strings.Contains(c.Reason, text) }

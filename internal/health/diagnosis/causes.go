@@ -112,7 +112,7 @@ func (s *Symptom) explains(other *Symptom, node string) bool {
 		return false
 	}
 	if other.IsMissingFact {
-		isFault := s.Severity == Fail || s.Breaks != 0
+		isFault := s.Severity == Fail || s.Breaks&^Readiness != 0 // a node that is only not ready still reports its facts
 		reachesNode := len(other.Nodes) == 0 || s.Affects(node) || s.Breaks&AllOfCluster != 0
 		return isFault && reachesNode
 	}

@@ -84,7 +84,7 @@ func (p *Policy) addTargetBlockers(blockers []Blocker, r Request) []Blocker {
 // checkInvariants returns the violations of the conditions that must hold before and after a drill. If owner is set,
 // that node must own the first VIP.
 func (p *Policy) checkInvariants(vips []netip.Addr, owner string) []Blocker {
-	blockers := p.requiredCheckBlockers()
+	blockers := p.WithoutOldExtensionFailures(p, p.requiredCheckBlockers())
 	for _, addr := range vips {
 		blockers = append(blockers, p.checkOwner(addr, owner)...)
 		owner = ""

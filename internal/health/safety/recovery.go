@@ -9,6 +9,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
+	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -23,6 +24,17 @@ func (p *Policy) CheckHealth(addr netip.Addr) []Blocker {
 		unmet[i].Overridable = slices.Contains(OverridableBlockerIDs(), unmet[i].ID)
 	}
 	return unmet
+}
+
+// WithoutOldExtensionFailures removes the blockers of nodes that are not ready only because of extension services that
+// already kept exiting in before. If the cluster needs such a service, another required check fails.
+func (p *Policy) WithoutOldExtensionFailures(before *Policy, blockers []Blocker) []Blocker {
+	excused := before.nodes.NamesMatching(func(was *cluster.Node) bool {
+		n := p.nodes.Node(was.Name)
+		isRunning := n != nil && n.Stage.Value.Stage == cluster.StageRunning
+		return isRunning && analysis.HasOnlyUnmetConditions(n, before.nodes.AwaitsExitingExtensions(was))
+	})
+	return slices.DeleteFunc(blockers, func(b Blocker) bool { return b.ID == nodes.ReadyID && b.Certain && containsAll(excused, b.Nodes()) })
 }
 
 // CheckSameMembers requires that etcd has the same members as before, except on the given nodes. No override applies,

@@ -1,6 +1,8 @@
 package nodes
 
 import (
+	"slices"
+
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
@@ -19,7 +21,8 @@ var controllerNotReady = diagnosis.Type{
 func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, name := range []string{"kube-controller-manager", "kube-scheduler"} {
 		failing := d.Nodes.NamesMatching(func(n *cluster.Node) bool {
-			return analysis.HasOnlyUnmetConditions(n, analysis.Mentions(name)) && !IsReady(d, n)
+			isListed := slices.ContainsFunc(n.Stage.Value.Conditions(), analysis.Mentions(name))
+			return isListed && analysis.HasOnlyUnmetConditions(n, analysis.Mentions(name), d.Nodes.AwaitsExitingExtensions(n)) && !IsReady(d, n)
 		})
 		for _, n := range d.Nodes.FilterByNames(failing) {
 			s := found.Add(&controllerNotReady, n.Name).With("pod", name)
