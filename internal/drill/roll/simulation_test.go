@@ -29,6 +29,8 @@ import (
 type simulation struct {
 	size    int
 	effects []effect
+	// applyProfile, if set, changes each snapshot after the effects.
+	applyProfile snap.Change
 	// command is the roll's command for node i. It runs after commandTime, unless the roll terminates it first.
 	command     func(c *simulation, i int) error
 	commandTime time.Duration
@@ -77,6 +79,9 @@ func (c *simulation) snapshot() *cluster.Snapshot {
 			e.change(s)
 		}
 	}
+	if c.applyProfile != nil {
+		c.applyProfile(s)
+	}
 	return s
 }
 
@@ -93,6 +98,7 @@ func (c *simulation) reboot(i int, changes ...snap.Change) {
 	c.during(booted, forever, snap.EditNode(i, func(n *cluster.Node) {
 		if n.Reachable.Known() {
 			n.BootID, n.BootTime = cluster.Got(bootedAt.String()), cluster.Got(bootedAt)
+			n.Kernel = cluster.Got(cluster.Kernel{BootedAt: bootedAt, Uptime: time.Since(bootedAt).Seconds()})
 		}
 	}))
 	c.during(booted, booted+10*time.Second, snap.EtcdStopped(i))
@@ -234,6 +240,9 @@ func (c *simulation) env() Env {
 			a := checks.Assess(c.snapshot())
 			if slices.ContainsFunc(a.Snapshot.Nodes, func(n cluster.Node) bool { return !n.Reachable.Known() }) {
 				time.Sleep(c.queryTimeout)
+			}
+			if len(a.VIPs) == 0 {
+				return chaos.State{}, errors.New("the VIP was not found on any node")
 			}
 			if len(a.VIPs[0].Owners) > 1 {
 				return chaos.State{}, chaos.ErrSplitBrain

@@ -1,8 +1,6 @@
 package profile
 
 import (
-	"net/netip"
-
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -33,12 +31,14 @@ func apiOnlyAtVIP(s *cluster.Snapshot) {
 		n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "connection timed out"})
 		talosPort := cluster.Tries{Port: 50000, Tried: attempts}
 		switch {
+		case n.ViaCause == cluster.Silent:
+			talosPort.Lost = attempts / 2
 		case n.Via != "" || n.Reachable.Reason == cluster.NoConnection:
 			talosPort.Lost = attempts
 		case n.Reachable.Reason == cluster.Silent:
 			talosPort.Stalled = attempts
 		case n.Reachable.Known():
-			n.Apid = cluster.Got(cluster.Certificate{Fingerprint: "apid-" + n.Name, Addresses: []netip.Addr{n.Addr}, DNSNames: []string{n.Name}})
+			n.Apid = apidCertificate(n)
 		}
 		n.Tries = []cluster.Tries{talosPort, {Port: cluster.DefaultAPIServerPort, Tried: attempts, Lost: attempts}}
 	}

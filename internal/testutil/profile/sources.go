@@ -11,7 +11,7 @@ import (
 const vipURL = "https://192.0.2.50:6443"
 
 // addOptionalSources adds the facts that snap.Healthy omits and that a profile can remove: the kubeconfig, cluster
-// discovery, ARP and the election. They agree with the nodes, unless a fault has already set them.
+// discovery, apid at the VIP, ARP and the election. They agree with the nodes, unless a fault has already set them.
 func addOptionalSources(s *cluster.Snapshot) {
 	if s.Kubeconfig == nil {
 		s.Kubeconfig = &cluster.Endpoint{Name: vipURL, Addresses: []netip.Addr{snap.TestVIP}}
@@ -26,6 +26,7 @@ func addOptionalSources(s *cluster.Snapshot) {
 		if v.ARP.Reason == cluster.NotAsked {
 			addARPReplies(s, v)
 		}
+		addApidOfOwner(s, v)
 		if v.Elections == nil {
 			addElection(s, v)
 		}
@@ -40,6 +41,19 @@ func addDiscovery(s *cluster.Snapshot, n *cluster.Node) {
 		servers = append(servers, peer.Addr.String())
 	}
 	n.Discovery, n.PrismServers = cluster.Got(peers), cluster.Got(servers)
+}
+
+// addApidOfOwner adds the certificate that the collector reads if the owner refuses connections to port 6443.
+func addApidOfOwner(s *cluster.Snapshot, v *cluster.VIP) {
+	for _, n := range respondingNodes(s) {
+		if hasVIP(n, v) && n.APIServer.Value.Reason == cluster.Refused {
+			n.Apid, v.Apid = apidCertificate(n), apidCertificate(n)
+		}
+	}
+}
+
+func apidCertificate(n *cluster.Node) cluster.Fact[cluster.Certificate] {
+	return cluster.Got(cluster.Certificate{Fingerprint: "apid-" + n.Name, Addresses: []netip.Addr{n.Addr}, DNSNames: []string{n.Name}})
 }
 
 func addARPReplies(s *cluster.Snapshot, v *cluster.VIP) {

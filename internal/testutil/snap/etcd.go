@@ -181,7 +181,7 @@ func PublicAddress(i int) Change {
 	return func(s *cluster.Snapshot) {
 		n := &s.Nodes[i-1]
 		addr := fmt.Sprintf("203.0.113.%d", i)
-		n.Links.Value = []cluster.Link{{Name: "eth0", Type: "ether", State: "up"}, {Name: "eth1", Type: "ether", State: "up"}}
+		n.Links.Value = []cluster.Link{{Name: "eth0", Type: "ether", State: "up", HardwareAddr: MAC(i)}, {Name: "eth1", Type: "ether", State: "up"}}
 		AddAddress(i, addr+"/24", "eth0")(s)
 		AddAddress(i, fmt.Sprintf("10.0.0.%d/24", i), "eth1")(s)
 		EditAllMemberLists(func(l []cluster.Member) []cluster.Member {

@@ -2,6 +2,7 @@ package snap
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -52,4 +53,13 @@ func AddressOverlap(i int) Change {
 	return AddDiagnostic(i, "address-overlap", "host and Kubernetes pod/service CIDR addresses overlap",
 		fmt.Sprintf(`host routed addresses: ["%s/24"]`, NodeAddr(i)),
 		`Kubernetes pod CIDRs: ["10.244.0.0/16"]`, `Kubernetes service CIDRs: ["192.0.0.0/16"]`)
+}
+
+// FailingController makes a Talos controller on node i fail for the last minute.
+func FailingController(i int, controller, message string) Change {
+	return func(s *cluster.Snapshot) {
+		failure := cluster.ControllerFailure{Controller: controller, Error: message, Count: 8, First: s.TakenAt.Add(-time.Minute), Last: s.TakenAt}
+		n := &s.Nodes[i-1]
+		n.FailingControllers.Value = append(n.FailingControllers.Value, failure)
+	}
 }
