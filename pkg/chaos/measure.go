@@ -50,13 +50,16 @@ func proberConfig(name, node, target string, cfg outage.Config) outage.Config {
 	switch {
 	case name == Reused: // a single successful response ends the outage
 		cfg.Settle = 0
-	case node == "" && strings.HasPrefix(name, "tcp "): // another VIP, which moves independently
+	case isOfOtherVIP(name, node): // that VIP moves independently
 		cfg.Moved = 0
 	case node != "": // only the VIP must prove to be stable
 		cfg.Settle = min(cfg.Settle, outage.Apart)
 	}
 	return cfg
 }
+
+// isOfOtherVIP reports whether the prober with the given name and node probes a VIP other than World.VIP.
+func isOfOtherVIP(name, node string) bool { return node == "" && strings.HasPrefix(name, "tcp ") }
 
 // Changes lists the changes to the evaluation of samples, oldest first. A report records the length of this
 // list when it is written, so every change to Measure requires a new entry.

@@ -74,7 +74,7 @@ func (r *run) awaitFailover(undoCtx context.Context) {
 
 // recordReachability journals an event if the VIP has gone down or come back up since the previous call.
 func (r *run) recordReachability() {
-	samples := slices.DeleteFunc(r.recentSamples(), func(s outage.Sample) bool { return s.Suspect })
+	samples := slices.DeleteFunc(r.recentSamples(r.vipProber), func(s outage.Sample) bool { return s.Suspect })
 	if len(samples) == 0 {
 		return
 	}
@@ -97,7 +97,7 @@ func (r *run) recordReachability() {
 
 // hasRecentFailure reports whether a recent probe of the VIP failed after the fault.
 func (r *run) hasRecentFailure() bool {
-	return slices.ContainsFunc(r.recentSamples(), func(s outage.Sample) bool {
+	return slices.ContainsFunc(r.recentSamples(r.vipProber), func(s outage.Sample) bool {
 		return !s.Suspect && s.Result != outage.OK && s.Done > r.out.FaultAt
 	})
 }
@@ -109,14 +109,14 @@ func (r *run) isVIPRestored() bool {
 	if r.probeFailed {
 		steady = min(steady, minUptime)
 	}
-	return r.isStableFor(steady, r.out.AckAt)
+	return r.isStableFor(r.vipProber, steady, r.out.AckAt)
 }
 
-// isStableFor reports whether all probes of the VIP have succeeded for at least steady. Probes earlier than
+// isStableFor reports whether all probes of a VIP have succeeded for at least steady. Probes earlier than
 // since do not count. A failure is detected only after the probe timeout, so the required period is extended
 // by one timeout and one interval.
-func (r *run) isStableFor(steady, since time.Duration) bool {
-	return outage.Lasting(r.recentSamples(), since, steady+r.limits.Timeout+r.limits.Interval, r.elapsed())
+func (r *run) isStableFor(p Prober, steady, since time.Duration) bool {
+	return outage.Lasting(r.recentSamples(p), since, steady+r.limits.Timeout+r.limits.Interval, r.elapsed())
 }
 
 // isAPIServerReady reports whether the kube-apiserver behind the VIP has been ready for minUptime. It also
@@ -131,19 +131,19 @@ func (r *run) isAPIServerReady() bool {
 }
 
 func wasUpBefore(samples []outage.Sample, fault time.Duration) bool {
-	return slices.ContainsFunc(samples, func(s outage.Sample) bool { return s.Result == outage.OK && !s.Suspect && s.Done < fault })
+	return slices.ContainsFunc(samples, func(s outage.Sample) bool { return isGood(s) && s.Done < fault })
 }
 
 // recentSamples returns the VIP samples that are recent enough to determine whether the VIP is stable.
-func (r *run) recentSamples() []outage.Sample {
-	return r.vipSamples(r.elapsed() - r.limits.recentPeriod())
+func (r *run) recentSamples(p Prober) []outage.Sample {
+	return r.vipSamples(p, r.elapsed()-r.limits.recentPeriod())
 }
 
-// vipSamples returns the samples of the VIP since the given time. As in Measure, the failures that are not an outage of the
+// vipSamples returns the samples of a VIP since the given time. As in Measure, the failures that are not an outage of the
 // VIP are marked as suspect.
-func (r *run) vipSamples(since time.Duration) []outage.Sample {
+func (r *run) vipSamples(p Prober, since time.Duration) []outage.Sample {
 	disconnected := findDisconnections(r.observation.probesSince(since), r.target.Name, outage.Config{Fault: since, Interval: r.limits.Interval})
-	samples, _ := excludeDisconnections(r.vipProber.Samples(since), disconnected)
+	samples, _ := excludeDisconnections(p.Samples(since), disconnected)
 	samples, _ = excludePacketLoss(samples, Moved(r.observation.Moments()))
 	return samples
 }

@@ -50,11 +50,8 @@ func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 		mustHaveBooted := r.drill.Mode.Reboots && r.out.AckAt > 0 // a failed Inject may not have caused a reboot
 		now, err := r.world.CheckRecovered(recoveryCtx, r.before, r.target.Name, mustHaveBooted)
 		r.recordBootProgress(now)
-		if err == nil && !r.isStableFor(r.limits.Settle, r.out.FaultAt) {
-			err = fmt.Errorf("the VIP has not been stable for %s", text.ExactDuration(r.limits.Settle))
-		}
-		if err == nil && !r.isAPIServerReady() {
-			err = errors.New("kube-apiserver on the VIP is not ready")
+		if err == nil {
+			err = r.requireStableVIPs()
 		}
 		if err == nil {
 			r.out.NewOwner, r.out.Rebooted = now.Owner, r.otherRebootedNodes(now)
@@ -82,6 +79,23 @@ func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 	}
 	r.recordFailure(why)
 	_ = r.enterPhase(NotRecovered, "")
+}
+
+// requireStableVIPs returns an error until every VIP that was up before the fault has been up for the settle time.
+func (r *run) requireStableVIPs() error {
+	settle := r.limits.Settle
+	if !r.isStableFor(r.vipProber, settle, r.out.FaultAt) {
+		return fmt.Errorf("the VIP has not been stable for %s", text.ExactDuration(settle))
+	}
+	if !r.isAPIServerReady() {
+		return errors.New("kube-apiserver on the VIP is not ready")
+	}
+	for _, p := range r.observation.Probers {
+		if isOfOtherVIP(p.Name, p.Node) && wasUpBefore(p.Samples(0), r.out.FaultAt) && !r.isStableFor(p, settle, r.out.FaultAt) {
+			return fmt.Errorf("the other VIP at %s has not been stable for %s", p.Target, text.ExactDuration(settle))
+		}
+	}
+	return nil
 }
 
 func (r *run) otherRebootedNodes(now State) (names []string) {

@@ -131,3 +131,26 @@ func TestDisruptionOfAnotherNodeIsInconclusive(t *testing.T) {
 		})
 	}
 }
+
+func TestOtherVIPMustRecover(t *testing.T) {
+	for _, tt := range []struct {
+		from, to time.Duration // the outage, relative to the fault
+		want     Result
+	}{
+		{to: 5 * time.Second, want: ResultPass},
+		{to: 30 * time.Second, want: ResultObjectiveMissed},
+		{to: time.Hour, want: ResultNotRecovered},
+		{from: -time.Hour, to: time.Hour, want: ResultPass}, // this host has no route to the VIP
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := &fakeEnv{takeover: time.Second}
+			d := w.drill()
+			editProbers(d, func(probers []Prober) []Prober {
+				return append(probers, w.newProber("tcp 192.0.2.51", "", testInterval, outage.Timeout, tt.from, tt.to))
+			})
+			if out := d.Run(t.Context()); out.Result != tt.want {
+				t.Errorf("down from %s to %s: result = %s; want %s", tt.from, tt.to, out.Result, tt.want)
+			}
+		})
+	}
+}

@@ -68,11 +68,20 @@ func (o Outcome) Verdict() Result {
 	case o.Phase != Recovered || o.Err != nil:
 		return ResultInconclusive
 	}
+	if slices.ContainsFunc(o.Probes, o.hasOtherVIPTimedOut) {
+		return ResultObjectiveMissed
+	}
 	result := o.Judged()
 	if result == ResultPass && o.findDoubt().reason != "" {
 		return ResultInconclusive
 	}
 	return result
+}
+
+// hasOtherVIPTimedOut reports whether p shows that another VIP was down for longer than Timeout. Objective does not apply,
+// because the VIPs of one cluster can differ widely: Talos does not announce an IPv6 VIP.
+func (o Outcome) hasOtherVIPTimedOut(p Probe) bool {
+	return isOfOtherVIP(p.Name, p.Node) && p.Record.Downtime().Lower > cmp.Or(o.Timeout, outage.Unbounded)
 }
 
 // Judged evaluates only the downtime and the move of the VIP.
