@@ -69,9 +69,14 @@ func HasRole(cfg *talos.Config, role string) bool {
 
 // IsAuthenticated reports whether a kube-apiserver accepted the credentials of the probes. Otherwise, a 401 or 403
 // response is not an outage, because the credentials may have expired.
-func (o *Observer) IsAuthenticated(nodes []cluster.Node) bool {
-	isReady := func(n cluster.Node) bool { return n.APIServer.Value.Status == http.StatusOK }
-	return o.Kube.HasCredentials() && slices.ContainsFunc(nodes, isReady)
+func (o *Observer) IsAuthenticated(snap *cluster.Snapshot) bool {
+	return o.Kube.HasCredentials() && HasReadyzStatus(snap, http.StatusOK)
+}
+
+// HasReadyzStatus reports whether /readyz returned the HTTP status at any node or VIP.
+func HasReadyzStatus(snap *cluster.Snapshot, status int) bool {
+	return slices.ContainsFunc(snap.Nodes, func(n cluster.Node) bool { return n.APIServer.Value.Status == status }) ||
+		slices.ContainsFunc(snap.VIPs, func(v cluster.VIP) bool { return v.APIServer.Value.Status == status })
 }
 
 // KubeconfigHint returns a hint with the command that provides Kubernetes credentials for the given purpose. It returns

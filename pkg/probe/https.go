@@ -34,7 +34,7 @@ type TokenSource interface {
 type HTTPS struct {
 	Addr netip.AddrPort
 	// Hosts identifies the node that responded. An unknown certificate yields outage.WrongHost, unless TLS
-	// verifies it.
+	// verifies it. If Hosts is nil, only a certificate that TLS rejects yields outage.WrongHost.
 	Hosts *Hosts
 	// Node is the name of the node that Addr belongs to, or "" if Addr is a VIP. If Node is set, the server's
 	// certificate is recorded in Hosts under this name.
@@ -64,6 +64,12 @@ func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
 		p.Hosts.Store(conn.certificate, p.Node)
 	}
 	result := conn.checkReadyz(p.Token, p.Authenticated)
+	if p.Hosts == nil {
+		if p.TLS != nil && p.TLS.VerifyConnection != nil && !conn.isVerified {
+			return outage.WrongHost, ""
+		}
+		return result, ""
+	}
 	if name, known := p.Hosts.Load(conn.certificate); known {
 		return result, name.(string)
 	}

@@ -38,7 +38,7 @@ type Env struct {
 
 	// VIP is invalid if a roll has found no VIP.
 	VIP netip.Addr
-	// OtherVIPs are the cluster's remaining VIPs, which a roll also measures.
+	// OtherVIPs are the cluster's remaining VIPs, which are also measured and must recover. For a roll, --vip limits them.
 	OtherVIPs []netip.Addr
 	Clock     probe.Clock
 	// Overrides limits Accept to the blockers that the user has seen. CheckDrills sets it.
@@ -74,6 +74,8 @@ func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
 	for _, v := range assessment.VIPs {
 		if len(e.Observer.NamedVIPs) == 0 || slices.Contains(e.Observer.NamedVIPs, v.Addr) {
 			vips = append(vips, v.Addr)
+		} else if !allVIPs { // the drill's target may own this VIP too
+			e.OtherVIPs = append(e.OtherVIPs, v.Addr)
 		}
 	}
 	if len(vips) == 0 && allVIPs {
@@ -85,7 +87,7 @@ func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
 	if len(vips) > 1 && !allVIPs {
 		return usererr.WithHint(usererr.Usagef("the cluster has %d VIPs, but a drill tests only one", len(vips)), "select a VIP, for example --vip %s", vips[0])
 	}
-	e.VIP, e.OtherVIPs = vips[0], vips[1:]
+	e.VIP, e.OtherVIPs = vips[0], append(e.OtherVIPs, vips[1:]...)
 	return nil
 }
 

@@ -3,6 +3,7 @@ package drillenv
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -23,7 +24,7 @@ func ErrorForBlockers(blockers []checks.Blocker) error {
 
 // policyRequest returns the safety policy request for a drill on the target.
 func (e *Env) policyRequest(target, owner string) checks.Request {
-	return checks.Request{Action: checks.Reboot, Procedure: checks.Drill, Node: target, VIPs: e.AllVIPs(), Owner: owner}
+	return checks.Request{Action: checks.Reboot, Procedure: checks.Drill, Node: target, VIPs: []netip.Addr{e.VIP}, Owner: owner}
 }
 
 // InitialState queries the cluster at the start of a run. If the VIP has no owner, and the drill therefore no target, the refusal

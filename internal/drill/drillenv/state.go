@@ -64,7 +64,24 @@ func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target str
 	if err := assessment.Recovered(cmp.Or(before.Snapshot, now.Snapshot), aim, rebooted); err != nil {
 		return now, withStage(err, assessment, before.Snapshot, target, rebooted)
 	}
-	return now, nil
+	return now, e.checkOtherVIPs(checks.Assess(cmp.Or(before.Snapshot, now.Snapshot)), assessment)
+}
+
+// checkOtherVIPs returns an error if a VIP that is not under test has lost its owner or become unreachable.
+func (e *Env) checkOtherVIPs(before, now *checks.Assessment) error {
+	for _, v := range now.VIPs {
+		earlier, _ := FindVIP(before, v.Addr)
+		switch {
+		case v.Addr == e.VIP || earlier.Verdict != vip.Owned:
+		case v.Verdict == vip.SplitBrain:
+			return fmt.Errorf("%w %s: %s", chaos.ErrSplitBrain, v.Addr, v.Reason)
+		case v.Verdict != vip.Owned:
+			return fmt.Errorf("the other VIP %s: %s", v.Addr, v.Reason)
+		case isVIPReachable(before.Snapshot.VIP(v.Addr)) && !isVIPReachable(now.Snapshot.VIP(v.Addr)):
+			return fmt.Errorf("the other VIP %s is unreachable on %s", v.Addr, v.Owner)
+		}
+	}
+	return nil
 }
 
 // withStage labels err with the stage of the target's reboot. The checks would diagnose a booting node as a faulty one.

@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/arp"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/probe"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -30,6 +31,8 @@ type watcher struct {
 	nodes     []cluster.Node
 	target    string                              // the node that the drill disrupts
 	onSample  func(probe string, s outage.Sample) // called from many goroutines
+
+	isAuthenticated bool // a kube-apiserver has accepted the credentials of the probes
 
 	running sync.WaitGroup
 
@@ -58,9 +61,11 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 	config, _ := w.observer.Kube.ProbeTLS()
 	busy, idle := probe.NewReusedWithToken(at, config, w.observer.Kube), probe.NewReusedWithToken(at, config, w.observer.Kube)
 	startProber("tcp", "", at, probe.TCP{Addr: at}) // chaos.Observation requires this order
-	startProber(chaos.HTTPS, "", at, probe.HTTPS{
-		Addr: at, Hosts: &hosts, TLS: config, Token: w.observer.Kube, Authenticated: w.observer.IsAuthenticated(w.nodes),
-	})
+	readyz := probe.HTTPS{Addr: at, TLS: config, Token: w.observer.Kube, Authenticated: w.isAuthenticated}
+	if !slices.ContainsFunc(w.nodes, isAPIServerFiltered) { // otherwise an unknown certificate may be that node's
+		readyz.Hosts = &hosts
+	}
+	startProber(chaos.HTTPS, "", at, readyz)
 	startProber(chaos.Reused, "", at, busy)
 	for _, other := range w.otherVIPs {
 		at := w.observer.Kube.At(other)
@@ -68,13 +73,18 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 	}
 	w.runIdleWatch(ctx, idle)
 	for _, n := range w.nodes {
+		w.running.Go(func() { w.watchAddress(ctx, n) })
+		if isAPIServerFiltered(n) { // the Talos API port still shows whether the node is up
+			at := netip.AddrPortFrom(n.Addr, kube.TalosPort)
+			startProber("tcp "+n.Name, n.Name, at, probe.TCP{Addr: at})
+			continue
+		}
 		at := w.observer.Kube.At(n.Addr)
 		startProber("tcp "+n.Name, n.Name, at, probe.TCP{Addr: at})
 		w.running.Go(func() { // identifies the certificate that this node serves
 			pacer := probe.Pacer{Interval: time.Second, Timeout: chaos.ProbeTimeout(chaos.HTTPS, w.limits.Timeout)}
 			probe.Run(ctx, w.clock, pacer, probe.HTTPS{Addr: at, Hosts: &hosts, Node: n.Name}, func(outage.Sample) {})
 		})
-		w.running.Go(func() { w.watchAddress(ctx, n) })
 	}
 	w.watchElection(ctx)
 	return chaos.Observation{

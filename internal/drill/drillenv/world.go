@@ -50,7 +50,7 @@ func (e *Env) World(r Recorder) chaos.World {
 			}
 			w := &watcher{
 				observer: e.Observer, limits: e.Options.Limits, clock: e.Clock, vip: e.VIP, otherVIPs: e.OtherVIPs,
-				nodes: before.Snapshot.Nodes, target: target, onSample: r.OnSample,
+				nodes: before.Snapshot.Nodes, target: target, onSample: r.OnSample, isAuthenticated: e.Observer.IsAuthenticated(before.Snapshot),
 			}
 			return w.start(ctx)
 		},

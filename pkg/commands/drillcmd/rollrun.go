@@ -116,9 +116,9 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 // recordNode adds the outcome for a node to the report.
 func (o *rollOptions) recordNode(d *session, out chaos.Outcome, caveats []string) {
 	d.doc.Roll = rollReport(o.Progress)
-	d.recordOutcome(out)
+	d.recordOutcome(out, caveats...)
 	last := &d.doc.Drills[len(d.doc.Drills)-1]
-	last.Caveats, last.Hint = caveats, cmp.Or(usererr.HintOf(out.Err), last.Hint)
+	last.Hint = cmp.Or(usererr.HintOf(out.Err), last.Hint)
 	if out.Result == chaos.ResultPass && !o.DryRun {
 		d.progress.print(time.Now(), d.doc.Back())
 	}

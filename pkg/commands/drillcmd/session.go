@@ -133,6 +133,9 @@ func (d *session) confirmPlan(ctx context.Context, target string, plan []string,
 	for _, node := range d.env.UnverifiedNodes {
 		d.streams.Errorf("warning: the power controller for %s reports no machine identity. Check that the config file points to the correct machine.", node)
 	}
+	for _, caveat := range d.env.DescribeUnmeasured(d.initial.Snapshot) {
+		d.streams.Errorf("%s", caveat)
+	}
 	if hint := d.env.Observer.KubeconfigHint(d.initial.Snapshot, "prevent concurrent drills and measure watch stalls"); hint != nil {
 		d.streams.WriteLines(hint)
 	} else if d.leaseFailure != "" {
@@ -176,9 +179,12 @@ func (d *session) prepare(ctx context.Context) (err error) {
 }
 
 // recordOutcome stops the progress timer and adds a finished drill to the report.
-func (d *session) recordOutcome(out chaos.Outcome) {
+func (d *session) recordOutcome(out chaos.Outcome, caveats ...string) {
 	d.progress.stopTimer()
 	d.doc.Add(out)
+	if out.FaultAt > 0 {
+		d.doc.Drills[len(d.doc.Drills)-1].Caveats = append(caveats, d.env.DescribeUnmeasured(d.initial.Snapshot)...)
+	}
 }
 
 // confirmNode prompts the user to type the name of the node that is about to be disrupted.
