@@ -154,7 +154,8 @@ type Drill struct {
 	// Doubt explains why a drill is inconclusive, unless Error does. It is omitted otherwise.
 	Doubt string `json:"doubt,omitempty"`
 	Hint  string `json:"hint,omitempty"`
-	// Caveats state what a roll did not verify or repair, and its side effects on the node.
+	// Caveats state what was not measured. For a roll, they also state what it did not verify or repair, and its side
+	// effects on the node.
 	Caveats []string `json:"caveats,omitempty"`
 	// FaultAt is the instant just before the request that injected the fault was sent. It is null if no fault
 	// was injected.

@@ -124,7 +124,7 @@ func TestDowntimeOfEarlierReleases(t *testing.T) {
 		{name: "the API returns later", readyz: []Window{window(0, 31.9, 300)}, want: []string{" 31.9s ±", "failover itself took 7.2s"}},
 		{name: "the API hangs just after the move", readyz: []Window{window(7.5, 34.1, 200)}, want: []string{" 34.1s ±"}},
 		{name: "a later outage", readyz: []Window{window(68, 70, 20)}, want: []string{" 7.2s ±", "for 2s at +68s"}},
-		{name: "several later outages", readyz: []Window{window(60, 61, 10), window(63, 65, 20)}, want: []string{"2 times, for 3s"}},
+		{name: "several later outages", readyz: []Window{window(60, 61, 10), window(63, 65, 20)}, want: []string{"3 times, for 10.2s"}},
 		{name: "a request in flight", readyz: []Window{window(7.3, 7.5, 2)}, want: []string{" 7.2s ±"}},
 		{name: "the API stays down", readyz: []Window{{FromAtSeconds: 68, LowerSeconds: 15, Lost: 150}}, want: []string{" >15s"}},
 	} {
@@ -138,5 +138,21 @@ func TestDowntimeOfEarlierReleases(t *testing.T) {
 				t.Errorf("%s: the report lacks %q:\n%s", tt.name, want, got)
 			}
 		}
+	}
+}
+
+func TestUnchangedOwnerIsNoFailover(t *testing.T) {
+	d := Drill{
+		OldOwner: "cp-1", NewOwner: "cp-1",
+		Outage: &Outage{State: "closed", Seconds: new(13.0), UpperSeconds: new(13.1)},
+		Probes: []Probe{{Name: chaos.HTTPS, Outage: &Outage{Windows: []Window{
+			{ToAtSeconds: new(30.0), LowerSeconds: 29.9, UpperSeconds: new(30.1), Lost: 300},
+		}}}},
+	}
+	if got := d.explainDowntime(); got != "" {
+		t.Errorf("explainDowntime = %q; want no remark on a failover", got)
+	}
+	if d.NewOwner = "cp-2"; d.explainDowntime() == "" {
+		t.Error("explainDowntime has no remark after a failover")
 	}
 }

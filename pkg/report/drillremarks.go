@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,14 +13,17 @@ import (
 )
 
 // maxClosingLines is the number of lines below the table of a drill or roll, except with -o wide. Caveats do not count,
-// and neither do unobserved time and stalled watches, without which the downtime would mislead.
+// and neither do other VIPs and stalled watches, without which the downtime would mislead.
 const maxClosingLines = 3
 
 // closingLines returns the lines below the result table. The last line points to the full report, unless failures
 // need all the lines.
 func (r *DrillReport) closingLines() []string {
 	lines := slices.Concat(r.remarks(Drill.actionLines), r.errorLines(), r.remarks(Drill.otherFailureLines))
-	caveats := slices.Concat(r.remarks(func(d Drill) []string { return d.Caveats }), r.remarks(Drill.unobservedLines), describeStalls(r.Drills))
+	caveats := slices.Concat(r.remarks(Drill.caveatLines), describeStalls(r.Drills))
+	if r.Roll == nil {
+		caveats = slices.Concat(r.remarks(Drill.otherVIPLines), caveats)
+	}
 	if resume := r.resumeLines(); resume != nil {
 		return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, resume)
 	}
@@ -133,13 +137,29 @@ func (d Drill) notes() []string {
 	if d.MovedByAgent != nil && d.Cause != "" && d.Length != chaos.Longer {
 		explanation = []string{d.Cause} // has the details of the agent's move
 	}
-	return slices.Concat(d.hintLines(), d.Caveats, d.unobservedLines(), explanation, d.additionalOutageLines())
+	return slices.Concat(d.hintLines(), d.caveatLines(), explanation, d.additionalOutageLines(), d.otherVIPLines())
+}
+
+func (d Drill) otherVIPLines() []string { return describeOtherVIPs([]Drill{d}) }
+
+// caveatLines returns what the downtime alone would hide.
+func (d Drill) caveatLines() []string {
+	return slices.Concat(d.repeatedOutageLines(), d.Caveats, d.unobservedLines())
+}
+
+// repeatedOutageLines reports the count and the total of three or more outages, if they add at least a second to the longest.
+func (d Drill) repeatedOutageLines() []string {
+	spans := toSpans(cmp.Or(d.downtime(), &Downtime{}).Down).Outages()
+	if len(spans) < 3 || spans.Total()-spans.Longest().Length() < outage.Apart {
+		return nil
+	}
+	return describeSpans("The Kubernetes API was down", spans)
 }
 
 // additionalOutageLines reports the outages other than the one that the downtime measures.
 func (d Drill) additionalOutageLines() []string {
 	downtime := d.downtime()
-	if downtime == nil || downtime.Seconds == nil {
+	if downtime == nil || downtime.Seconds == nil || d.repeatedOutageLines() != nil {
 		return nil
 	}
 	spans := toSpans(downtime.Down).Outages()
@@ -160,7 +180,7 @@ func (d Drill) explanationLines() []string { return optionalLine("", d.explainDo
 // explainDowntime returns "" if the downtime needs no explanation.
 func (d Drill) explainDowntime() string {
 	cause := d.Cause
-	if d.Outage.isMeasured() && d.downtime().LowerSeconds > *d.Outage.UpperSeconds+outage.Apart.Seconds() {
+	if d.NewOwner != d.OldOwner && d.Outage.isMeasured() && d.downtime().LowerSeconds > *d.Outage.UpperSeconds+outage.Apart.Seconds() {
 		cause = "The failover itself took " + d.Outage.formatShort() + ", but the Kubernetes API was down for longer."
 	}
 	if d.isFarSlowerThanExpected() {
