@@ -20,7 +20,7 @@ func (s *step) describeCluster() {
 	reboot, _ := chaos.ModeNamed("graceful")
 	s.out.SetInitialState(s.latest.State)
 	isPredictable := !s.NoReboot || s.out.Target != s.out.Owner // the downtime of a reconfigured owner depends on the change
-	if isPredictable && len(s.Env.VIPs) > 0 {
+	if isPredictable && len(s.Env.VIPs) > 0 && !s.ExpectsQuorumLoss(s.latest.Snapshot) {
 		s.out.Predicted = chaos.Predict(chaos.Drill{Mode: reboot, Target: s.out.Target}, s.latest.State)
 	}
 }
@@ -53,7 +53,9 @@ func (s *step) finish(unmet *condition) {
 	if n != nil && analysis.TalosAPIResponds(n) {
 		s.caveats = s.describeSideEffects(n)
 	}
-	if s.lostQuorum {
+	if s.ExpectsQuorumLoss(s.before.Snapshot) {
+		s.caveats = append(s.caveats, "Downtime was expected, because etcd needs this node (--accept quorum).")
+	} else if s.lostQuorum {
 		s.caveats = append(s.caveats, "etcd lost quorum while this node was in progress.")
 	}
 	if unmet != nil && unmet.isOutage {

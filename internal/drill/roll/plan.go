@@ -8,6 +8,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -42,6 +43,11 @@ func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blo
 			return r.latest.State, accepted, drillenv.ErrorForBlockers(remaining)
 		}
 	}
+}
+
+// ExpectsQuorumLoss reports whether each reboot costs etcd its quorum, and the user has accepted the downtime.
+func (r *Roll) ExpectsQuorumLoss(snapshot *cluster.Snapshot) bool {
+	return !r.NoReboot && len(snapshot.Nodes) < quorum.MinVoters && slices.Contains(r.Accept, checks.BlockerQuorum)
 }
 
 // awaitRestarts queries the cluster until no node is in a normal restart, which is no reason for a refusal or an override.

@@ -594,3 +594,27 @@ func TestRollProgress(t *testing.T) {
 		}
 	})
 }
+
+func TestAcceptedQuorumLossPredictsNoFailover(t *testing.T) {
+	for name, size := range map[string]int{"one node": 1, "two nodes": 2, "three nodes": 3} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.size = size
+			c.command = func(c *simulation, i int) error {
+				c.during(0, forever, snap.EditNode(i, func(n *cluster.Node) { n.BootID = cluster.Got("second") }))
+				return nil
+			}
+			if result, err := c.run(t.Context(), c.newRoll("talosctl -n {} reboot", "quorum")); result != chaos.ResultPass {
+				t.Fatalf("result = %s, %v; want a pass", result, err)
+			}
+			keepsQuorum := size == 3
+			for _, out := range c.outcomes {
+				if (out.Predicted.Basis != "") != keepsQuorum {
+					t.Errorf("%s: predicted %+v; want a prediction: %t", out.Target, out.Predicted, keepsQuorum)
+				}
+			}
+			if strings.Contains(strings.Join(c.caveats, " "), "--accept quorum") == keepsQuorum {
+				t.Errorf("caveats = %q; want the accepted downtime only below three nodes", c.caveats)
+			}
+		})
+	}
+}

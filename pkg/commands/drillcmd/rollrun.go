@@ -14,7 +14,6 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/recovery"
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -191,16 +190,10 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	if !o.WindowEnd.IsZero() {
 		lines = append(lines, "The roll stops before any node that would not be back by "+o.WindowEnd.Local().Format("15:04 on Monday")+".")
 	}
-	if !o.NoReboot && acceptsQuorumLoss(o.Accept, now.Snapshot) {
+	if o.ExpectsQuorumLoss(now.Snapshot) {
 		lines = append(lines, "The Kubernetes API will be down while each node reboots."+describeLastBoot(now.Snapshot))
 	}
 	return lines
-}
-
-// acceptsQuorumLoss reports whether etcd needs every node for quorum and the user has accepted the resulting
-// Kubernetes API downtime.
-func acceptsQuorumLoss(accept []string, snapshot *cluster.Snapshot) bool {
-	return len(snapshot.Nodes) < quorum.MinVoters && slices.Contains(accept, checks.BlockerQuorum)
 }
 
 // describeLastBoot returns a sentence that states how long a node's last boot took until etcd was running, or
