@@ -141,34 +141,6 @@ func (s *step) requireCurrentPods(n *cluster.Node) *condition {
 	}
 }
 
-// requireNoNewRisk keeps a mistake that takes effect only at the next boot or failover from spreading to the other nodes.
-func (s *step) requireNoNewRisk(n *cluster.Node) *condition {
-	risks := s.withoutKnown(n, s.latest.policy.Risks(n.Name, s.Env.VIPs))
-	if len(risks) == 0 {
-		return nil
-	}
-	unmet := &condition{stage: "Waiting for the check " + risks[0].ID + " to pass", limit: statusDelay, problem: &risks[0]}
-	if (checks.Scope{}).With(s.before.policy.Risks(s.node.Name, s.Env.VIPs)...).Covers(risks[0]) {
-		unmet.limit = repairLimit
-	}
-	return unmet
-}
-
-// withoutKnown removes the problems that existed before the action, and their consequences. n is the target.
-func (s *step) withoutKnown(n *cluster.Node, problems []checks.Blocker) []checks.Blocker {
-	known := slices.Clone(s.known)
-	for i := range known {
-		if known[i].Node == s.node.Name {
-			known[i].Node = n.Name // the node may have been renamed
-		}
-	}
-	return slices.DeleteFunc(problems, func(b checks.Blocker) bool {
-		cause := b
-		cause.ID = b.Restates()
-		return known.Covers(b) || known.Covers(cause)
-	})
-}
-
 // isUndisrupted reports whether the target is running, and has neither rebooted nor begun to. n may be nil.
 func (s *step) isUndisrupted(n *cluster.Node) bool {
 	return n != nil && n.BootTime.Known() && !n.BootedSince(s.node) && !analysis.IsShuttingDown(n)

@@ -11,7 +11,6 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/pkg/chaos"
-	"github.com/vipctl/vipctl/pkg/checks"
 )
 
 // watchOtherNodes queries the cluster, and keeps the command from taking the target down while another node is down. The
@@ -74,7 +73,7 @@ func (s *step) findHazard() error {
 	for _, b := range s.withoutKnown(n, s.latest.policy.Failures(s.Env.VIPs)) {
 		isNewOnOtherNode := func(name string) bool {
 			isFailure := b.ID == etcd.PeersID || s.latest.hasFailed(name) // a drain can make the other nodes slow
-			return name != n.Name && isFailure && !slices.Contains(s.known, checks.ScopeEntry{ID: b.ID, Node: name, Certain: true})
+			return name != n.Name && isFailure && !s.isKnownOn(name, b)
 		}
 		if b.Certain && slices.Contains(vital, b.ID) && slices.ContainsFunc(b.Nodes(), isNewOnOtherNode) {
 			return s.latest.explain(b)

@@ -13,7 +13,6 @@ import (
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
-	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -92,24 +91,4 @@ func (s *step) evaluateInterrupted(n *cluster.Node) *condition {
 // isInterrupted reports whether the roll has already acted on a node that is not done.
 func (r *Roll) isInterrupted(n *cluster.Node) bool {
 	return r.Attempt != nil && r.latest.find(r.Attempt.Node) == n
-}
-
-// knownProblems returns the problems that do not count against a node: those that the cluster has now, unless an earlier
-// attempt caused them.
-func (s *step) knownProblems(n *cluster.Node) checks.Scope {
-	risks := s.latest.policy.Risks(n.Name, s.Env.VIPs)
-	if s.NoReboot && !slices.Contains(s.Accept, checks.BlockerReturn) { // the check allowed these only as a repair
-		risks = slices.DeleteFunc(risks, func(b checks.Blocker) bool { return b.Restates() == checks.BlockerReturn })
-	}
-	known := checks.Scope{}.With(s.latest.policy.Failures(s.Env.VIPs)...).With(risks...)
-	if !s.isInterrupted(n) {
-		return known
-	}
-	return slices.DeleteFunc(known, func(e checks.ScopeEntry) bool {
-		isOfOtherNode := e.Node != "" && e.Node != n.Name
-		if e.Node == n.Name {
-			e.Node = s.Attempt.Node.Name
-		}
-		return !isOfOtherNode && !slices.Contains(s.Attempt.Problems, e)
-	})
 }
