@@ -62,10 +62,11 @@ func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 		if recoveryCtx.Err() == nil {
 			lastErr = err
 			r.out.SplitBrain = r.out.SplitBrain || errors.Is(err, ErrSplitBrain)
-			if progress := describeProgress(err, r.elapsed(), stageStarts); progress != lastProgress {
-				lastProgress = progress
+			progress := describeProgress(err, r.elapsed(), stageStarts)
+			if !text.EqualExceptDurations(progress, lastProgress) {
 				_ = r.record(KindWaiting, progress)
 			}
+			lastProgress = progress
 		}
 		r.observation.Compact(r.out, r.limits, r.elapsed())
 		r.pause(recoveryCtx, recoveryPollInterval)

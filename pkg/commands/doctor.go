@@ -16,6 +16,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -229,7 +230,7 @@ func waitForRetry(ctx context.Context, streams *cli.Streams, deadline time.Time,
 	if time.Now().Add(observer.PollInterval).After(deadline) {
 		return false
 	}
-	if reason != *lastReason {
+	if !text.EqualExceptDurations(reason, *lastReason) {
 		streams.Errorf("Waiting: %s", reason)
 		*lastReason = reason
 	}

@@ -199,7 +199,7 @@ func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *run
 		case waiting.Err() != nil:
 			err := fmt.Errorf("the cluster did not recover within %s: %w", text.ExactDuration(r.Timeout), cmp.Or(reported, pending))
 			return &NotRecoveredError{Err: err}
-		case reported == nil || pending.Error() != reported.Error():
+		case reported == nil || !text.EqualExceptDurations(pending.Error(), reported.Error()):
 			reported = pending
 			r.Logf("Waiting for recovery: %v", reported)
 		}

@@ -76,3 +76,10 @@ func ExactDuration(d time.Duration) string {
 	}
 	return s
 }
+
+var durationPattern = LazyRegexp(`\b([\d.]+(ms|s|m|h|d))+\b`)
+
+// EqualExceptDurations reports whether two messages differ at most in their durations, such as the age of an event.
+func EqualExceptDurations(a, b string) bool {
+	return durationPattern().ReplaceAllString(a, "") == durationPattern().ReplaceAllString(b, "")
+}
