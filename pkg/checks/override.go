@@ -35,38 +35,41 @@ func Override(blockers []Blocker, accept []string) (accepted, remaining []Blocke
 // Scope is the set of blockers that a user has seen. It limits an override to those blockers on those nodes.
 type Scope []ScopeEntry
 
-// ScopeEntry is a blocker on one node.
+// ScopeEntry is one fault of a blocker on one node.
 type ScopeEntry struct {
 	ID string `json:"id"`
 	// Node is "" if the cause is cluster-wide.
 	Node    string `json:"node,omitempty"`
 	Certain bool   `json:"certain"`
+	// Fault is an opaque fingerprint of what is wrong. It is "" if ID and Node suffice, or an earlier release saved the entry.
+	Fault string `json:"fault,omitempty"`
+	// Warning is true if the fault was only a warning.
+	Warning bool `json:"warning,omitempty"`
 }
 
-// With returns the scope extended by the blockers.
+// With returns the scope, followed by the faults of the blockers that it does not cover yet.
 func (s Scope) With(blockers ...Blocker) Scope {
 	s = slices.Clone(s)
 	for _, b := range blockers {
+		faults, isWarning := safety.FaultsOf(b)
 		for _, node := range scopeNodes(b) {
-			if !s.has(b.ID, node, b.Certain) {
-				s = append(s, ScopeEntry{ID: b.ID, Node: node, Certain: b.Certain})
+			for _, fault := range faults {
+				entry := ScopeEntry{ID: b.ID, Node: node, Certain: b.Certain, Fault: fault, Warning: isWarning}
+				if !slices.ContainsFunc(s, entry.isCoveredBy) {
+					s = append(s, entry)
+				}
 			}
 		}
 	}
 	return s
 }
 
-// Covers reports whether the scope has the blocker on all of the blocker's nodes. A blocker that was only uncertain
-// does not cover a proven failure.
+// Covers reports whether the scope has every fault of the blocker on all of the blocker's nodes. Neither a warning nor an
+// uncertain blocker covers a proven failure.
 func (s Scope) Covers(b Blocker) bool {
-	for _, node := range scopeNodes(b) {
-		// The machine status only summarizes the other checks, and can lag behind them by 15s.
-		repeatsCoveredCause := b.ID == nodes.ReadyID && s.has(b.Restates(), node, b.Certain)
-		if !s.has(b.ID, node, b.Certain) && !repeatsCoveredCause {
-			return false
-		}
-	}
-	return true
+	// The machine status only summarizes the other checks, and can lag behind them by 15s.
+	repeatsCoveredCause := b.ID == nodes.ReadyID && b.Restates() != b.ID && s.Covers(safety.CauseOf(b))
+	return repeatsCoveredCause || len(s.With(b)) == len(s)
 }
 
 // scopeNodes returns the nodes whose state causes a blocker, or a single "" if the cause is cluster-wide.
@@ -77,10 +80,10 @@ func scopeNodes(b Blocker) []string {
 	return []string{""}
 }
 
-func (s Scope) has(id, node string, mustBeCertain bool) bool {
-	return slices.ContainsFunc(s, func(e ScopeEntry) bool {
-		return e.ID == id && e.Node == node && (e.Certain || !mustBeCertain)
-	})
+func (e ScopeEntry) isCoveredBy(known ScopeEntry) bool {
+	isSameFault := e.Fault == known.Fault || e.Fault == "" || known.Fault == ""
+	isWorse := e.Certain && (!known.Certain || (known.Warning && !e.Warning))
+	return e.ID == known.ID && e.Node == known.Node && isSameFault && !isWorse
 }
 
 // Remaining returns the blockers that accept does not override within the scope. A blocker that has an accepted ID but

@@ -1,8 +1,11 @@
 package roll
 
 import (
+	"errors"
 	"slices"
+	"time"
 
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -14,16 +17,15 @@ func (s *step) knownProblems(n *cluster.Node) checks.Scope {
 	if s.NoReboot && !slices.Contains(s.Accept, checks.BlockerReturn) { // the check allowed these only as a repair
 		risks = slices.DeleteFunc(risks, func(b checks.Blocker) bool { return b.Restates() == checks.BlockerReturn })
 	}
-	known := checks.Scope{}.With(s.latest.policy.Failures(s.Env.VIPs)...).With(risks...)
+	problems := append(s.latest.policy.Failures(s.Env.VIPs), risks...)
+	known := checks.Scope{}.With(problems...)
 	if !s.isInterrupted(n) {
 		return known
 	}
+	added := uncovered(renameNode(s.Attempt.Problems, s.Attempt.Node.Name, n.Name), problems...)
 	return slices.DeleteFunc(known, func(e checks.ScopeEntry) bool {
 		isOfOtherNode := e.Node != "" && e.Node != n.Name
-		if e.Node == n.Name {
-			e.Node = s.Attempt.Node.Name
-		}
-		return !isOfOtherNode && !slices.Contains(s.Attempt.Problems, e)
+		return !isOfOtherNode && slices.Contains(added, e)
 	})
 }
 
@@ -31,7 +33,7 @@ func (s *step) knownProblems(n *cluster.Node) checks.Scope {
 func (s *step) requireNoNewRisk(n *cluster.Node) *condition {
 	risks := s.withoutKnown(n, s.latest.policy.Risks(n.Name, s.Env.VIPs))
 	if len(risks) == 0 {
-		return nil
+		return s.requireControllerRetries(n)
 	}
 	unmet := &condition{stage: "Waiting for the check " + risks[0].ID + " to pass", limit: statusDelay, problem: &risks[0]}
 	if (checks.Scope{}).With(s.before.policy.Risks(s.node.Name, s.Env.VIPs)...).Covers(risks[0]) {
@@ -40,22 +42,39 @@ func (s *step) requireNoNewRisk(n *cluster.Node) *condition {
 	return unmet
 }
 
-// withoutKnown removes the problems that existed before the action, and their consequences. n is the target.
-func (s *step) withoutKnown(n *cluster.Node, problems []checks.Blocker) []checks.Blocker {
-	known := slices.Clone(s.known)
-	for i := range known {
-		if known[i].Node == s.node.Name {
-			known[i].Node = n.Name // the node may have been renamed
+// requireControllerRetries waits for the controllers that were already failing. Until its backoff ends, such a controller
+// has not read the new configuration.
+func (s *step) requireControllerRetries(n *cluster.Node) *condition {
+	for _, f := range n.FailingControllers.Value {
+		age := s.latest.nodes.Clocks.Since(n, f.Last)
+		if f.RecoveredAt.IsZero() && age > time.Since(s.exitedAt) && age < repairLimit && !n.BootedSince(s.node) {
+			return &condition{stage: "Waiting for Talos to retry " + f.Controller, err: errors.New("no retry of " + f.Controller + " on " + n.Name)}
 		}
 	}
-	return slices.DeleteFunc(problems, func(b checks.Blocker) bool {
-		cause := b
-		cause.ID = b.Restates()
-		return known.Covers(b) || known.Covers(cause)
-	})
+	return nil
 }
 
-// isKnownOn reports whether a node certainly had the problem before the action.
+// withoutKnown removes the problems that existed before the action, and their consequences. n is the target.
+func (s *step) withoutKnown(n *cluster.Node, problems []checks.Blocker) []checks.Blocker {
+	known := renameNode(s.known, s.node.Name, n.Name)
+	return slices.DeleteFunc(problems, func(b checks.Blocker) bool { return known.Covers(b) || known.Covers(safety.CauseOf(b)) })
+}
+
+// isKnownOn reports whether a node had the problem before the action.
 func (s *step) isKnownOn(node string, b checks.Blocker) bool {
-	return slices.Contains(s.known, checks.ScopeEntry{ID: b.ID, Node: node, Certain: true})
+	return !slices.ContainsFunc(uncovered(s.known, b), func(e checks.ScopeEntry) bool { return e.Node == node })
+}
+
+func uncovered(scope checks.Scope, problems ...checks.Blocker) checks.Scope {
+	return scope.With(problems...)[len(scope):]
+}
+
+func renameNode(scope checks.Scope, from, to string) checks.Scope {
+	scope = slices.Clone(scope)
+	for i := range scope {
+		if scope[i].Node == from {
+			scope[i].Node = to
+		}
+	}
+	return scope
 }

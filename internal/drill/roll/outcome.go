@@ -132,6 +132,9 @@ func (s *step) describeUnverified(n *cluster.Node) []string {
 
 // describeRemainingProblems lists the tolerated problems of a node, and after the last node those of the whole cluster.
 func (s *step) describeRemainingProblems(n *cluster.Node) (caveats []string) {
+	if s.latest.nodes.APIServers.Probe(n).Status == 0 { // Env.DescribeUnmeasured of drillenv reports missing credentials
+		caveats = append(caveats, "Readiness not verified: this host cannot query the node's kube-apiserver.")
+	}
 	causes := slices.DeleteFunc(s.latest.policy.Failures(s.Env.VIPs), func(b checks.Blocker) bool { return b.Restates() != "" })
 	for _, b := range append(causes, s.latest.policy.Risks(n.Name, s.Env.VIPs)...) {
 		if len(s.Left) == 1 || slices.Contains(b.Nodes(), n.Name) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,34 +33,37 @@ func TestProfiles(t *testing.T) {
 				}
 			})
 		}
-		if err := patchOneNode(t, p, noChange); err != nil {
+		if _, err := patchOneNode(t, p, noChange); err != nil {
 			t.Errorf("%s: a harmless patch fails, so that no fault could be hidden: %v", p.Name, err)
 		}
 	}
 	for _, f := range profile.Faults() {
-		want := patchOneNode(t, profile.Perfect, f.On)
+		_, want := patchOneNode(t, profile.Perfect, f.On)
 		if want == nil {
 			continue
 		}
 		for _, p := range profile.All {
-			if patchOneNode(t, p, f.On) == nil {
+			caveats, err := patchOneNode(t, p, f.On)
+			isDisclosed := slices.Contains(unverifiedReadiness[p.Name], f.Name) && strings.Contains(caveats, "Readiness not verified")
+			if err == nil && !isDisclosed {
 				found[profile.Violation{Profile: p.Name, Fault: f.Name, Command: "roll"}] = "hides: " + want.Error()
 			}
 		}
 	}
-	profile.Verify(t, found, slices.Concat(profileExceptions, knownDefects))
+	profile.Verify(t, found, profileExceptions)
 }
 
-// patchOneNode rolls a patch with the given effect to cp-2, and returns why the roll did not pass. Like a user, it
-// overrides the blockers of the profile itself.
-func patchOneNode(t *testing.T, p profile.Profile, effect func(int) snap.Change) (err error) {
+// patchOneNode rolls a patch with the given effect to cp-2, and returns the caveats, or why the roll did not pass.
+// Like a user, it overrides the blockers of the profile itself.
+func patchOneNode(t *testing.T, p profile.Profile, effect func(int) snap.Change) (caveats string, err error) {
 	simulateProfile(t, p, func(ctx context.Context, c *simulation) {
 		c.command = causes(effect)
 		r := c.newSlowRoll(patch, checks.Acceptable()...)
 		r.All, r.Left, r.NodeTimeout = false, []string{"cp-2"}, stablePeriod
 		_, err = c.run(ctx, r)
+		caveats = strings.Join(c.caveats, " ")
 	})
-	return err
+	return caveats, err
 }
 
 // newSlowRoll returns a roll whose queries take several seconds, so that far fewer snapshots are evaluated.

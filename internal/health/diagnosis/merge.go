@@ -77,6 +77,6 @@ func (s *Symptom) mergeKey() mergeKey {
 		origin:        s.origin,
 		severity:      s.Severity,
 		isClusterWide: len(s.Nodes) == 0,
-		text:          withoutNodes.Expand(compared) + s.Error + s.Variant,
+		text:          withoutNodes.Expand(compared) + s.Error + s.Variant + strings.Join(s.args["faults"], "\n"),
 	}
 }

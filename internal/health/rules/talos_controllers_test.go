@@ -89,6 +89,24 @@ func TestFailingControllers(t *testing.T) {
 			},
 			want: checks.Skip, answer: checks.CannotSay,
 		},
+		{
+			name:    "a ring size is rejected",
+			changes: []snap.Change{failing("network.EthernetSpecController", "error updating rings: invalid argument", 9, time.Minute)},
+			want:    checks.Warn, answer: checks.Yes,
+		},
+		{
+			name:    "the node has booted with an unreachable gateway",
+			changes: []snap.Change{justBooted, kubeletStarted(-30 * time.Second), failing("network.RouteSpecController", "no gateway", 9, 45*time.Second)},
+			want:    checks.Warn, answer: checks.Yes,
+		},
+		{
+			name: "another error has joined a duplicate route",
+			changes: []snap.Change{
+				justBooted, kubeletStarted(-30 * time.Second),
+				failing("network.RouteSpecController", "2 errors occurred: * file exists * no gateway", 9, 45*time.Second),
+			},
+			want: checks.Fail, answer: checks.No,
+		},
 		{name: "the log is unreadable", changes: []snap.Change{unreadable}, want: checks.Skip, answer: checks.CannotSay},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

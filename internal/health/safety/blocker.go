@@ -19,6 +19,8 @@ type Blocker struct {
 	restates    string
 	fix         string
 	isPermanent bool
+	faults      string // see FaultsOf
+	isWarning   bool
 }
 
 const nodeSeparator = "\x00"
@@ -96,7 +98,11 @@ const (
 
 // certainBlocker returns a blocker that the facts prove.
 func certainBlocker(id, format string, args ...any) Blocker {
-	return Blocker{ID: id, Reason: fmt.Sprintf(format, args...), Certain: true}
+	b := Blocker{ID: id, Reason: fmt.Sprintf(format, args...), Certain: true}
+	if id == BlockerReturn { // unrelated faults share this ID
+		return b.withFaults(format)
+	}
+	return b
 }
 
 // uncertainBlocker returns a blocker that the facts cannot rule out.
@@ -105,7 +111,7 @@ func uncertainBlocker(id, format string, args ...any) Blocker {
 }
 
 func (b Blocker) isDuplicateOf(other Blocker) bool {
-	return b.ID == other.ID && b.Reason == other.Reason && b.nodes == other.nodes
+	return b.ID == other.ID && b.Reason == other.Reason && b.nodes == other.nodes && b.faults == other.faults
 }
 
 // causedBy returns the blocker with the nodes whose state causes it.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -16,7 +17,7 @@ import (
 
 // checkRoll returns the blockers of a roll. A roll can be a repair, so the target's own services and the VIPs may be down.
 func (p *Policy) checkRoll(r Request) []Blocker {
-	blockers := p.requiredCheckBlockers()
+	blockers := p.WithoutOldExtensionFailures(p, p.requiredCheckBlockers())
 	var repairable []string
 	for _, b := range blockers {
 		if b.Certain && slices.Contains([]string{nodes.ReadyID, etcd.VotersID, kubernetes.APIServerID}, b.ID) {
@@ -40,13 +41,19 @@ func (p *Policy) checkReconfiguration(r Request) []Blocker {
 	return slices.DeleteFunc(p.checkDisruption(r), func(b Blocker) bool { return b.ID != BlockerSuccessor && b.ID != BlockerQuorum })
 }
 
-// Failures returns everything that is not known to work now, causes first. Each kubelet and static pod has its own entry,
-// so that a node that was already not ready cannot hide a new failure.
+// Failures returns everything that is not known to work now, causes first. Each kubelet, extension and static pod has its
+// own entry, because the machine status can lag behind them.
 func (p *Policy) Failures(addrs []netip.Addr) []Blocker {
-	failures := p.requiredCheckBlockers()
+	failures := p.WithoutOldExtensionFailures(p, p.requiredCheckBlockers())
 	for _, n := range p.nodes.Each() {
 		if n.Services.Known() && !analysis.IsKubeletHealthy(n) {
 			failures = append(failures, certainBlocker(kubernetes.KubeletID, "the kubelet on %s is not healthy", n.Name).causedBy(n.Name))
+		}
+		for _, service := range n.Services.Value {
+			if strings.HasPrefix(service.ID, "ext-") && p.nodes.KeepsExiting(n, service) {
+				b := certainBlocker(nodes.ReadyID, "%s on %s keeps exiting", service.ID, n.Name)
+				failures = append(failures, b.causedBy(n.Name).withFaults(service.ID))
+			}
 		}
 		for _, pod := range n.StaticPods.Value {
 			if !pod.Status.Ready && !p.nodes.APIServers.AreAllPodsUnreported() {
@@ -76,7 +83,7 @@ func (p *Policy) Risks(node string, addrs []netip.Addr) []Blocker {
 		if isInFailures || isOfOtherVIP || s.Severity == diagnosis.Note || !slices.Contains(s.Nodes, node) {
 			continue
 		}
-		risk := certainBlocker(s.Check, "%s", s.Describe()).causedBy(node)
+		risk := certainBlocker(s.Check, "%s", s.Describe()).causedBy(node).identifiedBy(s)
 		if s.Prevents(Reboot.Name) && slices.Contains(s.BlockedNodes, node) {
 			risks = append(risks, risk.Restating(BlockerReturn))
 		} else if s.Severity == diagnosis.Fail || s.Breaks&diagnosis.Candidacy != 0 || s.Check == nodes.ControllersID {

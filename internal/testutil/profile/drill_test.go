@@ -2,8 +2,6 @@ package profile
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -104,9 +102,6 @@ func TestDrill(t *testing.T) {
 	for _, p := range All {
 		for want, afterBoot := range map[chaos.Result]snap.Change{chaos.ResultPass: together(), chaos.ResultNotRecovered: snap.EtcdStopped(1)} {
 			t.Run(p.Name+"/"+string(want), func(t *testing.T) {
-				if isPreflightKnownToRefuse(p) {
-					t.Skip("see knownDefects")
-				}
 				synctest.Test(t, func(t *testing.T) {
 					time.Sleep(time.Until(snap.TestTime))
 					c := &drillSimulation{profile: p, afterBoot: afterBoot}
@@ -125,10 +120,4 @@ func TestExtensionThatBeginsToExitPreventsRecovery(t *testing.T) {
 	if after.Recovered(Perfect.Cluster(), checks.DrillTarget{VIP: snap.TestVIP, Target: "cp-1"}, false) == nil {
 		t.Error("the cluster counts as recovered")
 	}
-}
-
-func isPreflightKnownToRefuse(p Profile) bool {
-	return slices.ContainsFunc(knownDefects, func(e Exception) bool {
-		return e.Profile == p.Name && e.Fault == Alone && strings.Contains(e.Commands, "preflight")
-	})
 }

@@ -1,11 +1,10 @@
 package profile
 
 const (
-	onlyOwnerIsProbed  = "only the owner's kube-apiserver can be probed, and the pod of a follower is still reported as ready"
-	ownerLeftElection  = "until Talos removes the owner's address, only the election in etcd shows that another node has won"
-	threeVotersRemain  = "three healthy voters remain, so one can go down"
-	quorumIsConnected  = "three of the remaining members still reach each other"
-	oldFailureExplains = "the old controller failure is reported as the cause of the missing fact"
+	onlyOwnerIsProbed = "only the owner's kube-apiserver can be probed, and the pod of a follower is still reported as ready"
+	ownerLeftElection = "until Talos removes the owner's address, only the election in etcd shows that another node has won"
+	threeVotersRemain = "three healthy voters remain, so one can go down"
+	quorumIsConnected = "three of the remaining members still reach each other"
 )
 
 // exceptions lists the pairs in which the profile makes the fault invisible or harmless.
@@ -48,11 +47,5 @@ var exceptions = []Exception{
 
 // knownDefects lists the violations that are bugs in vipctl. Fix them, and do not add to them.
 var knownDefects = []Exception{
-	{"duplicate-route", Alone, "doctor can-i preflight roll", "a controller that has failed since the boot counts as a threat to the next boot"},
-	{"duplicate-route", "does not report whether it campaigns", "doctor", oldFailureExplains},
-	{"duplicate-route", "second etcd sample times out", "doctor", oldFailureExplains},
-	{"duplicate-route", "kube-apiserver killed", "doctor", "the old controller failure turns the advice to upgrade into a note"},
-	{"failing-extension", Alone, "roll", "a roll requires --accept nodes-ready"},
 	{"planned-reboots", Alone, "can-i", "consecutive graceful reboots count as instability"},
-	{"five-nodes", "blocked boot", "can-i", "Talos will reboot two nodes, but each is evaluated as if it were the only one"},
 }

@@ -113,6 +113,12 @@ var nodeFaults = map[string]func(i int) snap.Change{
 	"rejected address": func(i int) snap.Change {
 		return snap.FailingController(i, "network.AddressSpecController", "invalid argument")
 	},
+	"rejected sysctl": func(i int) snap.Change {
+		return snap.FailingController(i, staleSysctl.Controller, "1 error occurred: * write /proc/sys/vm/swappiness: invalid argument")
+	},
+	"rejected route": func(i int) snap.Change {
+		return snap.FailingController(i, duplicateRoute.Controller, "1 error occurred: * error adding route: network is unreachable")
+	},
 	"NotReady in Kubernetes": notReadyInKubernetes,
 	"scheduler down":         schedulerDown,
 	"service down":           serviceDown("trustd"),

@@ -25,7 +25,7 @@ func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			return isListed && analysis.HasOnlyUnmetConditions(n, analysis.Mentions(name), d.Nodes.AwaitsExitingExtensions(n)) && !IsReady(d, n)
 		})
 		for _, n := range d.Nodes.FilterByNames(failing) {
-			s := found.Add(&controllerNotReady, n.Name).With("pod", name)
+			s := found.Add(&controllerNotReady, n.Name).With("pod", name).With("faults", awaitedComponents(n))
 			s.Logs = evidence.StaticPod(name)
 			if len(failing) == len(d.Snapshot.Nodes) && d.Nodes.APIServers.IsServing(n) {
 				s.Impact, s.Loss = "", "Kubernetes cannot schedule or replace pods."

@@ -89,6 +89,7 @@ const (
 
 // checkReadiness reports the nodes that Talos reports as not ready, unless that status is stale.
 func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	stuck := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return classifyReadiness(d, n) == &bootIncomplete })
 	for _, n := range d.Nodes.Each() {
 		if n.Cordoned.Value {
 			found.Add(&cordoned, n.Name)
@@ -104,7 +105,7 @@ func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		}
 		state := strings.Replace(n.Stage.Value.Stage, cluster.StageRunning, "not ready", 1)
 		s := found.Add(classifyReadiness(d, n), n.Name).With("state", state).With("kubernetesName", n.InKubernetes()).
-			With("conditions", describeUnmetConditions(n))
+			With("conditions", describeUnmetConditions(n)).With("faults", awaitedComponents(n))
 		s.Needs, s.Logs = explainUnmetConditions(n.Stage.Value.Conditions())
 		if failing := analysis.FailingServices(n); len(failing) > 0 {
 			s.Cause = analysis.ServiceFailureCause(failing[0])
@@ -114,7 +115,7 @@ func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			if untilReboot <= 0 { // the boot is stuck before the step that has the timeout
 				s.Impact, s.BlockReason = "", ""
 			}
-			s.BlockedNodes = d.Etcd.Quorum.NodesNeededWithout(n.Name)
+			s.BlockedNodes = d.Etcd.Quorum.NodesNeededWithout(stuck...)
 		}
 	}
 }
@@ -152,6 +153,20 @@ func classifyReadiness(d *diagnosis.Diagnosis, n *cluster.Node) *diagnosis.Type 
 	default:
 		return &notReadyInTalos
 	}
+}
+
+// awaitedComponents returns the services and pods in a node's unmet conditions, and the stage unless the node is running.
+func awaitedComponents(n *cluster.Node) (components []string) {
+	if stage := n.Stage.Value.Stage; stage != cluster.StageRunning {
+		components = append(components, stage)
+	}
+	for _, condition := range n.Stage.Value.Conditions() {
+		for reason := range strings.SplitSeq(condition.Reason, ", ") {
+			name, _, _ := strings.Cut(reason, " ")
+			components = append(components, strings.TrimSuffix(name, "-"+n.InKubernetes()))
+		}
+	}
+	return components
 }
 
 // describeUnmetConditions quotes the unmet conditions of a node, with the reason why each service is not running. It

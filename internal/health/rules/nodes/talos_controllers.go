@@ -31,6 +31,7 @@ var ControllersCheck = diagnosis.Check{
 			"keeps running on the earlier result until it reboots. The check reads `talosctl logs controller-runtime`.",
 		"A controller for the kubelet, etcd, static pods, secrets or the network fails the check and blocks reboots. Any other " +
 			"controller is a warning. Failures during a normal start are ignored. Talos retries up to 90s after a correction.",
+		"A duplicate route, a rejected Ethernet setting, and a single network error with which the node has booted are warnings too.",
 	},
 }
 
@@ -45,10 +46,12 @@ var (
 	// bootController matches the controllers whose results the next boot needs, unless clientController or
 	// optionalController matches too.
 	bootController     = text.LazyRegexp(`^(k8s|etcd|secrets|network|cri|files)\.`)
-	optionalController = text.LazyRegexp(`Manifest|Node(Label|Annotation|Taint|Cordoned)|ImageGC|Probe|DNS|^network\.\w*Status`)
+	optionalController = text.LazyRegexp(`Manifest|Node(Label|Annotation|Taint|Cordoned)|ImageGC|Probe|DNS|Ethernet|^network\.\w*Status`)
 	// clientController matches the controllers that fail whenever the kubelet, etcd or the Kubernetes API is unavailable.
 	clientController = text.LazyRegexp(`^kubeaccess\.|` +
 		`\.(NodeApply|NodeStatus|ManifestApply|KubeletStaticPod|Endpoint|KubernetesPu..|Member|AdvertisedPeer)Controller`)
+	// number matches counters, times, ports and pointers. It captures IP addresses.
+	number = text.LazyRegexp(`(\d+(?:\.\d+){3}|[\da-f:]*::[\da-f:]*)|\b\d[\w.µ]*`)
 	// controllerField captures the controller in a line of the kernel log.
 	controllerField = text.LazyRegexp(`^\[talos\] controller failed: (.*) \(controller=([\w.]+)`)
 )
@@ -69,16 +72,35 @@ func checkTalosControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			}
 			s := found.Add(&controllerFails, n.Name).With("controller", f.Controller).With("count", f.Count)
 			s.With("ago", max(time.Second, d.Nodes.Clocks.Since(n, f.Last))).Error = analysis.ShortenError(f.Error)
-			s.With("error", s.Error)
+			s.With("error", s.Error).With("faults", controllerFaults(f))
 			if cause := analysis.CauseInError(f.Error); cause == analysis.DiskError || cause == analysis.DiskFull {
 				s.Needs = diagnosis.EtcdStorage
 			}
 			isOptional := clientController().MatchString(f.Controller) || optionalController().MatchString(f.Controller)
-			if bootController().MatchString(f.Controller) && !isOptional {
+			if bootController().MatchString(f.Controller) && !isOptional && !isHarmlessNetworkFailure(n, f) {
 				markNeededForBoot(d, s, f.Controller)
 			}
 		}
 	}
+}
+
+// controllerFaults splits a list such as "2 errors occurred: * a * b", and removes the numbers that vary between attempts.
+func controllerFaults(f cluster.ControllerFailure) (faults []string) {
+	for message := range strings.SplitSeq(strings.Join(strings.Fields(f.Error), " "), " * ") {
+		if !strings.HasSuffix(message, " occurred:") {
+			faults = append(faults, f.Controller+": "+number().ReplaceAllString(message, "$1"))
+		}
+	}
+	return faults
+}
+
+// isHarmlessNetworkFailure reports whether a network controller only adds duplicates, or the node has booted despite the
+// error. Of several errors, some may be newer than the boot.
+func isHarmlessNetworkFailure(n *cluster.Node, f cluster.ControllerFailure) bool {
+	count := len(controllerFaults(f))
+	beganInBoot := f.First.Sub(n.Kernel.Value.BootedAt) < analysis.StartingLimit && f.First.Before(analysis.Service(n, "kubelet").Since)
+	hasSurvivedBoot := count == 1 && beganInBoot && analysis.IsKubeletHealthy(n)
+	return strings.HasPrefix(f.Controller, "network.") && (hasSurvivedBoot || strings.Count(f.Error, "file exists") == count)
 }
 
 // markNeededForBoot blocks reboots, and makes the symptom the cause of a component that the node has been unable to start.

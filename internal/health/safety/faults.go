@@ -1,0 +1,42 @@
+package safety
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules/etcd"
+	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
+)
+
+// FaultsOf returns a fingerprint for each fault behind a blocker, or a single "" if the ID and the nodes identify it.
+func FaultsOf(b Blocker) (faults []string, isWarning bool) {
+	return strings.Split(strings.TrimSpace(b.faults), " "), b.isWarning
+}
+
+// CauseOf returns a blocker that stands for any fault of the blocker that b restates.
+func CauseOf(b Blocker) Blocker {
+	b.ID, b.faults, b.isWarning = b.restates, "", true
+	return b
+}
+
+// identifiedBy returns the blocker with the faults of a symptom. A component that is down is a single fault, because a
+// crash loop cycles through several symptoms.
+func (b Blocker) identifiedBy(s *diagnosis.Symptom) Blocker {
+	b.isWarning = s.IsWarning()
+	isDown := !b.isWarning && slices.Contains([]string{etcd.VotersID, etcd.LeaderID, kubernetes.APIServerID}, b.ID)
+	if isDown || s.IsMissingFact {
+		return b
+	}
+	return b.withFaults(s.Faults()...)
+}
+
+// withFaults hashes the faults, because rolls store them, and an error can quote a secret.
+func (b Blocker) withFaults(faults ...string) Blocker {
+	for _, fault := range faults {
+		b.faults += fmt.Sprintf("%.8x ", sha256.Sum256([]byte(fault)))
+	}
+	return b
+}
