@@ -49,3 +49,13 @@ func TestScopeIdentifiesAProblemByItsFault(t *testing.T) {
 		}
 	}
 }
+
+func TestAcceptedReturnCoversNoOtherController(t *testing.T) {
+	old := snap.FailingController(1, "network.AddressSpecController", "invalid argument")
+	added := snap.FailingController(1, "k8s.KubeletSpecController", `unknown field "maxPod"`)
+	scope := Scope{}.With(Assess(snap.Healthy(3, old)).Blockers(rebootOfOwner(Roll))...)
+	later := Assess(snap.Healthy(3, old, added)).Blockers(rebootOfOwner(Roll))
+	if remaining := scope.Remaining(later, []string{BlockerReturn}); len(remaining) != 1 {
+		t.Errorf("%+v remain; want only the kubelet's controller", remaining)
+	}
+}

@@ -32,7 +32,7 @@ func (p *Policy) checkSymptoms(r Request, ofEtcd []Blocker) (current, recent []B
 			ID:      symptomBlockerID(symptom, action, node),
 			Reason:  symptom.BlockReasonText(),
 			Certain: isCertain && !mayBeDown,
-		}.causedBy(cmp.Or(symptom.Obstacle, symptom).Nodes...)
+		}.causedBy(cmp.Or(symptom.Obstacle, symptom).Nodes...).identifiedBy(symptom)
 		if b.ID == BlockerReturn { // the same symptom on other nodes does not keep this node from starting
 			b = b.causedBy(node)
 		}
