@@ -17,6 +17,12 @@ import (
 // undetectableFaults lists the faults that cannot be detected before the VIP moves.
 var undetectableFaults = []string{"port-security", "lose-garp"}
 
+// undetectableBootFaults lists the faults that keep a node from returning, and why they cannot be detected before its reboot.
+// Each is a limit in docs/drills.md.
+var undetectableBootFaults = map[string]string{
+	"etcd-firewall": "the firewall spares the established connections between etcd members",
+}
+
 // healthyTopologies lists the cluster configurations in which the owner is rebooted without a fault.
 var healthyTopologies = []string{
 	"--control-planes 2", "--control-planes 3", "--control-planes 5",
@@ -30,8 +36,8 @@ const pollTolerance = 3 * time.Second
 const rebootLimit = time.Minute
 
 // TestCanIMatchesOutcome runs can-i for the owner while the next owner has a fault, and then reboots the owner. After a
-// yes, the VIP must be serving within the predicted time. A no is unnecessary if the reboot causes no outage
-// and the node rejoins the election. At most 10% of the refusals may be unnecessary.
+// yes, the VIP must be serving within the predicted time, and the node must return. A no is unnecessary if the reboot
+// causes no outage and the node rejoins the election. At most 10% of the refusals may be unnecessary.
 //
 // Each case has its own lab, because can-i also considers the reboots of earlier cases.
 func TestCanIMatchesOutcome(t *testing.T) {
@@ -136,10 +142,15 @@ func testCanI(l *e2etest.Lab, p *canICase, fault, dir string) {
 	}
 	deadline := time.Now().Add(rebootLimit)
 	p.downtime = measureDowntime(l, limit, func() bool { return bootCount(l, owner) > before || time.Now().After(deadline) })
-	p.isHarmless = p.downtime < pollTolerance && rejoinsElection(l, owner)
+	isYes, isBrief := answer.Answer == checks.Yes, p.downtime < pollTolerance
+	hasReturned := (isYes || isBrief) && rejoinsElection(l, owner, before)
+	p.isHarmless = isBrief && hasReturned
+	faultName, _, _ := strings.Cut(fault, " ")
+	if isYes && !hasReturned && undetectableBootFaults[faultName] == "" {
+		l.T.Errorf("%s did not return after a yes\n%s", owner, r)
+	}
 	l.T.Logf("%s: %s; down for %s", answer.Answer, answer.Reason, p.downtime)
-	undetectable := fault != "" && slices.Contains(undetectableFaults, strings.Fields(fault)[0])
-	if answer.Answer == checks.Yes && !undetectable && p.downtime > limit {
+	if isYes && !slices.Contains(undetectableFaults, faultName) && p.downtime > limit {
 		l.T.Errorf("the VIP was down for %s; can-i predicted at most %s\n%s", p.downtime, p.maxDowntime(), r)
 	}
 }
@@ -152,12 +163,12 @@ func faultSettleTime(fault string) time.Duration {
 	return 6 * time.Second // the read timeout of a connection between etcd members, plus a second
 }
 
-// rejoinsElection reports whether a node that has just booted becomes a candidate in the VIP election.
-func rejoinsElection(l *e2etest.Lab, node string) bool {
+// rejoinsElection reports whether a node completes another boot and becomes a candidate in the VIP election.
+func rejoinsElection(l *e2etest.Lab, node string, bootsBefore int) bool {
 	l.T.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(time.Second) {
+	for deadline := time.Now().Add(rebootLimit); time.Now().Before(deadline); time.Sleep(time.Second) {
 		_, doc := l.Owner("--election")
-		if doc.VIPs[0].Election == nil {
+		if doc.VIPs[0].Election == nil || bootCount(l, node) == bootsBefore {
 			continue
 		}
 		for _, c := range doc.VIPs[0].Election.Candidates {
