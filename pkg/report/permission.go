@@ -112,7 +112,7 @@ func singleNodePermissionGrid(p checks.Permission) Grid {
 		width = max(width, len(b.ID))
 	}
 	for _, b := range p.Blockers {
-		g.addFooter(fmt.Sprintf("  %-*s  %s", width, b.ID, blockerReason(b)))
+		g.addFooter(fmt.Sprintf("  %-*s  %s", width, b.ID, text.OneLine(b.Reason)))
 	}
 	if moves := describeMoves(p); moves != "" {
 		g.addFooter("  " + moves)
@@ -128,7 +128,7 @@ func multiNodePermissionGrid(permissions []checks.Permission) Grid {
 			g.addRow(p.Node, p.Address, p.Answer, "", p.Reason)
 		}
 		for _, b := range p.Blockers {
-			g.addRow(p.Node, p.Address, p.Answer, b.ID, blockerReason(b))
+			g.addRow(p.Node, p.Address, p.Answer, b.ID, text.OneLine(b.Reason))
 		}
 		if moves := describeMoves(p); moves != "" {
 			row := g.Rows[len(g.Rows)-1]
@@ -136,13 +136,6 @@ func multiNodePermissionGrid(permissions []checks.Permission) Grid {
 		}
 	}
 	return g.withoutColumnIfEmpty("BLOCKER")
-}
-
-func blockerReason(b checks.Blocker) string {
-	if b.Overridable {
-		return text.OneLine(b.Reason) + " (overridable)"
-	}
-	return text.OneLine(b.Reason)
 }
 
 // blockedDrainNotes returns a note for each node whose drain a PodDisruptionBudget would block.
