@@ -37,6 +37,8 @@ type Permission struct {
 	// Blockers lists all reasons against the action, and is empty if the answer is yes. Reason repeats the
 	// first blocker.
 	Blockers []Blocker `json:"blockers,omitempty"`
+	// Warnings lists the risks that do not block the action. If the answer is yes, Reason repeats them.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // MovedVIP is a VIP whose owner goes down.
@@ -67,7 +69,7 @@ func (a *Assessment) CanI(action Action, query string) (Permission, error) {
 	if err != nil {
 		return Permission{}, err
 	}
-	p := Permission{Action: action.Name, Node: name, Address: name, Answer: Yes, VIPs: []MovedVIP{}}
+	p := Permission{Action: action.Name, Node: name, Address: name, Answer: Yes, VIPs: []MovedVIP{}, Warnings: a.policy.Warnings(action, name)}
 	if n := a.Snapshot.Node(name); n != nil {
 		p.Address = n.At()
 	}

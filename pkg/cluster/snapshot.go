@@ -295,6 +295,8 @@ type Node struct {
 	FailingControllers Fact[[]ControllerFailure] `json:"failingControllers,omitzero"`
 	// Schematic is the Image Factory schematic ID of the running image, or "" if the image has none.
 	Schematic Fact[string] `json:"schematic,omitzero"`
+	// ConfigChangedAt is when the machine configuration was last loaded, applied or staged, by the node's clock. It requires os:admin.
+	ConfigChangedAt Fact[time.Time] `json:"configChangedAt,omitzero"`
 	// Neighbour is the entry for Addr in this machine's neighbor table. It provides the MAC address of a node
 	// that does not report its interfaces.
 	Neighbour Fact[Neighbour] `json:"neighbour"`

@@ -79,7 +79,7 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 	defer stop()
 	lastReason := ""
 	for {
-		assessment, live, saveErr := snapshot.collectOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Agents, QueueIfAdmin: true})
+		assessment, live, saveErr := snapshot.collectOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Past, QueueIfAdmin: true})
 		if assessment == nil {
 			return saveErr
 		}

@@ -32,7 +32,7 @@ const (
 	// Agents adds Agent and AgentTrouble. These are expensive, because a node queries its container runtime
 	// once for each container in order to list them.
 	Agents
-	// Past adds the recent events in the etcd log, and the log digests.
+	// Past adds the recent events in the etcd log, the log digests and ConfigChangedAt.
 	Past
 )
 
@@ -160,6 +160,7 @@ func (f Facts) queriesBeyondOwnership(n *cluster.Node) (queries []query) {
 	}
 	if f.has(digestFacts) {
 		queries = append(queries, digestQueries(n)...)
+		queries = append(queries, factQuery(Complete, &n.ConfigChangedAt, readConfigChangeTime))
 	}
 	return queries
 }

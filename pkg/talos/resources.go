@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"path"
+	"time"
 
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
+	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"go.yaml.in/yaml/v4"
 
@@ -87,4 +89,16 @@ func readSchematic(ctx context.Context, c *connection) (string, error) {
 		return ""
 	})(ctx, c)
 	return cmp.Or(ids...), err
+}
+
+// readConfigChangeTime reads when the active or staged machine configuration last changed. It does not decode the content, which holds keys.
+func readConfigChangeTime(ctx context.Context, c *connection) (last time.Time, err error) {
+	kind := resource.NewMetadata(config.NamespaceName, config.MachineConfigType, "", resource.VersionUndefined)
+	found, err := c.COSI.List(ctx, kind, state.WithListUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
+	for _, r := range found.Items {
+		if updated := r.Metadata().Updated(); updated.After(last) {
+			last = updated
+		}
+	}
+	return last, err
 }

@@ -42,7 +42,7 @@ var pastIncidents = []pastIncident{
 	{name: "etcd leader froze", steps: []string{settle, "freeze LEADER", "wait 1m", "undo --all"}, event: "etcd lost its leader LEADER"},
 	{
 		name: "two reboots in quick succession", steps: []string{"reboot NODE", "wait 25s", "reboot OWNER"},
-		note: `OWNER rebooted \d+s after NODE`, event: "(?s)NODE: shut down.*OWNER: shut down", blocksUpgrade: true,
+		note: `OWNER rebooted \d+s after NODE`, event: "(?s)NODE: shut down.*OWNER: shut down",
 	},
 	{
 		name: "node crashed twice", steps: []string{"power-off NODE", "undo --all", "healthy", "wait 30s", "power-off NODE", "undo --all"},

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
@@ -19,6 +20,7 @@ var releaseDir = flag.String("release", "", "directory with the vipctl binary of
 var releasedScripts = []struct {
 	name, talosVersion, script string
 	wantBooted                 string
+	bootTime                   time.Duration
 }{
 	{
 		name:   "kubectl with an explicit kubeconfig",
@@ -54,6 +56,18 @@ var releasedScripts = []struct {
 				vipctl can-i reboot {} --wait 1m && talosctl -n {} reboot'`,
 		wantBooted: "$A",
 	},
+	{
+		// Release e9ebaf6a refuses the third node if boots are this fast. The inner loop replaces the wait of the real talosctl.
+		name:     "can-i before each manual reboot",
+		bootTime: 15 * time.Second,
+		script: `for node in $A $B $OWNER; do
+				vipctl can-i reboot $node --wait 1m
+				talosctl -n $(address $node) reboot
+				while vipctl etcd --timeout 1s; do :; done
+			done
+			vipctl can-i reboot --wait 1m`,
+		wantBooted: "$A $B $OWNER",
+	},
 }
 
 func TestScriptsOfEarlierReleases(t *testing.T) {
@@ -62,7 +76,7 @@ func TestScriptsOfEarlierReleases(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			e2etest.ReserveDrillSlot(t)
-			l := newRollLab(t, lab.Spec{TalosVersion: tt.talosVersion})
+			l := newRollLab(t, lab.Spec{TalosVersion: tt.talosVersion, BootTime: tt.bootTime})
 			for _, program := range []string{"kubectl", "with-proxy"} {
 				l.prependPath(filepath.Dir(e2etest.ProgramPath(t, program)))
 			}

@@ -3,6 +3,7 @@
 package roll
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,7 +29,7 @@ type rollLab struct {
 
 func newRollLab(t *testing.T, spec lab.Spec) *rollLab {
 	t.Helper()
-	spec.LeaseTTL, spec.BootTime = 5*time.Second, 500*time.Millisecond
+	spec.LeaseTTL, spec.BootTime = 5*time.Second, cmp.Or(spec.BootTime, 500*time.Millisecond)
 	l := &rollLab{Lab: e2etest.NewLabFromSpec(t, spec), dir: t.TempDir()}
 	l.variables = map[string]string{"PATH": e2etest.TalosctlDir(t) + ":" + l.Shell(`printf %s "$PATH"`).Stdout, "XDG_STATE_HOME": t.TempDir()}
 	l.WaitForExitCode(0, "doctor")

@@ -18,7 +18,7 @@ var warningPatterns = []struct {
 	pattern *regexp.Regexp
 	actions []string
 }{
-	{regexp.MustCompile(`(?i)do not reboot (.+?) now`), []string{"reboot", "shutdown", "upgrade", "reset"}},
+	{regexp.MustCompile(`(?i)do not reboot (.+?) now`), []string{"reboot", "shutdown", "upgrade"}}, // a reset can lower the quorum
 	{regexp.MustCompile(`leave (.+?) up until`), []string{"reboot", "shutdown", "upgrade", "reset"}},
 	{regexp.MustCompile(`(?i)do not reset (\S+?(?:(?:, | and )\S+?)*)[:;,.](?:\s|$)`), []string{"reset"}},
 	{

@@ -2,9 +2,12 @@ package safety
 
 import (
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
+	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
+	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -58,4 +61,35 @@ func (p *Policy) needsKubelet(n *cluster.Node) bool {
 	trouble := analysis.ServiceFailureCause(analysis.Service(n, "kubelet"))
 	isCuredByBoot := slices.Contains([]analysis.FailureCause{analysis.KernelLimit, analysis.NoContainer}, trouble)
 	return !isCuredByBoot && !p.nodes.Boots.IsInTransition(n) && !p.nodes.APIServers.HasFailed(n)
+}
+
+// jointStart is the longest gap between nodes that start together.
+const jointStart = 10 * time.Second
+
+// checkMaintenance blocks a manual action until earlier maintenance has finished. For drills and rolls, the required checks do so.
+func (p *Policy) checkMaintenance(r Request) (blockers []Blocker) {
+	target := p.snapshot.Node(r.Node)
+	if target == nil {
+		return nil
+	}
+	if stage := target.Stage.Value.Stage; !r.Action.Leaves && (stage == cluster.StageResetting || stage == cluster.StageUpgrading) {
+		return []Blocker{certainBlocker(nodes.UpID, "%s is %s, and may not boot if it is interrupted", r.Node, stage).causedBy(r.Node)}
+	}
+	if p.nodes.APIServers.HasFailed(target) { // the action stops no kube-apiserver
+		return nil
+	}
+	for _, n := range p.nodes.Each() {
+		age := p.timeSinceStart(n)
+		hasRestarted := age < analysis.StartingLimit && age < p.timeSinceStart(target)-jointStart
+		if hasRestarted && p.etcd.HasHealthyMember(n) && !p.nodes.APIServers.IsServing(n) {
+			b := uncertainBlocker(kubernetes.APIServerID, "%s started recently, and its kube-apiserver is not ready yet", n.Name)
+			blockers = append(blockers, b.causedBy(n.Name))
+		}
+	}
+	return blockers
+}
+
+// timeSinceStart returns the time since the node booted or its etcd started, whichever was later.
+func (p *Policy) timeSinceStart(n *cluster.Node) time.Duration {
+	return min(p.snapshot.TakenAt.Sub(n.BootTime.Value), p.nodes.Clocks.Since(n, analysis.Service(n, "etcd").Since))
 }

@@ -4,14 +4,17 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// WhySafe explains why an action without blockers is safe.
+// WhySafe explains why an action without blockers is safe, followed by its warnings.
 func (p *Policy) WhySafe(action Action, name string) (why string) {
 	n, voters, rest := p.snapshot.Node(name), p.etcd.Quorum.Voters, p.etcd.Quorum.VotersAfterRemoval(name)
 	certain, _ := p.etcd.Quorum.VotesWithout(name)
@@ -23,46 +26,71 @@ func (p *Policy) WhySafe(action Action, name string) (why string) {
 	default:
 		why = fmt.Sprintf("etcd keeps %d of %s (quorum %d)", certain, text.Count(len(voters.Votes), "member", "members"), voters.QuorumSize())
 	}
-	if n != nil && !analysis.IsUnreachable(n) {
-		why += p.describeCaveats(n, action, certain == voters.QuorumSize())
-	}
 	if names := p.nodes.Boots.RecentlyBootedNodes(name); len(names) > 0 {
 		why += "; " + text.List(names) + " booted recently"
 	}
+	return strings.Join(append([]string{why}, p.Warnings(action, name)...), "; ")
+}
+
+// Warnings returns the risks of an action that do not block it.
+func (p *Policy) Warnings(action Action, name string) (warnings []string) {
+	n := p.snapshot.Node(name)
+	if n == nil {
+		return nil
+	}
+	if !analysis.IsUnreachable(n) {
+		warnings = append(p.quorumWarnings(action, name), p.nodeWarnings(action, n)...)
+	}
 	for i := range p.diagnosis.VIPs {
 		if v := &p.diagnosis.VIPs[i]; v.SoleOwner() == name && analysis.IsInCloud(n) {
-			why += "; moving " + v.Addr.String() + " requires a valid cloud API token, which vipctl cannot verify"
+			warnings = append(warnings, "moving "+v.Addr.String()+" requires a valid cloud API token, which vipctl cannot verify")
 		}
 	}
-	if action.Name == Upgrade.Name && n != nil {
-		why += describePreUpgradeSteps(n)
+	if action.Name == Upgrade.Name {
+		warnings = slices.Concat(warnings, imageWarnings(n, action.Image), preUpgradeSteps(n))
 	}
-	return why
+	return warnings
 }
 
-// describeCaveats returns the warnings that accompany a safe action. isLast is true if etcd needs all remaining
-// members for quorum after the action.
-func (p *Policy) describeCaveats(n *cluster.Node, action Action, isLast bool) (notes string) {
+// quorumWarnings returns the weaknesses of the etcd members that remain without the node.
+func (p *Policy) quorumWarnings(action Action, name string) (warnings []string) {
+	votes, _ := p.etcd.Quorum.VotesWithout(name)
 	unreachable := p.nodes.NamesMatching(analysis.IsUnreachable)
-	if len(unreachable) > 0 && !action.Leaves && isLast {
-		notes = "; " + text.List(unreachable) + text.SingularOrPlural(unreachable, " is", " are") + " unreachable, so no other node can be taken down"
+	if len(unreachable) > 0 && !action.Leaves && votes == p.etcd.Quorum.Voters.QuorumSize() {
+		warnings = append(warnings, text.List(unreachable)+text.SingularOrPlural(unreachable, " is", " are")+" unreachable, so no other node can be taken down")
 	}
+	for _, s := range p.diagnosis.Symptoms() {
+		isWeakness := s.MayBePlanned || (s.Check == etcd.VotersID && s.Severity != diagnosis.Note)
+		others := slices.DeleteFunc(slices.Clone(s.Nodes), func(node string) bool { return node == name || !isHealthyVoter(p.etcd, node) })
+		if isWeakness && slices.Contains(p.etcd.Quorum.NodesNeededWithout(others...), name) {
+			warnings = append(warnings, "quorum would depend on "+text.List(others)+", but "+s.Describe())
+		}
+	}
+	return warnings
+}
+
+func (p *Policy) nodeWarnings(action Action, n *cluster.Node) (warnings []string) {
 	if endpoint := vips.ResolvedClusterEndpoint(p.diagnosis); p.nodes.ClientEndpoints.SoleNodeWithAddress(endpoint.Addresses) == n.Name {
-		notes += "; clients of the cluster endpoint " + endpoint.Name + " lose the Kubernetes API while " + n.Name + " is down"
+		warnings = append(warnings, "clients of the cluster endpoint "+endpoint.Name+" lose the Kubernetes API while "+n.Name+" is down")
 	}
 	if action.Name == Reset.Name && analysis.IsEtcdStopped(n) {
-		notes += "; etcd is not running on " + n.Name + ", so talosctl reset requires --graceful=false"
+		warnings = append(warnings, "etcd is not running on "+n.Name+", so talosctl reset requires --graceful=false")
 	}
-	return notes
+	started := analysis.Service(n, "etcd").Since
+	isReconfigured := !started.IsZero() && (n.ConfigChangedAt.Value.After(started) || n.EtcdConfig.Value.ChangedAt.After(started))
+	if isReconfigured && slices.Contains(diagnosis.WithBoot, action.Name) {
+		warnings = append(warnings, n.Name+" has not booted with its latest machine configuration, and some settings fail only during a boot")
+	}
+	return warnings
 }
 
-// describePreUpgradeSteps returns the steps that must precede a Talos upgrade of the node, or "" if there are none.
-func describePreUpgradeSteps(n *cluster.Node) (steps string) {
+// preUpgradeSteps returns the steps that must precede a Talos upgrade of the node.
+func preUpgradeSteps(n *cluster.Node) (steps []string) {
 	removed := analysis.UnsupportedEtcdArgs(n)
 	for _, release := range slices.Sorted(maps.Keys(removed)) {
 		if !analysis.RunsTalosMinorAtLeast(n, release) {
-			steps += fmt.Sprintf("; before upgrading to Talos 1.%d, remove %s from cluster.etcd.extraArgs, or etcd will not start",
-				release, text.List(removed[release]))
+			steps = append(steps, fmt.Sprintf("before upgrading to Talos 1.%d, remove %s from cluster.etcd.extraArgs, or etcd will not start",
+				release, text.List(removed[release])))
 		}
 	}
 	return steps

@@ -37,7 +37,7 @@ func (p *Policy) Blockers(r Request) []Blocker {
 	case r.Action == Failover:
 		found = p.checkFailover(r)
 	case r.Procedure == Manual:
-		found = p.checkDisruption(r)
+		found = append(p.checkDisruption(r), p.checkMaintenance(r)...)
 	case r.Procedure == Roll:
 		found = p.checkRoll(r)
 	default:

@@ -33,6 +33,7 @@ func (p *Policy) checkQuorum(action Action, node string) []Blocker {
 	voters, nodes := p.etcd.Quorum.Voters, len(p.snapshot.Nodes)
 	size := len(voters.Votes)
 	mayBeMember := func(o analysis.NonMember) bool { return o.State != analysis.Joining && o.State != analysis.Left }
+	isJoining := func(o analysis.NonMember) bool { return o.State == analysis.Joining }
 	switch {
 	case size == 0:
 		return []Blocker{uncertainBlocker(BlockerQuorum, "the etcd member list is unavailable")}
@@ -46,6 +47,8 @@ func (p *Policy) checkQuorum(action Action, node string) []Blocker {
 	isHealthyPair := size == 2 && nodes == 2 && voters.SurvivesWithout() == quorum.Won
 	after := quorumAfterAction(p.etcd, node, action)
 	switch unreliable := votersWithUnknownHealth(p.etcd, node); {
+	case after == quorum.Won && size == 2 && isHealthyVoter(p.etcd, node) && slices.ContainsFunc(p.etcd.NonMembers, isJoining):
+		return []Blocker{certainBlocker(BlockerQuorum, "etcd would have one member left, while another node is still waiting to join")}
 	case after == quorum.Won:
 		return nil
 	case after == quorum.Lost && isHealthyPair:

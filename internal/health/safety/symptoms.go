@@ -53,6 +53,9 @@ func isBlockedBy(r Request, symptom *diagnosis.Symptom) bool {
 	if symptom.MayBePlanned && r.Procedure == Roll {
 		return false
 	}
+	if symptom.Check == etcd.QuorumID && r.Action.Leaves { // checkQuorum accounts for the smaller quorum
+		return false
+	}
 	return symptom.Prevents(r.Action.Name) && slices.Contains(symptom.BlockedNodes, r.Node)
 }
 

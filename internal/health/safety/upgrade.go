@@ -2,12 +2,10 @@ package safety
 
 import (
 	"cmp"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
-
-	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
-	"github.com/siderolabs/talos/pkg/machinery/compatibility"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -23,6 +21,17 @@ var (
 	// releasePattern captures the Talos release at the start of a version or image tag. A custom image can add a suffix.
 	releasePattern = text.LazyRegexp(`^v?(1\.\d+\.\d+(?:-(?:alpha|beta|rc)\.\d+)?)`)
 )
+
+// The versions that the installer of Talos 1.N accepts, as offsets from N. They match machinery's compatibility package up to
+// lastVerifiedMinor. That package has no limits for later releases.
+const (
+	oldestHost, newestHost             = -2, 1
+	oldestKubernetes, newestKubernetes = 18, 23
+	lastVerifiedMinor                  = 14
+)
+
+// emptySchematic is the ID of the Image Factory schematic without customizations.
+const emptySchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
 // Image identifies a Talos image. A field is "" if the image reference does not show the value.
 type Image struct{ Version, Schematic string }
@@ -52,22 +61,14 @@ func TalosRelease(version string) string {
 // UpgradeWarning returns why the policy cannot verify that Talos supports an upgrade to an image, or "".
 func UpgradeWarning(image string) string {
 	version := ParseImage(image).Version
-	if !isValidImage(image) || knownRelease(version) != nil {
+	release, isKnown := analysis.ParseRelease(version)
+	if !isValidImage(image) || (isKnown && release.Minor <= lastVerifiedMinor) {
 		return ""
 	}
 	if version == "" {
 		return "cannot verify that Talos supports this upgrade, because the image tag is not a Talos version"
 	}
-	return "cannot verify that Talos " + version + " supports this upgrade and the Kubernetes version, because vipctl has no data for that release"
-}
-
-// knownRelease returns a Talos release, or nil if machinery has no compatibility data for it.
-func knownRelease(version string) *compatibility.TalosVersion {
-	release, err := compatibility.ParseTalosVersion(&machineapi.VersionInfo{Tag: version})
-	if err != nil || release.UpgradeableFrom(release) != nil {
-		return nil
-	}
-	return release
+	return "vipctl has no data for Talos " + version + ", and assumes the version limits of earlier releases"
 }
 
 // checkUpgrade returns the reasons why Talos would reject an upgrade of the node.
@@ -80,11 +81,12 @@ func (p *Policy) checkUpgrade(action Action, node string) (blockers []Blocker) {
 		b := certainBlocker(Upgrade.Name, "%q is not a valid installer image", action.Image)
 		return append(blockers, b.WithFix(suggestImage(action.Image, p.snapshot.Node(node))))
 	}
-	target, n := knownRelease(ParseImage(action.Image).Version), p.snapshot.Node(node)
-	if target == nil || n == nil {
+	target, isKnown := analysis.ParseRelease(ParseImage(action.Image).Version)
+	n := p.snapshot.Node(node)
+	if !isKnown || n == nil {
 		return blockers
 	}
-	return append(blockers, checkCompatibility(n, target)...)
+	return append(blockers, checkCompatibility(n, int(target.Minor))...)
 }
 
 // suggestImage completes an invalid image with the node's current schematic. n may be nil.
@@ -99,24 +101,45 @@ func suggestImage(invalid string, n *cluster.Node) string {
 }
 
 // checkCompatibility repeats the checks of the Talos installer, except that of the kubelet version.
-func checkCompatibility(n *cluster.Node, target *compatibility.TalosVersion) (blockers []Blocker) {
+func checkCompatibility(n *cluster.Node, minor int) (blockers []Blocker) {
 	if analysis.IsRequestFailure(n.Version) || analysis.IsRequestFailure(n.StaticPods) {
 		return []Blocker{uncertainBlocker(Upgrade.Name, "cannot read the Talos and Kubernetes versions of %s", n.Name).causedBy(n.Name)}
 	}
-	block := func(err error, fix string) {
-		if err != nil {
-			blockers = append(blockers, certainBlocker(Upgrade.Name, "%s", err).WithFix(fix))
-		}
+	const stepwise = "change the Talos version by one minor release at a time"
+	switch host, isKnown := analysis.ParseRelease(n.Version.Value.Tag); {
+	case isKnown && int(host.Minor) < minor+oldestHost, host.Minor == 7 && minor == 9: // Talos 1.9 requires 1.8
+		blockers = append(blockers, certainBlocker(Upgrade.Name, "Talos %s is too old to upgrade to 1.%d", host, minor).WithFix(stepwise))
+	case isKnown && int(host.Minor) > minor+newestHost:
+		blockers = append(blockers, certainBlocker(Upgrade.Name, "Talos %s is too new to downgrade to 1.%d", host, minor).WithFix(stepwise))
 	}
-	if current, err := compatibility.ParseTalosVersion(&machineapi.VersionInfo{Tag: n.Version.Value.Tag}); err == nil {
-		block(target.UpgradeableFrom(current), "change the Talos version by one minor release at a time")
-	}
+	oldest, newest := minor+oldestKubernetes, minor+newestKubernetes
 	for _, pod := range n.StaticPods.Value {
-		if kubernetes, err := compatibility.ParseKubernetesVersion(pod.Version); err == nil {
-			block(kubernetes.SupportedWith(target), "first change the Kubernetes version with talosctl upgrade-k8s")
+		version, isKnown := analysis.ParseRelease(pod.Version)
+		if !isKnown || (int(version.Minor) >= oldest && int(version.Minor) <= newest) {
+			continue
 		}
+		age := "old"
+		if int(version.Minor) > newest {
+			age = "new"
+		}
+		b := certainBlocker(Upgrade.Name, "Kubernetes %s is too %s for Talos 1.%d, which requires 1.%d-1.%d", version, age, minor, oldest, newest)
+		blockers = append(blockers, b.WithFix("first change the Kubernetes version with talosctl upgrade-k8s"))
 	}
 	return blockers
+}
+
+// imageWarnings returns what the node loses by installing an image.
+func imageWarnings(n *cluster.Node, reference string) (warnings []string) {
+	image := ParseImage(reference)
+	current, _ := analysis.ParseRelease(n.Version.Value.Tag)
+	if target, isKnown := analysis.ParseRelease(image.Version); isKnown && target.LT(current) {
+		warnings = append(warnings, fmt.Sprintf("the image downgrades %s from v%s to v%s", n.Name, current, target))
+	}
+	if reference != "" && !slices.Contains([]string{"", emptySchematic, image.Schematic}, n.Schematic.Value) {
+		warnings = append(warnings, fmt.Sprintf("the upgrade replaces the schematic %.12s of %s, and removes all system extensions that the new image lacks",
+			n.Schematic.Value, n.Name))
+	}
+	return warnings
 }
 
 // affectsUpgrade reports whether a symptom that blocks only upgrades applies to an upgrade of the node to an image. An

@@ -47,5 +47,4 @@ var exceptions = []Exception{
 
 // knownDefects lists the violations that are bugs in vipctl. Fix them, and do not add to them.
 var knownDefects = []Exception{
-	{"planned-reboots", Alone, "can-i", "consecutive graceful reboots count as instability"},
 }

@@ -62,7 +62,7 @@ var (
 		Check: TimeServersID, Severity: diagnosis.Warn,
 		Needs: diagnosis.Machine | diagnosis.Network | diagnosis.TimeServer, Blocks: diagnosis.WithBoot,
 		Summary:     "{nodes} {cannot} reach a time server",
-		BlockReason: "the node {cannot} reach a time server, without which it does not start etcd after a boot",
+		BlockReason: "the node {cannot} reach a time server, without which it does not start etcd after a boot, unless machine.time.bootTimeout is set",
 		Fix:         timeServerFix,
 	}
 	timeSyncDisabled = diagnosis.Type{

@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -84,7 +85,8 @@ func reportSimultaneousEvents(d *diagnosis.Diagnosis, found *diagnosis.Report, e
 	}
 }
 
-// checkFollowUpReboots reports nodes that have just shut down cleanly within a minute after another node.
+// checkFollowUpReboots reports nodes that have just shut down cleanly within a minute after another node. Maintenance
+// does that too, so the symptom blocks actions only if both etcd members may have been down together.
 func checkFollowUpReboots(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
 		ago, wasShutDown := d.Nodes.Boots.LastGracefulShutdown(n)
@@ -96,6 +98,10 @@ func checkFollowUpReboots(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			if gap := firstAgo - ago; firstWasShutDown && gap >= sameMoment && gap < time.Minute {
 				s := found.Add(&followUpReboot, n.Name).With("gap", gap).With("first", first.Name)
 				s.BlockedNodes = d.Etcd.Quorum.NodesNeededWithout(n.Name)
+				back := cmp.Or(analysis.Service(first, "etcd").Since, first.StaticPod.Value.StartedAt)
+				if !back.IsZero() && d.Nodes.Clocks.Since(first, back) > ago-time.Second { // a pod status has whole seconds
+					s.MayBlock = nil
+				}
 			}
 		}
 	}
