@@ -239,10 +239,9 @@ func TestRecovered(t *testing.T) {
 			wantErr: "cannot read the boot time of cp-1: because of silent",
 		},
 		{
-			name:    "the target is missing from the node list",
+			name:    "the target has a new name",
 			now:     snap.Healthy(3, booted(time.Minute), func(s *cluster.Snapshot) { s.Nodes[0].Name = "cp-9" }),
 			reboots: true,
-			wantErr: "cp-1 is no longer in the node list",
 		},
 		{
 			name:    "a kube-apiserver is not ready",

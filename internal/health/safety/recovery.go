@@ -74,6 +74,9 @@ func describeMembers(s *analysis.Etcd) string {
 // whyNotRebooted returns the reason why the target does not count as rebooted between two snapshots, or "" if it rebooted.
 func whyNotRebooted(before, now *cluster.Snapshot, target string) string {
 	was, is := before.Node(target), now.Node(target)
+	if was != nil {
+		is = analysis.FindSameNode(now, was)
+	}
 	switch {
 	case is == nil:
 		return target + " is no longer in the node list"
