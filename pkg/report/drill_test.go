@@ -104,6 +104,7 @@ func TestPlan(t *testing.T) {
 		{{Mode: mode("hard")}, {Mode: mode("graceful")}},
 		{{Mode: mode("forfeit")}, {Mode: mode("forfeit")}},
 		{{Mode: mode("graceful"), Target: "cp-2"}},
+		{{Mode: mode("graceful")}, {Mode: mode("hard")}},
 	} {
 		out.WriteString(strings.Join(Plan("192.0.2.50", now, drills), "\n") + "\n\n")
 	}

@@ -19,6 +19,9 @@ import (
 func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 	var lines []string
 	for i, d := range drills {
+		if i > 0 { // the earlier drills move the VIP and the etcd leadership
+			now.Leader = ""
+		}
 		downtime, will, target := Span(chaos.Predict(d, now)), "will", now.Owner
 		if d.DryRun {
 			will = "would"

@@ -48,7 +48,7 @@ func NewPermissions(a *checks.Assessment, action checks.Action, node ...string) 
 	doc := &Permissions{header: newSnapshotHeader(KindPermission, a), singleNode: len(node) > 0}
 	for _, v := range a.VIPs {
 		if v.IsDown() || v.Verdict == vip.Unowned {
-			doc.outages = append(doc.outages, fmt.Sprintf(`WARN  The Kubernetes API is already unavailable through %s. Run "vipctl doctor".`, v.Addr))
+			doc.outages = append(doc.outages, fmt.Sprintf(`WARN  This host cannot use the Kubernetes API at %s. Run "vipctl doctor".`, v.Addr))
 		}
 	}
 	var err error

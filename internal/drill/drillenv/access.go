@@ -15,7 +15,7 @@ func (e *Env) DescribeUnmeasured(snapshot *cluster.Snapshot) (caveats []string) 
 		caveats = append(caveats, "Readiness is not measured, so a kube-apiserver that is not ready counts as up. "+
 			"To measure it, pass --kubeconfig with a valid client certificate or token.")
 	}
-	for _, addr := range e.OtherVIPs {
+	for _, addr := range e.AllVIPs() {
 		if !isVIPReachable(snapshot.VIP(addr)) {
 			caveats = append(caveats, "The VIP "+addr.String()+" is not measured while it is unreachable from this host.")
 		}

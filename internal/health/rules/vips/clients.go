@@ -103,7 +103,11 @@ func checkClusterEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	endpoint := ResolvedClusterEndpoint(d)
 	if !checkClientPath(d, found, endpoint, pointEndpointAtVIP) && bypassesVIPs(d, endpoint) && len(endpoint.Addresses) > 0 {
 		node := d.Nodes.ClientEndpoints.SoleNodeWithAddress(endpoint.Addresses)
-		s := found.Add(&bypassesVIP).With("client", "the cluster endpoint").With("target", cmp.Or(node, "another host")).With("endpoint", endpoint.Name)
+		target := cmp.Or(node, "another host")
+		if node == "" && len(endpoint.Addresses) > 1 {
+			target = "several addresses"
+		}
+		s := found.Add(&bypassesVIP).With("client", "the cluster endpoint").With("target", target).With("endpoint", endpoint.Name)
 		if s.Fix = pointEndpointAtVIP; node == "" { // the host may be a load balancer
 			s.Severity, s.IsExemption, s.Fix = diagnosis.Note, true, nil
 		}
