@@ -68,7 +68,7 @@ const (
 
 	// BlockerReturn means that the kubelet, etcd or kube-apiserver would not start again after a boot. Most causes are
 	// symptoms in internal/health/rules that block diagnosis.WithBoot.
-	// Rules: checkServicesStartAfterBoot, checkSymptoms, Risks.
+	// Rules: checkServicesStartAfterBoot, checkSymptoms, Risks, certainBlocker.
 	BlockerReturn = "return"
 
 	// BlockerStability means that other nodes failed recently. It does not apply to drills.
@@ -111,7 +111,7 @@ func uncertainBlocker(id, format string, args ...any) Blocker {
 }
 
 func (b Blocker) isDuplicateOf(other Blocker) bool {
-	return b.ID == other.ID && b.Reason == other.Reason && b.nodes == other.nodes && b.faults == other.faults
+	return b.ID == other.ID && b.Reason == other.Reason && b.nodes == other.nodes
 }
 
 // causedBy returns the blocker with the nodes whose state causes it.

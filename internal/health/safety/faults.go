@@ -40,3 +40,13 @@ func (b Blocker) withFaults(faults ...string) Blocker {
 	}
 	return b
 }
+
+// appendOrMerge appends a blocker, or adds its faults to a blocker that reads the same.
+func appendOrMerge(blockers []Blocker, b Blocker) []Blocker {
+	i := slices.IndexFunc(blockers, b.isDuplicateOf)
+	if i < 0 {
+		return append(blockers, b)
+	}
+	blockers[i].faults += b.faults
+	return blockers
+}

@@ -49,8 +49,8 @@ func (p *Policy) Blockers(r Request) []Blocker {
 		b.Overridable = p.isOverridable(r, b.ID)
 		concernsImage := b.ID == Upgrade.Name && len(b.Nodes()) == 0
 		mayBeRepaired := len(r.Repairs) > 0 && containsAll(r.Repairs, b.Nodes()) && !concernsImage
-		if !mayBeRepaired && !slices.ContainsFunc(blockers, b.isDuplicateOf) {
-			blockers = append(blockers, b)
+		if !mayBeRepaired {
+			blockers = appendOrMerge(blockers, b)
 		}
 	}
 	rank := func(b Blocker) int {

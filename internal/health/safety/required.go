@@ -41,10 +41,9 @@ func (p *Policy) requiredCheckBlockers() []Blocker {
 		for _, b := range blockersOf(p.activeCauses(outcome)) {
 			// No check can evaluate an unreachable node.
 			repeatsUnreachable := outcome.IsMissingFact && len(unreachable) > 0 && containsAll(unreachable, b.Nodes())
-			if repeatsUnreachable || slices.ContainsFunc(blockers, b.isDuplicateOf) {
-				continue
+			if !repeatsUnreachable {
+				blockers = appendOrMerge(blockers, b.Restating(causeOnSameNodes(b, causes)))
 			}
-			blockers = append(blockers, b.Restating(causeOnSameNodes(b, causes)))
 		}
 		isSkipped := outcome.Status == diagnosis.Skip || outcome.Status == diagnosis.Unreadable
 		if isSkipped && outcome.Check != etcd.PeersID { // older Talos releases do not report connections

@@ -33,6 +33,9 @@ const (
 // emptySchematic is the ID of the Image Factory schematic without customizations.
 const emptySchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
+// HasExtensions reports whether a schematic can contain system extensions.
+func HasExtensions(schematic string) bool { return schematic != "" && schematic != emptySchematic }
+
 // Image identifies a Talos image. A field is "" if the image reference does not show the value.
 type Image struct{ Version, Schematic string }
 
@@ -135,7 +138,8 @@ func imageWarnings(n *cluster.Node, reference string) (warnings []string) {
 	if target, isKnown := analysis.ParseRelease(image.Version); isKnown && target.LT(current) {
 		warnings = append(warnings, fmt.Sprintf("the image downgrades %s from v%s to v%s", n.Name, current, target))
 	}
-	if reference != "" && !slices.Contains([]string{"", emptySchematic, image.Schematic}, n.Schematic.Value) {
+	isComplete := strings.Contains(reference, "/") // a roll's placeholder has only the version
+	if isComplete && HasExtensions(n.Schematic.Value) && n.Schematic.Value != image.Schematic {
 		warnings = append(warnings, fmt.Sprintf("the upgrade replaces the schematic %.12s of %s, and removes all system extensions that the new image lacks",
 			n.Schematic.Value, n.Name))
 	}

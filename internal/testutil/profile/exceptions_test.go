@@ -44,7 +44,3 @@ var exceptions = []Exception{
 
 	{"failing-extension", "kube-apiserver killed", "doctor", "the advice to upgrade is only a note while a node is not ready"},
 }
-
-// knownDefects lists the violations that are bugs in vipctl. Fix them, and do not add to them.
-var knownDefects = []Exception{
-}

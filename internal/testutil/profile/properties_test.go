@@ -57,7 +57,7 @@ func TestProperties(t *testing.T) {
 			}
 		}
 	}
-	Verify(t, found, slices.Concat(exceptions, knownDefects))
+	Verify(t, found, exceptions)
 }
 
 // secondFailure repeats a node's fault on cp-4. Five nodes then have as little fault tolerance as three with one fault.
