@@ -308,6 +308,12 @@ func TestCheckPowerCut(t *testing.T) {
 			wantRefusal: "cp-2",
 		},
 		{
+			name:        "the target is not found, so nothing was checked",
+			node:        "cp-9",
+			state:       power.State{On: true, CanOff: true},
+			wantWarning: "warning: quorum: ",
+		},
+		{
 			name:          "the controller cannot power on",
 			node:          "cp-1",
 			state:         power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}},

@@ -85,6 +85,7 @@ func (c *powerCut) check(ctx context.Context) ([]checks.Blocker, error) {
 	c.snapshot = nil
 	if queryErr == nil {
 		c.snapshot = assessment.Snapshot
+		warnings = []checks.Blocker{{ID: checks.BlockerQuorum, Reason: "cannot verify that etcd keeps quorum: no control plane node is named " + name}}
 		for _, n := range c.snapshot.Nodes {
 			if n.Name == name {
 				node, warnings = n, assessment.Blockers(checks.Request{Action: checks.Reboot, Node: name})
@@ -129,6 +130,9 @@ func (c *powerCut) lockCluster(ctx context.Context) (unlock func(), err error) {
 	lock, err := clusterlock.AcquireForPowerCut(ctx, c.kube, c.snapshot, c.controller.node)
 	if err != nil {
 		return nil, err
+	}
+	if lock.LeaseFailure != "" && c.kube.HasKubeconfig() {
+		c.Streams.Errorf("warning: cannot check for drills and rolls on other hosts: %s", lock.LeaseFailure)
 	}
 	return lock.Release, nil
 }
