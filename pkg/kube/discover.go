@@ -85,9 +85,27 @@ func (c *Config) isAdoptable() bool {
 // isForeign is true if the context has the CA of another Kubernetes cluster. Any other CA can belong to a proxy, such as
 // Teleport or Rancher, so the context may be for this cluster.
 func (c *Client) Context(ctx context.Context, nodes []netip.Addr) (path, name string, isForeign bool) {
-	cfg := cmp.Or(c.config().current, c.config())
-	if cfg.full == nil {
+	cfg, isVerified, isForeign := c.verifyContext(ctx, nodes)
+	isUnverifiedDefault := !isVerified && !isForeign && cfg == c.config().current
+	if cfg.full == nil || isUnverifiedDefault {
 		return "", "", false
+	}
+	return cfg.Path, cfg.context, isForeign
+}
+
+// UnverifiedContext returns the name of the context that kubectl would use. It returns "" if there is no such context, or if
+// the context's CA verifies the kube-apiserver of one of the nodes.
+func (c *Client) UnverifiedContext(ctx context.Context, nodes []netip.Addr) string {
+	if cfg, isVerified, _ := c.verifyContext(ctx, nodes); !isVerified {
+		return cfg.context
+	}
+	return ""
+}
+
+func (c *Client) verifyContext(ctx context.Context, nodes []netip.Addr) (cfg *Config, isVerified, isForeign bool) {
+	cfg = cmp.Or(c.config().current, c.config())
+	if cfg.full == nil {
+		return cfg, false, false
 	}
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: c.timeout}, Config: &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // verifyServer checks the certificate
@@ -97,14 +115,11 @@ func (c *Client) Context(ctx context.Context, nodes []netip.Addr) (path, name st
 		conn, err := dialer.DialContext(ctx, "tcp", c.At(node).String())
 		if err == nil {
 			_ = conn.Close()
-			return cfg.Path, cfg.context, false
+			return cfg, true, false
 		}
 		isForeign = isForeign || (errors.As(err, &x509.UnknownAuthorityError{}) && isClusterCA(cfg.full.CAData))
 	}
-	if !isForeign && cfg == c.config().current {
-		return "", "", false
-	}
-	return cfg.Path, cfg.context, isForeign
+	return cfg, false, isForeign
 }
 
 // clusterCASubject matches the CAs that Talos, kubeadm, EKS, minikube, K3s and RKE2 create for a cluster.

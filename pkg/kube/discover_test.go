@@ -305,5 +305,12 @@ func TestContext(t *testing.T) {
 		if got != tt.wantName || isForeign != tt.wantForeign {
 			t.Errorf("%s: Context = %q, %t; want %q, %t", name, got, isForeign, tt.wantName, tt.wantForeign)
 		}
+		wantUnverified := "current"
+		if tt.contexts[tt.wantName].ca == ourCA {
+			wantUnverified = ""
+		}
+		if got := c.UnverifiedContext(t.Context(), []netip.Addr{netip.MustParseAddr("127.0.0.1")}); got != wantUnverified {
+			t.Errorf("%s: UnverifiedContext = %q; want %q", name, got, wantUnverified)
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/talos"
 )
 
 // ErrorForBlockers returns the error that lists the blockers, or nil if there are none.
@@ -30,7 +31,11 @@ func (e *Env) policyRequest(target, owner string) checks.Request {
 // InitialState queries the cluster at the start of a run. If the VIP has no owner, and the drill therefore no target, the refusal
 // lists the cluster-wide blockers.
 func (e *Env) InitialState(ctx context.Context) (chaos.State, error) {
-	assessment, err := e.Observer.CollectAndConfirm(ctx)
+	first := *e.Observer
+	if e.Options.IsRoll { // the warnings in the plan require the same facts as those of can-i
+		first.Facts = talos.Past
+	}
+	assessment, err := first.CollectAndConfirm(ctx)
 	if err != nil {
 		return chaos.State{}, err
 	}

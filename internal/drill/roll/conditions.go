@@ -13,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // condition is a reason why a node is not done.
@@ -32,7 +33,21 @@ func (c *condition) cause(now *state) error {
 	return c.err
 }
 
+// quietPeriod returns how long the stage alone explains the wait. A diagnosis of a normal reboot would only alarm the user.
+func (c *condition) quietPeriod() time.Duration {
+	switch {
+	case c.stage == awaitingChecks || c.stage == awaitingRecovery:
+		return explainAfter
+	case !c.isOutage:
+		return outage.Unbounded
+	case c.limit > 0: // a component is starting
+		return componentStartTime
+	}
+	return chaos.RebootLimit
+}
+
 const (
+	awaitingRecovery   = "Waiting for the cluster to recover"
 	awaitingChecks     = "Waiting for the health checks to pass"
 	awaitingConnection = "Waiting for the cluster to be reachable"
 )
@@ -52,6 +67,8 @@ func (s *step) evaluate() *condition {
 		s.requireNewBoot(n),
 		s.requireServing(n),
 		s.requireCurrentPods(n),
+		s.requireReadable(n),
+		s.requireNoLoss(n),
 		s.requireNoNewRisk(n),
 	)
 }
@@ -69,6 +86,8 @@ func (s *step) requireNoNewFailure(n *cluster.Node) *condition {
 	}
 	crashing, down := s.latest.nodes.CrashLoopingComponent(n), s.latest.downComponent(n)
 	switch {
+	case !analysis.TalosAPIResponds(n) && s.leavesNodeDown():
+		unmet.stage, unmet.limit = s.node.Name+" is down. Waiting for you to power it on or to configure it", 0
 	case !analysis.TalosAPIResponds(n) && s.NoReboot:
 		unmet.stage, unmet.limit = s.node.Name+" is unreachable", 0
 	case !analysis.TalosAPIResponds(n):
@@ -139,6 +158,44 @@ func (s *step) requireCurrentPods(n *cluster.Node) *condition {
 		limit: chaos.RebootLimit,
 		err:   withDoctorHint(errors.New("the kubelet on " + n.Name + " has not updated the static pods")),
 	}
+}
+
+// requireReadable keeps a failed query from hiding what the action did to the node.
+func (s *step) requireReadable(n *cluster.Node) *condition {
+	for _, fact := range unreadableFacts(n) {
+		if !slices.Contains(unreadableFacts(s.node), fact) {
+			subject := "the " + fact + " of " + n.Name
+			return &condition{stage: "Waiting to read " + subject, limit: restartLimit, err: withDoctorHint(errors.New("cannot read " + subject))}
+		}
+	}
+	return nil
+}
+
+// unreadableFacts names the failed queries whose results can show a mistake that takes effect at the next boot.
+func unreadableFacts(n *cluster.Node) (facts []string) {
+	if analysis.IsRequestFailure(n.FailingControllers) {
+		facts = append(facts, "controller log")
+	}
+	if analysis.IsRequestFailure(n.EtcdConfig) {
+		facts = append(facts, "etcd configuration")
+	}
+	if analysis.IsRequestFailure(n.StaticPods) {
+		facts = append(facts, "static pods")
+	}
+	return facts
+}
+
+func (s *step) requireNoLoss(n *cluster.Node) *condition {
+	if err := s.checkLoss(s.node, n); err != nil {
+		return &condition{err: err}
+	}
+	return nil
+}
+
+// isRebootOverdue reports whether the command has succeeded, and the reboot that the roll expects has not begun.
+func (s *step) isRebootOverdue() bool {
+	hasSucceeded := !s.exitedAt.IsZero() && s.failure == nil
+	return hasSucceeded && !s.NoReboot && time.Since(s.exitedAt) >= explainAfter && s.isUndisrupted(s.latest.find(s.node))
 }
 
 // isUndisrupted reports whether the target is running, and has neither rebooted nor begun to. n may be nil.

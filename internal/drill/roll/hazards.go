@@ -2,6 +2,7 @@ package roll
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,10 +12,12 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/vip"
 )
 
 // watchOtherNodes queries the cluster, and keeps the command from taking the target down while another node is down. The
-// command is suspended as soon as a query is slow or shows a failure, and terminated if the next query confirms the failure.
+// command is suspended as soon as a query is slow, fails or shows a failure. It is terminated if another query confirms the
+// failure, and resumed only if a query shows that the other nodes work.
 // Talos completes an installation whose client has disconnected (internal/app/lifecycle/container.go).
 func (s *step) watchOtherNodes(ctx context.Context) error {
 	queried := make(chan error, 1)
@@ -33,6 +36,9 @@ func (s *step) watchOtherNodes(ctx context.Context) error {
 		hazard = s.findHazard()
 		s.lostQuorum = s.lostQuorum || s.latest.etcd.Quorum.CurrentStatus() == quorum.Lost
 	}
+	if errors.Is(err, chaos.ErrSplitBrain) {
+		hazard = err
+	}
 	if hazard != nil && s.hadHazard && s.failure == nil {
 		s.failure = hazard
 		if s.mayStillDisrupt() {
@@ -40,9 +46,29 @@ func (s *step) watchOtherNodes(ctx context.Context) error {
 			_ = s.record(chaos.KindFailed, "Terminated the command, because another node has failed")
 		}
 	}
-	s.hadHazard = hazard != nil
-	s.suspend(s.hadHazard && s.failure == nil && s.mayStillDisrupt())
+	isUnknown := err != nil && len(s.before.Snapshot.Nodes) > 1 // the only node is unreachable during its own reboot
+	if hazard != nil || (!isUnknown && s.areOtherNodesWorking()) {
+		s.hadHazard = hazard != nil
+	}
+	s.suspend((s.hadHazard || isUnknown) && s.failure == nil && s.mayStillDisrupt())
+	if s.isSuspended {
+		s.showStage("Paused the command until the other nodes are known to work")
+	}
 	return err
+}
+
+// areOtherNodesWorking reports whether the core components of the other nodes are known to work as they did before the action.
+func (s *step) areOtherNodesWorking() bool {
+	for _, other := range s.before.Snapshot.Each() {
+		now := s.latest.find(other)
+		if other == s.node || now == nil {
+			continue
+		}
+		if down := s.latest.downComponent(now); down != "" && down != s.before.downComponent(other) {
+			return false
+		}
+	}
+	return true
 }
 
 // mayStillDisrupt reports whether the command is running and has not begun to take the target down. From then on, the
@@ -58,8 +84,13 @@ func (s *step) suspend(isSuspended bool) {
 	}
 }
 
-// findHazard returns a new failure of another node, or nil.
+// findHazard returns a split brain or a new failure of another node, or nil.
 func (s *step) findHazard() error {
+	for _, v := range s.latest.vips { // a query fails only for a split brain of the first VIP
+		if v.Ownership == vip.SplitBrain && slices.Contains(s.Env.VIPs, v.Addr) {
+			return fmt.Errorf("%w %s", chaos.ErrSplitBrain, v.Addr)
+		}
+	}
 	for _, other := range s.before.Snapshot.Each() {
 		if now := s.latest.find(other); other != s.node && now != nil && now.BootedSince(other) {
 			return withDoctorHint(fmt.Errorf("%s rebooted while %s was in progress", other.Name, s.node.Name))

@@ -17,10 +17,6 @@ import (
 )
 
 var (
-	// upgradePattern matches "talosctl upgrade", also if that is one command of a shell script.
-	upgradePattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\supgrade([\s;&|]|$)`)
-	// rebootPattern matches the other talosctl commands that explain a reboot.
-	rebootPattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\s(reboot|reset|patch|apply-config)\b`)
 	// upgradeImagePattern captures the image of "talosctl upgrade".
 	upgradeImagePattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\supgrade\s(?:[^;&|\n]*\s)?(?:--image[=\s]|-i=?)\s*["']?([^\s"';&|)]+)`)
 	// otherCredentialsPattern matches a command that does not use the talosconfig of the roll.
@@ -85,7 +81,7 @@ func (r *Roll) verifyImage(n *cluster.Node) error {
 		text.ShellJoin([]string{"talosctl", "-n", n.At(), "dmesg"}))
 }
 
-func (r *Roll) isUpgrade() bool { return upgradePattern.MatchString(scriptOf(r.Command)) }
+func (r *Roll) isUpgrade() bool { return r.runsTalosctl("upgrade") }
 
 // RunsOnlyTalosctl reports whether the command is a single call of talosctl.
 func (r *Roll) RunsOnlyTalosctl() bool {
@@ -118,11 +114,11 @@ func (r *Roll) action() checks.Action {
 	return safety.Reboot
 }
 
-// ReinstallWarning applies if MayReinstall is true. Since Talos 1.13, talosctl installs the image before it drains the node.
-const ReinstallWarning = "The new image may already be installed. Installing it again can overwrite the image for a rollback."
+// reinstallWarning applies if mayReinstall is true. Since Talos 1.13, talosctl installs the image before it drains the node.
+const reinstallWarning = "The new image may already be installed. Installing it again can overwrite the image for a rollback."
 
-// MayReinstall reports whether an unfinished upgrade may have installed its image.
-func (r *Roll) MayReinstall() bool {
+// mayReinstall reports whether an unfinished upgrade may have installed its image.
+func (r *Roll) mayReinstall() bool {
 	if r.Attempt == nil || !r.isUpgrade() {
 		return false
 	}
@@ -133,7 +129,7 @@ func (r *Roll) MayReinstall() bool {
 // describeUnverifiedImage reports a command that may be an upgrade, if nothing proves that the upgrade took effect.
 func (r *Roll) describeUnverifiedImage(before, after *cluster.Node) []string {
 	want := r.requestedImage()
-	isOpaque := !rebootPattern.MatchString(scriptOf(r.Command))
+	isOpaque := !r.runsTalosctl(`(reboot|reset|patch|apply-config)\S*`) // these explain a reboot
 	isUnchanged := !hasImageChanged(before, after)
 	switch {
 	case want.Schematic != "" && !after.Schematic.Known():

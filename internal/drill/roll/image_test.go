@@ -38,22 +38,22 @@ func TestRequestedVersion(t *testing.T) {
 	}
 }
 
-func TestNoReinstallWarningWithoutAnInstalledImage(t *testing.T) {
+func TestNoreinstallWarningWithoutAnInstalledImage(t *testing.T) {
 	simulate(t, "no attempt", func(t *testing.T, c *simulation) {
-		if c.newRoll(upgrade).MayReinstall() {
-			t.Error("MayReinstall = true")
+		if c.newRoll(upgrade).mayReinstall() {
+			t.Error("mayReinstall = true")
 		}
 	})
 	simulate(t, "node was removed", func(t *testing.T, c *simulation) {
-		if c.stepAfter(upgrade, nil, unlisted(2)).MayReinstall() {
-			t.Error("MayReinstall = true")
+		if c.stepAfter(upgrade, nil, unlisted(2)).mayReinstall() {
+			t.Error("mayReinstall = true")
 		}
 	})
 	simulate(t, "schematic has only become readable", func(t *testing.T, c *simulation) {
 		s := c.stepAfter(upgrade, nil, newBoot(2))
 		s.node.Schematic = snap.Missing[string](cluster.Silent)
-		if s.MayReinstall() {
-			t.Error("MayReinstall = true")
+		if s.mayReinstall() {
+			t.Error("mayReinstall = true")
 		}
 	})
 }

@@ -101,11 +101,17 @@ func (s *step) describeSideEffects(n *cluster.Node) (caveats []string) {
 	if s.node.Etcd.Known() && n.Etcd.Known() && n.Etcd.Value.MemberID != s.node.Etcd.Value.MemberID {
 		caveats = append(caveats, "The node rejoined etcd as a new member.")
 	}
+	if loss := describeLoss(s.node, n); loss != "" && s.failure == nil {
+		caveats = append(caveats, "The node "+loss+".")
+	}
+	if facts := unreadableFacts(n); len(facts) > 0 && s.failure == nil {
+		caveats = append(caveats, "Not verified: cannot read the "+text.List(facts)+".")
+	}
 	if n.Cordoned.Value {
 		caveats = append(caveats, "The node is still cordoned. To uncordon it, run: kubectl uncordon "+text.ShellQuote(n.InKubernetes()))
 	}
-	if s.failure != nil && s.MayReinstall() {
-		caveats = append(caveats, ReinstallWarning)
+	if s.failure != nil && s.mayReinstall() {
+		caveats = append(caveats, reinstallWarning)
 	}
 	return caveats
 }

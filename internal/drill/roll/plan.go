@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -26,12 +27,17 @@ func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blo
 	if err := r.resume(ctx); err != nil {
 		return now, nil, err
 	}
+	if r.Attempt != nil { // a second attempt would take the loss for granted
+		if err := r.checkLoss(r.Attempt.Node, r.latest.find(r.Attempt.Node)); err != nil {
+			return now, nil, &usererr.RefusedError{Err: err}
+		}
+	}
 	for attempt := 1; ; attempt++ {
 		if err := r.awaitRestarts(ctx); err != nil {
 			return now, nil, err
 		}
 		broken := r.brokenNodes()
-		if err := r.orderNodes(broken); err != nil {
+		if err := cmp.Or(r.orderNodes(broken), r.rejectOtherTargets()); err != nil {
 			return now, nil, err
 		}
 		overrides := r.Overrides

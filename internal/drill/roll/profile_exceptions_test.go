@@ -17,6 +17,10 @@ var profileExceptions = []profile.Exception{
 		Reason: "only ARP shows a host that receives no connections",
 	},
 	{
+		Profile: "talos-1.8", Fault: "old release", Commands: "roll",
+		Reason: "the release is not older than that of the profile, so the node is not downgraded",
+	},
+	{
 		Profile: "talos-1.8", Fault: "an argument of etcd is gone", Commands: "roll",
 		Reason: "etcd supports the flag before Talos 1.11",
 	},

@@ -63,10 +63,14 @@ const (
 	queryMargin = time.Second
 	// stablePeriod is how long a node must meet every condition. It covers a service that Talos has yet to restart.
 	stablePeriod = 5 * time.Second
+	// explainAfter is how long the roll waits before it shows the reason.
+	explainAfter = 10 * time.Second
 	// statusDelay is how long the status of a service or pod can lag behind. Talos checks etcd every 20s.
 	statusDelay = 30 * time.Second
 	// kubeletDelay is how long the kubelet takes to stop a changed static pod. It polls the manifests every 20s.
 	kubeletDelay = 22 * time.Second
+	// componentStartTime is how long a component is usually down. A changed kube-apiserver takes 41-43s.
+	componentStartTime = 50 * time.Second
 	// restartLimit is how long a component may take to restart. A kube-apiserver is ready up to 65s after a change.
 	restartLimit = 90 * time.Second
 	// repairLimit is how long a problem may outlast its repair. Talos retries a failed controller after up to 90s.

@@ -136,7 +136,7 @@ func TestRollVerifiesTheImage(t *testing.T) {
 		"downgrade": {
 			setUp:   removedFlag,
 			command: upgrade + ":v1.13.8", effect: rebootsInto(release("v1.13.8")),
-			want: pass, wantActed: allNodes,
+			want: pass, wantActed: allNodes, wantCaveat: "downgraded",
 		},
 		"version rolled back": {
 			command: upgrade + ":v1.14.1", effect: rebootsInto(noChange),
@@ -152,7 +152,7 @@ func TestRollVerifiesTheImage(t *testing.T) {
 		},
 		"schematic query fails": {
 			command: toNewSchematic, effect: rebootsInto(unreadableSchematic(cluster.Silent)),
-			want: stopped, wantActed: "cp-2", wantErr: "cannot read the image", wantCaveat: ReinstallWarning,
+			want: stopped, wantActed: "cp-2", wantErr: "cannot read the image", wantCaveat: reinstallWarning,
 		},
 		"default image rolled back": {
 			command: "talosctl -n {} upgrade", effect: rebootsInto(noChange),
@@ -221,7 +221,7 @@ func TestRollVerifiesTheImage(t *testing.T) {
 				c.during(0, forever, snap.EditNode(i, func(n *cluster.Node) { n.Cordoned = cluster.Got(true) }))
 				return errors.New("drain timed out")
 			},
-			want: stopped, wantActed: "cp-2", wantErr: "drain timed out", wantCaveat: "kubectl uncordon cp-2 " + ReinstallWarning,
+			want: stopped, wantActed: "cp-2", wantErr: "drain timed out", wantCaveat: "kubectl uncordon cp-2 " + reinstallWarning,
 		},
 		"no reboot": {
 			command: reboot, effect: causes(noChange),
@@ -392,7 +392,7 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 		},
 		"two owners during the reboot": {
 			setUp: whileCommandRuns(10*time.Second, secondOwner),
-			want:  chaos.ResultSplitBrain, wantActed: "cp-2",
+			want:  chaos.ResultSplitBrain, wantActed: "cp-2", wantErr: "two nodes own",
 		},
 		"restart before the roll": {
 			setUp: func(c *simulation) { c.patchAPIServer(3, 0) },

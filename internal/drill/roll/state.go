@@ -20,23 +20,18 @@ type state struct {
 	chaos.State
 	nodes     *analysis.Nodes
 	etcd      *analysis.Etcd
+	vips      []analysis.VIP
 	policy    *safety.Policy
 	queryTime time.Duration
 }
 
 func newState(now chaos.State) *state {
 	d := rules.Diagnose(now.Snapshot)
-	return &state{State: now, nodes: d.Nodes, etcd: d.Etcd, policy: safety.NewPolicy(d)}
+	return &state{State: now, nodes: d.Nodes, etcd: d.Etcd, vips: d.VIPs, policy: safety.NewPolicy(d)}
 }
 
-// find returns the current state of a node, or nil. The hostname and the address can change, and an unreachable node may have no ID.
-func (s *state) find(was *cluster.Node) *cluster.Node {
-	return cmp.Or(
-		analysis.FindFirst(s.Snapshot.Each(), func(n *cluster.Node) bool { return was.ID != "" && n.ID == was.ID }),
-		analysis.FindFirst(s.Snapshot.Each(), func(n *cluster.Node) bool { return n.At() == was.At() }),
-		s.Snapshot.Node(was.Name),
-	)
-}
+// find returns the current state of a node, or nil.
+func (s *state) find(was *cluster.Node) *cluster.Node { return analysis.FindSameNode(s.Snapshot, was) }
 
 // downComponent returns the first core component of a node that is not known to work, in the order of a boot. It returns ""
 // if all of them work.

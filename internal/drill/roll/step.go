@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
@@ -34,7 +36,7 @@ type step struct {
 	lostQuorum  bool
 	failure     error             // why the node cannot pass, even if the cluster recovers
 	stages      map[string]period // by progress message
-	wasOverdue  bool              // the roll has shown why it is still waiting
+	explained   []string          // the stages whose cause the roll has shown
 }
 
 // period is when a stage was first and last observed.
@@ -116,8 +118,9 @@ func (s *step) check(ctx context.Context) error {
 			s.known = s.knownProblems(s.node)
 			return nil
 		}
-		if s.showStage(awaitingChecks) >= min(s.NodeTimeout, statusDelay) {
-			return s.latest.explain(remaining[0])
+		blocker := remaining[0]
+		if s.hasExpired(&condition{stage: awaitingChecks, limit: min(s.NodeTimeout, statusDelay), problem: &blocker}) {
+			return fmt.Errorf("blocker %s: %w", blocker.ID, s.latest.explain(blocker))
 		}
 	}
 }
@@ -161,18 +164,26 @@ func (s *step) act(ctx context.Context) (err error) {
 func (s *step) await(ctx context.Context, interrupt <-chan struct{}) *condition {
 	deadline := time.Now().Add(s.NodeTimeout)
 	var stableSince time.Time
+	isInterrupted := false
 	for {
 		select {
 		case <-ctx.Done():
 			return &condition{err: errAbandoned, isOutage: true}
 		case <-interrupt:
-			interrupt = nil
+			interrupt, isInterrupted = nil, true
 			_ = s.record(chaos.KindInterrupted, "Interrupted. Stopping after this node (press Ctrl-C again to exit now)")
 		case err := <-s.exited:
 			s.recordExit(err)
 		case <-time.After(pollInterval):
 		}
 		unmet := s.poll(ctx)
+		if unmet != nil && s.isRebootOverdue() {
+			if isInterrupted && !unmet.isOutage {
+				return unmet
+			}
+			s.showStage("The command has exited, but " + s.node.Name + " is not rebooting. " +
+				"If no reboot is intended, press Ctrl-C and start a new roll with --no-reboot")
+		}
 		switch {
 		case ctx.Err() != nil:
 		case unmet == nil && stableSince.IsZero():
@@ -203,7 +214,7 @@ func (s *step) poll(ctx context.Context) *condition {
 	s.probes.Compact(s.out, s.Limits, s.elapsed())
 	if err := s.watchOtherNodes(ctx); err != nil {
 		s.out.SplitBrain = s.out.SplitBrain || errors.Is(err, chaos.ErrSplitBrain)
-		return &condition{stage: "Waiting for the cluster to recover", err: err, isOutage: true}
+		return &condition{stage: awaitingRecovery, err: err, isOutage: true}
 	}
 	unmet := s.evaluate()
 	if unmet != nil && s.failure != nil && s.isUndisrupted(s.latest.find(s.node)) {
@@ -218,9 +229,9 @@ func (s *step) hasExpired(unmet *condition) bool {
 		return true
 	}
 	waited := s.showStage(unmet.stage)
-	if unmet.limit == 0 && unmet.isOutage && waited > chaos.RebootLimit && !s.wasOverdue {
-		s.wasOverdue = true
-		s.showStage("Still waiting for recovery: " + unmet.cause(s.latest).Error())
+	if waited >= unmet.quietPeriod() && !slices.Contains(s.explained, unmet.stage) {
+		s.explained = append(s.explained, unmet.stage)
+		s.showStage("Still waiting: " + unmet.cause(s.latest).Error())
 	}
 	return unmet.limit > 0 && waited >= unmet.limit
 }

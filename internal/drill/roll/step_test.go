@@ -257,7 +257,7 @@ func TestLongOutageIsExplainedOnce(t *testing.T) {
 		wantMessages int
 	}{
 		"outage":                    {unmet: condition{stage: "stage", isOutage: true}, wantMessages: 2},
-		"outage with its own limit": {unmet: condition{stage: "stage", isOutage: true, limit: forever}, wantMessages: 1},
+		"outage with its own limit": {unmet: condition{stage: "stage", isOutage: true, limit: forever}, wantMessages: 2},
 		"no outage":                 {unmet: condition{stage: "stage"}, wantMessages: 1},
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {

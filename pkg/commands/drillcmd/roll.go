@@ -108,6 +108,8 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 // rejectConflicts rejects flags and arguments that are missing or contradict each other.
 func (o *rollOptions) rejectConflicts(hasDash bool) error {
 	named, hasCommand := len(o.Left) > 0, len(o.Command) > 0
+	script := strings.Join(o.Command, " ")
+	lacksPlaceholder := hasCommand && !strings.Contains(script, "{}")
 	selectsNothing := !o.All && !named && !o.Continue
 	for _, wrong := range []struct {
 		applies       bool
@@ -129,8 +131,9 @@ func (o *rollOptions) rejectConflicts(hasDash bool) error {
 		},
 		{selectsNothing, "no nodes specified", "list the nodes, as in \"vipctl roll cp-1 cp-3\", or use --all"},
 		{hasDash && !hasCommand, "no command specified after --", "omit -- to reboot the nodes"},
+		{lacksPlaceholder && strings.Contains(script, "upgrade-k8s"), "a Kubernetes upgrade needs no roll", roll.KubernetesUpgradeHint},
 		{
-			hasCommand && !strings.Contains(strings.Join(o.Command, " "), "{}"),
+			lacksPlaceholder,
 			"the command must contain the {} placeholder",
 			"use {} for the node's address, as in: talosctl -n {} upgrade --image IMAGE",
 		},

@@ -82,12 +82,15 @@ func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []strin
 		return nil
 	}
 	var isForeign bool
-	command.Kubeconfig, command.KubeContext, isForeign = d.env.Observer.Kube.Context(ctx, observer.ReachableAPIServers(d.initial.Snapshot))
-	if isForeign {
+	client, servers := d.env.Observer.Kube, observer.ReachableAPIServers(d.initial.Snapshot)
+	command.Kubeconfig, command.KubeContext, isForeign = client.Context(ctx, servers)
+	switch unverified := client.UnverifiedContext(ctx, servers); {
+	case isForeign:
 		command.KubeContext = noKubeContext
-		return []string{"warning: the current kubeconfig context is not for this cluster. kubectl in the command requires --context."}
-	}
-	if command.Kubeconfig == "" {
+		return []string{fmt.Sprintf("warning: the kubeconfig context %q is not for this cluster. kubectl in the command requires --context.", unverified)}
+	case unverified != "":
+		return []string{fmt.Sprintf("warning: cannot verify that the context %q, which kubectl in the command would use, is for this cluster.", unverified)}
+	case command.Kubeconfig == "":
 		return []string{"warning: cannot verify that kubectl in the command would use this cluster."}
 	}
 	return nil
@@ -108,6 +111,9 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 		if err := d.env.CheckTargetInNodesFlag(now, node); err != nil {
 			return err
 		}
+	}
+	for _, warning := range o.Warnings(d.initial) {
+		warnings = append(warnings, "warning: "+warning)
 	}
 	return d.confirmPlan(ctx, o.Left[0], append(o.describePlan(now), warnings...), accepted)
 }
@@ -183,9 +189,6 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	}
 	if warning := safety.UpgradeWarning(o.Image()); warning != "" {
 		lines = append(lines, "warning: "+warning+".")
-	}
-	if o.MayReinstall() {
-		lines = append(lines, "warning: "+o.Attempt.Node.Name+": "+roll.ReinstallWarning)
 	}
 	if !o.WindowEnd.IsZero() {
 		lines = append(lines, "The roll stops before any node that would not be back by "+o.WindowEnd.Local().Format("15:04 on Monday")+".")

@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
@@ -29,6 +30,7 @@ type session struct {
 	run          *runs.Run
 	doc          *report.DrillReport
 	progress     *progressPrinter
+	slowStart    *time.Timer      // explains a long wait for the plan, also in a pipe
 	samples      *runs.SampleFile // nil before the first drill
 	initial      chaos.State      // the cluster state just before the cluster was locked
 	leaseFailure string           // why runs on other hosts are not locked out; "" if they are
@@ -57,6 +59,8 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 	if !opts.Continue {
 		WarnOfUnfinished(f.Streams, "")
 	}
+	slowStart := time.AfterFunc(10*time.Second, func() { f.Streams.Errorf("Still checking the cluster. Each unreachable address costs a timeout.") })
+	defer slowStart.Stop()
 	stop := f.Streams.Waiting("Checking the cluster")
 	env, err := connectEnv(ctx, f, opts.IsRoll)
 	stop()
@@ -79,7 +83,7 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 		SettleSeconds:   opts.Limits.Settle.Seconds(),
 	}
 	d := &session{
-		env: env, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc,
+		env: env, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc, slowStart: slowStart,
 		progress: &progressPrinter{streams: f.Streams, start: env.Clock.Start, stop: func() {}},
 	}
 	err = d.withClusterLock(ctx, do)
@@ -116,6 +120,7 @@ func (d *session) withClusterLock(ctx context.Context, do func(context.Context, 
 
 // confirmPlan prints the plan and the overridden blockers, and prompts for the name of the first target.
 func (d *session) confirmPlan(ctx context.Context, target string, plan []string, accepted []checks.Blocker) error {
+	d.slowStart.Stop()
 	d.doc.Accepted = checks.Objections(accepted)
 	for _, line := range plan {
 		if strings.HasPrefix(line, "$ ") {
@@ -159,7 +164,10 @@ func (d *session) newWorld() chaos.World {
 		ClusterID: runstate.ClusterID(d.initial.Snapshot),
 		// The probes of a drill end before its outcome is added to the report.
 		OnSample: func(probe string, s outage.Sample) { d.samples.Add(len(d.doc.Drills)+1, probe, s) },
-		OnEvent:  d.progress.printEvent,
+		OnEvent: func(e chaos.Event) {
+			d.slowStart.Stop()
+			d.progress.printEvent(e)
+		},
 	})
 }
 

@@ -1,0 +1,61 @@
+package roll
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// TestFailedQueryIsNoAllClear runs a command that reboots cp-2 after 10s. The roll queries the cluster once a second.
+func TestFailedQueryIsNoAllClear(t *testing.T) {
+	const first, second, end = 4500 * time.Millisecond, 5500 * time.Millisecond, 30 * time.Second
+	secondOwner := func(s *cluster.Snapshot) {
+		isVIP := func(a cluster.Address) bool { return a.Prefix.Addr() == snap.TestVIP }
+		owned := s.Nodes[0].Addresses.Value
+		s.Nodes[2].Addresses.Value = append(s.Nodes[2].Addresses.Value, owned[slices.IndexFunc(owned, isVIP)])
+	}
+	unknownEtcd := snap.EditNode(3, func(n *cluster.Node) {
+		n.Etcd, n.Services = snap.Missing[cluster.EtcdStatus](cluster.Failed), snap.Missing[[]cluster.Service](cluster.Failed)
+	})
+	for name, setUp := range map[string]func(*simulation){
+		"the confirming query fails": func(c *simulation) {
+			c.during(first, time.Minute, snap.EtcdStopped(3))
+			c.offline = [2]time.Duration{second, end}
+		},
+		"the first query fails": func(c *simulation) {
+			c.during(first, time.Minute, snap.EtcdStopped(3))
+			c.offline = [2]time.Duration{first, end}
+		},
+		"the confirming query lacks the facts": func(c *simulation) {
+			c.during(first, time.Minute, snap.EtcdStopped(3))
+			c.during(second, end, unknownEtcd)
+		},
+		"split brain": func(c *simulation) { c.during(first, end, secondOwner) },
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.command, c.commandTime = rebootsInto(noChange), 10*time.Second
+			setUp(c)
+			if result, err := c.run(t.Context(), c.newRoll(reboot)); result == chaos.ResultPass || len(c.acted) > 0 {
+				t.Errorf("result = %s, %v, acted on %q; want no reboot", result, err, c.acted)
+			}
+		})
+	}
+	unreadableControllers := func(i int) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) {
+			n.FailingControllers = snap.Missing[[]cluster.ControllerFailure](cluster.Failed)
+		})
+	}
+	runCases(t, map[string]rollCase{
+		"the cluster was healthy all along": {
+			setUp:   func(c *simulation) { c.commandTime, c.offline = 10*time.Second, [2]time.Duration{first, end} },
+			command: reboot, effect: rebootsInto(noChange), want: chaos.ResultPass, wantActed: allNodes,
+		},
+		"the effect of a patch is unreadable": {
+			command: patch, effect: causes(unreadableControllers), want: chaos.ResultStopped, wantActed: "cp-2", wantErr: "cannot read",
+		},
+	})
+}

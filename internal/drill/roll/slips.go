@@ -1,0 +1,76 @@
+package roll
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/chaos"
+)
+
+// KubernetesUpgradeHint is the advice for a roll of talosctl upgrade-k8s.
+const KubernetesUpgradeHint = "upgrade-k8s updates every node itself, so run it once without a roll: " +
+	"vipctl can-i reboot --wait 5m && talosctl -n NODE upgrade-k8s --to VERSION"
+
+// nodesFlagPattern captures the value of talosctl's --nodes flag.
+var nodesFlagPattern = regexp.MustCompile(`\s(?:--nodes|-n)[=\s]?(\S+)`)
+
+// runsTalosctl reports whether the command, which may be a shell script, passes arguments that match a pattern to talosctl.
+func (r *Roll) runsTalosctl(arguments string) bool {
+	return regexp.MustCompile(`\btalosctl\b[^;&|\n]*\s(` + arguments + `)([\s;&|]|$)`).MatchString(scriptOf(r.Command))
+}
+
+// leavesNodeDown reports whether the command powers a node off, or wipes its configuration.
+func (r *Roll) leavesNodeDown() bool {
+	returnsFromReset := r.runsTalosctl(`--reboot(=true)?`) && r.runsTalosctl(`\S*EPHEMERAL`) && !r.runsTalosctl(`\S*STATE\S*`)
+	return r.runsTalosctl("shutdown") || (r.runsTalosctl("reset") && !returnsFromReset)
+}
+
+// Warnings returns the likely mistakes in the command, and the warnings of can-i for the nodes that Plan selected.
+func (r *Roll) Warnings(now chaos.State) (warnings []string) {
+	if r.isUpgrade() && len(r.upgradeImages()) == 0 {
+		warnings = append(warnings, "without --image, talosctl installs its own Talos version, which may be older, and no system extensions")
+	}
+	if r.leavesNodeDown() {
+		warnings = append(warnings, "a node does not return automatically from this shutdown or reset. The roll waits until each node is back")
+	}
+	if r.runsTalosctl("upgrade-k8s") {
+		warnings = append(warnings, KubernetesUpgradeHint)
+	}
+	mayReboot := r.runsTalosctl("reboot|shutdown|reset|rollback") || (r.isUpgrade() && !r.runsTalosctl("--no-reboot"))
+	if !mayReboot && !r.NoReboot && r.runsTalosctl(`\S*(no-reboot|staged)|(\S+=)?try`) {
+		warnings = append(warnings, "the command does not reboot the node, but the roll waits for a reboot. Add vipctl's --no-reboot before --")
+	}
+	if !mayReboot && r.runsTalosctl(`\S*staged`) {
+		warnings = append(warnings, "a staged configuration cannot be verified until the node reboots")
+	}
+	policy := newState(now).policy
+	for _, node := range r.Left {
+		warnings = text.AppendUnique(warnings, policy.Warnings(r.action(), node)...)
+	}
+	if r.mayReinstall() {
+		warnings = append(warnings, r.Attempt.Node.Name+": "+strings.TrimSuffix(reinstallWarning, "."))
+	}
+	return warnings
+}
+
+// rejectOtherTargets refuses a talosctl command that would change a control plane node other than the node in progress.
+// A script is exempt, because it can select the node.
+func (r *Roll) rejectOtherTargets() error {
+	if !r.RunsOnlyTalosctl() || !r.runsTalosctl("reboot|shutdown|reset|rollback|upgrade|patch|apply-config") {
+		return nil
+	}
+	var targets []string
+	for _, flag := range nodesFlagPattern.FindAllStringSubmatch(scriptOf(r.Command), -1) {
+		targets = append(targets, strings.Split(flag[1], ",")...)
+	}
+	for _, n := range r.latest.Snapshot.Each() {
+		isTarget := slices.Contains(targets, n.At()) || slices.Contains(targets, n.Name)
+		if isTarget && slices.ContainsFunc(r.Left, func(name string) bool { return name != n.Name }) {
+			return usererr.WithHint(usererr.Refusef("the command would change %s while another node is in progress", n.Name), "pass only {} to talosctl -n")
+		}
+	}
+	return nil
+}

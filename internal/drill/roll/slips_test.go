@@ -1,0 +1,60 @@
+package roll
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/chaos"
+)
+
+func TestPlanWarnsOfSlips(t *testing.T) {
+	for command, want := range map[string]string{
+		upgradeWithoutImage:                       "without --image",
+		upgrade + ":v1.12.6":                      "downgrades cp-2",
+		upgrade + ":v1.14.1":                      "system extensions",
+		upgrade + "/" + oldSchematic + ":v1.14.1": "",
+		upgrade + "/$SCHEMATIC:v1.14.1":           "",
+		patch + " --mode no-reboot":               "--no-reboot",
+		patch + " --mode=try":                     "--no-reboot",
+		patch + " -m staged":                      "cannot be verified",
+		patch + " --mode staged && " + reboot:     "",
+		"talosctl -n {} shutdown":                 "does not return",
+		"talosctl -n {} reset --reboot":           "does not return",
+		"talosctl -n {} reset --reboot --system-labels-to-wipe STATE,EPHEMERAL": "does not return",
+		"talosctl -n {} reset --reboot --system-labels-to-wipe EPHEMERAL":       "",
+		"talosctl -n {} upgrade-k8s":                                            "without a roll",
+		reboot:                                                                  "",
+	} {
+		simulate(t, command, func(t *testing.T, c *simulation) {
+			r := c.newRoll(command)
+			r.NoReboot = false
+			if _, _, err := r.Plan(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if got := strings.Join(r.Warnings(r.latest.State), "\n"); !strings.Contains(got, want) || (got == "") != (want == "") {
+				t.Errorf("warnings = %q; want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestPlanShowsTheWarningsOfCanI(t *testing.T) {
+	simulate(t, "the cluster endpoint is a node", func(t *testing.T, c *simulation) {
+		c.during(0, forever, snap.SetClusterEndpoint("https://"+c.snapshot().Nodes[1].At()+":6443"))
+		r := c.newRoll("")
+		if _, _, err := r.Plan(t.Context()); err != nil || !strings.Contains(strings.Join(r.Warnings(r.latest.State), " "), "cluster endpoint") {
+			t.Errorf("error = %v, warnings = %q; want a warning about the endpoint", err, r.Warnings(r.latest.State))
+		}
+	})
+}
+
+func TestCommandMustNotChangeAnotherNode(t *testing.T) {
+	const refused = chaos.ResultRefused
+	other := snap.Healthy(3).Nodes[2].At()
+	runCases(t, map[string]rollCase{
+		"second node":   {command: "talosctl -n {}," + other + " reboot", want: refused, wantErr: "would change cp-3"},
+		"swapped flags": {command: "talosctl -e {} --nodes=cp-3 reboot", want: refused, wantErr: "would change cp-3"},
+		"endpoint":      {command: "talosctl -e " + other + " -n {} reboot", effect: rebootsInto(noChange), want: chaos.ResultPass, wantActed: allNodes},
+	})
+}

@@ -1,0 +1,39 @@
+package roll
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/chaos"
+)
+
+func TestForgottenNoRebootFlag(t *testing.T) {
+	simulate(t, "one interrupt ends the wait", func(t *testing.T, c *simulation) {
+		ctx, interrupt := context.WithCancel(t.Context())
+		time.AfterFunc(15*time.Second, interrupt)
+		c.command = causes(noChange)
+		result, err := c.run(ctx, c.newRoll("./configure {}"))
+		if took := time.Since(snap.TestTime); result != chaos.ResultStopped || took > 20*time.Second {
+			t.Errorf("result = %s, %v after %s; want a prompt stop", result, err, took)
+		}
+		if !strings.Contains(strings.Join(c.progress, "\n"), "--no-reboot") {
+			t.Errorf("progress = %q; want the flag", c.progress)
+		}
+	})
+}
+
+func TestRefusalAfterThePlanNamesItsBlocker(t *testing.T) {
+	simulate(t, "etcd stops", func(t *testing.T, c *simulation) {
+		c.during(pollInterval/2, forever, snap.EtcdStopped(3))
+		if _, err := c.run(t.Context(), c.newRoll("")); !strings.Contains(fmt.Sprint(err), "etcd-voters-healthy") {
+			t.Errorf("error = %v; want the blocker ID", err)
+		}
+		if !strings.Contains(strings.Join(c.progress, "\n"), "cp-3") {
+			t.Errorf("progress = %q; want the reason for the wait", c.progress)
+		}
+	})
+}
