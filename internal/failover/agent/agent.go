@@ -64,13 +64,15 @@ type Agent struct {
 	// Changed is called when the agent becomes able or unable to move the VIPs. The first call comes within
 	// about 30s of the start.
 	Changed func(agentlog.State)
-	// ResetConnections enables the reset of stale client connections after a move (see package connreset).
+	// ResetConnections enables the reset of stale client connections after a move or a crash (see package connreset).
 	ResetConnections bool
 
 	clock    probe.Clock
 	tls      *tls.Config
 	local    *etcd.Conn
 	canReset bool // whether the agent may reset etcd peer connections (see resetAfterPartition)
+	// deadEndpoints is nil unless the agent closes this node's connections to a dead node.
+	deadEndpoints chan []netip.AddrPort
 
 	mu         sync.Mutex       // guards the fields below
 	nodes      map[uint64]*node // by etcd member ID
@@ -97,12 +99,16 @@ func (a *Agent) Run(ctx context.Context) {
 	}
 	a.canReset = canCloseConnections()
 	go a.announceLoop(ctx)
+	if a.ResetConnections && a.canReset {
+		a.deadEndpoints = make(chan []netip.AddrPort)
+	}
 	if a.ResetConnections {
 		go a.resetStaleConnections(ctx)
 	}
 	for ctx.Err() == nil {
 		a.mu.Lock()
 		now := a.clock.Now()
+		a.reportDeadEndpoints(now)
 		a.probeHosts(ctx, now)
 		a.probeReadiness(ctx, now)
 		if !a.isPolling && (a.hasRecentOutageOrMove(now) || a.isWaitingForFormerOwner(now) || now-a.polledAt >= pollInterval) {
@@ -129,7 +135,7 @@ func (a *Agent) connectEtcd(ctx context.Context) bool {
 		config, err := etcd.FromFiles(a.Certificates)
 		if err == nil {
 			a.tls = config
-			a.local = a.dial(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), dialLocal)
+			a.local = dialEtcd(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), a.tls, dialLocal)
 			return true
 		}
 		if errors.Is(err, fs.ErrPermission) {
@@ -146,8 +152,8 @@ func (a *Agent) connectEtcd(ctx context.Context) bool {
 	}
 }
 
-func (a *Agent) dial(ctx context.Context, addr netip.Addr, dial func(context.Context, string) (net.Conn, error)) *etcd.Conn {
-	client := etcd.Client{Credentials: func(context.Context, netip.Addr) (*tls.Config, error) { return a.tls, nil }, Dial: dial}
+func dialEtcd(ctx context.Context, addr netip.Addr, config *tls.Config, dial func(context.Context, string) (net.Conn, error)) *etcd.Conn {
+	client := etcd.Client{Credentials: func(context.Context, netip.Addr) (*tls.Config, error) { return config, nil }, Dial: dial}
 	conn, _ := client.Open(ctx, addr) // cannot fail: Open does not wait for the connection, and the credentials are loaded
 	return conn
 }

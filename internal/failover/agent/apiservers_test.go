@@ -38,7 +38,7 @@ func TestProbeNodeWithPortClosedAtPeerAddress(t *testing.T) {
 			t.Parallel()
 			a := newLeaderAgent(t)
 			n, start := a.nodes[1], a.clock.Now()
-			n.etcd = a.dial(t.Context(), n.addr.Addr(), refuse)
+			n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.tls, refuse)
 			_ = n.etcd.Close() // makes requests fail immediately
 			tt.target.peer = closed
 			var got [2]bool

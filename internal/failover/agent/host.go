@@ -56,7 +56,7 @@ func (h *host) isProbeDue(now, interval time.Duration) bool {
 }
 
 // probeHosts sends the TCP probes that are due. It always probes the VIPs. Because etcd logs every
-// connection, it probes a node only while a VIP or that node is unresponsive, or while the local etcd member
+// connection, it probes a node only while a VIP or a node is unresponsive, or while the local etcd member
 // is unavailable.
 func (a *Agent) probeHosts(ctx context.Context, now time.Duration) {
 	a.unresponsiveSince = 0
@@ -78,6 +78,11 @@ func (a *Agent) probeHosts(ctx context.Context, now time.Duration) {
 	if a.unresponsiveSince > 0 && now-a.unresponsiveSince > longOutage {
 		interval = max(interval, slowInterval)
 	}
+	isPeerSuspect := a.probePeerEndpoints(ctx, now)
+	if isPeerSuspect {
+		interval = 0
+	}
+	probesAllNodes := a.unresponsiveSince > 0 || !a.hasEtcd || isPeerSuspect
 	isIsolated := len(a.nodes) > 1
 	for id, n := range a.nodes {
 		if id == a.leadership.Member {
@@ -85,7 +90,7 @@ func (a *Agent) probeHosts(ctx context.Context, now time.Duration) {
 			continue
 		}
 		isIsolated = isIsolated && n.isUnresponsive() // before the next probe, which starts out pending
-		if (a.unresponsiveSince > 0 || !a.hasEtcd || n.isUnresponsive()) && n.isProbeDue(now, interval) {
+		if (probesAllNodes || n.isUnresponsive()) && n.isProbeDue(now, interval) {
 			a.startProbe(ctx, &n.host)
 		}
 	}

@@ -18,6 +18,8 @@ type node struct {
 	member   etcd.Member
 	observed failover.Node
 	etcd     *etcd.Conn
+	// endpoints has an entry for each address of the node. It is empty unless Agent.deadEndpoints is set.
+	endpoints []*host
 	// apiPort holds whether the kube-apiserver port accepted connections at the node's etcd peer address.
 	apiPort failover.ProbeHistory
 	// vipProbedAt is when the node's kube-apiserver was last probed through a VIP that the node owned.
@@ -72,7 +74,8 @@ func (a *Agent) syncNodes(ctx context.Context, members []etcd.Member) {
 	for _, m := range members {
 		n := a.nodes[m.ID]
 		if n == nil {
-			n = &node{host: newHost(m.Addr, etcd.Port, a.clock.Now()), etcd: a.dial(context.WithoutCancel(ctx), m.Addr, nil)}
+			n = &node{host: newHost(m.Addr, etcd.Port, a.clock.Now())}
+			n.etcd = dialEtcd(context.WithoutCancel(ctx), m.Addr, a.peerTLSConfig(n), nil)
 			a.nodes[m.ID] = n
 		}
 		if n.member.Name != m.Name {

@@ -10,13 +10,14 @@ import (
 // resetStaleConnections runs package connreset until ctx is canceled. It uses a separate etcd connection, so
 // that a revocation never waits behind a client list.
 func (a *Agent) resetStaleConnections(ctx context.Context) {
-	conn := a.dial(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), dialLocal)
+	conn := dialEtcd(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), a.tls, dialLocal)
 	defer func() { _ = conn.Close() }()
 	connreset.Run(ctx, connreset.Config{
 		Etcd:            conn,
 		VIPs:            a.apiEndpoints,
 		Hostname:        a.ownHostname,
-		CanCloseSockets: canCloseConnections(),
+		CanCloseSockets: a.canReset,
+		DeadEndpoints:   a.deadEndpoints,
 		Log:             a.Log,
 	})
 }

@@ -1,4 +1,4 @@
-// Package connreset resets the Kubernetes API connections that a VIP move leaves behind. Without a reset, an
+// Package connreset resets the Kubernetes API connections that a VIP move or a crash leaves behind. Without a reset, an
 // idle client does not detect the move until it sends a packet, which takes client-go 30s.
 //
 // The node that has the VIP publishes the addresses of its clients in etcd. The next owner sends each of
@@ -15,6 +15,7 @@
 //     owner. Packets from a former owner could redirect the neighbors of the real owner.
 //   - A node closes its own connections to a VIP only after it has removed the address and another node has
 //     been elected.
+//   - A node closes its own connections to another node only while the agent reports that node as dead.
 //
 // The lists in etcd are untrusted. A node reads the four newest lists and uses at most 4,096 clients in total, which take
 // about 24 KiB for IPv4 and 72 KiB for IPv6. It ignores a list that is malformed or too long, or that contains the VIP or
@@ -51,7 +52,9 @@ type Config struct {
 	Hostname func() string
 	// CanCloseSockets is true if the process has CAP_NET_ADMIN.
 	CanCloseSockets bool
-	Log             func(format string, args ...any)
+	// DeadEndpoints repeatedly receives the kube-apiserver addresses of the nodes that are dead. It may be nil.
+	DeadEndpoints <-chan []netip.AddrPort
+	Log           func(format string, args ...any)
 }
 
 // network is the node's network stack.
@@ -62,6 +65,8 @@ type network interface {
 	serverSockets(vip netip.AddrPort) ([]socket, error)
 	// localClientSockets returns the established TCP sockets that connect from the VIP's address to vip.
 	localClientSockets(vip netip.AddrPort) ([]socket, error)
+	// clientSockets returns the TCP sockets of other processes that are connected or connecting to server.
+	clientSockets(server netip.AddrPort) ([]socket, error)
 	// closeSocket aborts a connection.
 	closeSocket(socket) error
 	// sendSYNACKs sends one SYN-ACK from vip to each client, and returns the number of packets sent.
@@ -72,6 +77,7 @@ type network interface {
 type socket struct {
 	local, remote netip.AddrPort
 	isEstablished bool
+	inode         uint32
 	// family and id identify the socket to the kernel. The ID includes a cookie, so it never matches a later
 	// socket with the same addresses.
 	family uint8
@@ -100,13 +106,15 @@ func Run(ctx context.Context, config Config) {
 		return
 	}
 	if config.CanCloseSockets {
-		config.Log("stale connections will be reset after a VIP move")
+		config.Log("stale connections will be reset after a VIP move, and connections to a dead node will be closed")
 	} else {
-		config.Log("stale connections will be reset after a VIP move, except those of clients on the former owner, which requires the NET_ADMIN capability")
+		config.Log("stale connections will be reset after a VIP move. " +
+			"Closing this node's own connections to a former VIP or a dead node requires the NET_ADMIN capability")
 	}
 	changes := make(chan struct{}, 1)
 	go watchAddresses(ctx, changes)
 	r := resetter{Config: config, network: host, store: etcdStore{conn: config.Etcd}}
+	go r.closeDeadConnections(ctx)
 	r.run(ctx, changes)
 }
 

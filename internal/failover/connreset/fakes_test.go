@@ -118,6 +118,10 @@ func (n *fakeNode) localClientSockets(netip.AddrPort) ([]socket, error) {
 	return slices.Clone(n.localClients), nil
 }
 
+func (n *fakeNode) clientSockets(server netip.AddrPort) ([]socket, error) {
+	return n.localClientSockets(server)
+}
+
 func (n *fakeNode) closeSocket(closed socket) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

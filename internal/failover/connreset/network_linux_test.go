@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
@@ -227,4 +228,25 @@ func TestRunWithoutCapability(t *testing.T) {
 	if len(lines) != 1 || !slices.Contains(strings.Fields(lines[0]), "NET_RAW") {
 		t.Errorf("log: %q; want one line that names NET_RAW", lines)
 	}
+}
+
+func TestClientSocketsOmitsOwnSockets(t *testing.T) {
+	forEachFamily(t, func(t *testing.T, n *testNetwork) {
+		n.connect(0, false)
+		foreign := n.connect(0, false)
+		file, err := foreign.client.File()
+		must(t, err)
+		other := exec.CommandContext(t.Context(), "cat")
+		other.Stdin = file
+		must(t, errors.Join(other.Start(), file.Close(), foreign.client.Close()))
+		t.Cleanup(func() { _ = other.Wait() })
+
+		sockets, err := kernel{}.clientSockets(n.vip)
+		if err != nil || len(sockets) != 1 || sockets[0].local != foreign.clientAddr() {
+			t.Errorf("clientSockets = %v, %v; want only the socket of the other process", sockets, err)
+		}
+		if sockets, err := (kernel{}).clientSockets(netip.AddrPortFrom(n.vip.Addr().Next(), n.vip.Port())); err != nil || len(sockets) > 0 {
+			t.Errorf("clientSockets of another server = %v, %v; want none", sockets, err)
+		}
+	})
 }

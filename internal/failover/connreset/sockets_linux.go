@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 
 	"github.com/vishvananda/netlink/nl"
@@ -18,11 +19,13 @@ import (
 const (
 	idLocalPort, idRemotePort, idLocalAddr, idRemoteAddr = 0, 2, 4, 20
 	messageFamily, messageState, messageID               = 0, 1, 4
+	messageInode, messageLength                          = 68, 72
 )
 
 // Masks of TCP states.
 const (
 	establishedState = 1 << unix.BPF_TCP_ESTABLISHED
+	connectingState  = 1 << unix.BPF_TCP_SYN_SENT
 	connectionStates = (1<<(unix.BPF_TCP_NEW_SYN_RECV+1) - 1) &^ (1 << unix.BPF_TCP_LISTEN)
 )
 
@@ -43,20 +46,39 @@ func (r diagRequest) Serialize() []byte {
 func (kernel) serverSockets(vip netip.AddrPort) ([]socket, error) {
 	filter := diagRequest{states: connectionStates}
 	binary.BigEndian.PutUint16(filter.id[idLocalPort:], vip.Port())
-	return listSockets(vip.Addr(), filter)
+	return listSockets(vip.Addr(), filter, func(s socket) bool { return s.local.Addr() == vip.Addr() })
 }
 
 func (kernel) localClientSockets(vip netip.AddrPort) ([]socket, error) {
 	filter := diagRequest{states: establishedState}
 	binary.BigEndian.PutUint16(filter.id[idRemotePort:], vip.Port())
-	sockets, err := listSockets(vip.Addr(), filter)
-	return slices.DeleteFunc(sockets, func(s socket) bool { return s.remote != vip }), err
+	return listSockets(vip.Addr(), filter, func(s socket) bool { return s.local.Addr() == vip.Addr() && s.remote == vip })
 }
 
-// listSockets returns the sockets with a local address that match the states and ports of filter.
-func listSockets(local netip.Addr, filter diagRequest) ([]socket, error) {
+// clientSockets omits the sockets of this process, because the agent would take an aborted probe for a response.
+func (kernel) clientSockets(server netip.AddrPort) ([]socket, error) {
+	filter := diagRequest{states: establishedState | connectingState}
+	binary.BigEndian.PutUint16(filter.id[idRemotePort:], server.Port())
+	sockets, err := listSockets(server.Addr(), filter, func(s socket) bool { return s.remote == server })
+	if err != nil {
+		return nil, err
+	}
+	descriptors, err := os.ReadDir("/proc/self/fd") // after the sockets, so that no new probe is missed
+	if err != nil {
+		return nil, err
+	}
+	isOwn := map[string]bool{}
+	for _, descriptor := range descriptors {
+		target, _ := os.Readlink("/proc/self/fd/" + descriptor.Name()) // fails if the descriptor has been closed
+		isOwn[target] = true
+	}
+	return slices.DeleteFunc(sockets, func(s socket) bool { return isOwn[fmt.Sprintf("socket:[%d]", s.inode)] }), nil
+}
+
+// listSockets returns the sockets in the address family of addr that match the states and ports of filter, and isWanted.
+func listSockets(addr netip.Addr, filter diagRequest, isWanted func(socket) bool) ([]socket, error) {
 	families := []uint8{unix.AF_INET6} // kube-apiserver accepts IPv4 clients on an IPv6 socket
-	if local.Is4() {
+	if addr.Is4() {
 		families = append(families, unix.AF_INET)
 	}
 	var sockets []socket
@@ -64,7 +86,7 @@ func listSockets(local netip.Addr, filter diagRequest) ([]socket, error) {
 		request := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
 		request.AddData(filter)
 		err := request.ExecuteIter(unix.NETLINK_INET_DIAG, nl.SOCK_DIAG_BY_FAMILY, func(message []byte) bool {
-			if s, ok := parseSocket(message); ok && s.local.Addr() == local {
+			if s, ok := parseSocket(message); ok && isWanted(s) {
 				sockets = append(sockets, s)
 			}
 			return true
@@ -78,11 +100,12 @@ func listSockets(local netip.Addr, filter diagRequest) ([]socket, error) {
 
 // parseSocket parses struct inet_diag_msg.
 func parseSocket(message []byte) (s socket, ok bool) {
-	if len(message) < messageID+len(s.id) {
+	if len(message) < messageLength {
 		return socket{}, false
 	}
 	s.family, s.isEstablished = message[messageFamily], message[messageState] == unix.BPF_TCP_ESTABLISHED
 	copy(s.id[:], message[messageID:])
+	s.inode = binary.NativeEndian.Uint32(message[messageInode:])
 	endpoint := func(addrOffset, portOffset int) netip.AddrPort {
 		addr := netip.AddrFrom16([16]byte(s.id[addrOffset:])).Unmap()
 		if s.family == unix.AF_INET {
