@@ -1,7 +1,6 @@
 package roll
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -13,11 +12,6 @@ import (
 // TestFailedQueryIsNoAllClear runs a command that reboots cp-2 after 10s. The roll queries the cluster once a second.
 func TestFailedQueryIsNoAllClear(t *testing.T) {
 	const first, second, end = 4500 * time.Millisecond, 5500 * time.Millisecond, 30 * time.Second
-	secondOwner := func(s *cluster.Snapshot) {
-		isVIP := func(a cluster.Address) bool { return a.Prefix.Addr() == snap.TestVIP }
-		owned := s.Nodes[0].Addresses.Value
-		s.Nodes[2].Addresses.Value = append(s.Nodes[2].Addresses.Value, owned[slices.IndexFunc(owned, isVIP)])
-	}
 	unknownEtcd := snap.EditNode(3, func(n *cluster.Node) {
 		n.Etcd, n.Services = snap.Missing[cluster.EtcdStatus](cluster.Failed), snap.Missing[[]cluster.Service](cluster.Failed)
 	})
@@ -34,7 +28,7 @@ func TestFailedQueryIsNoAllClear(t *testing.T) {
 			c.during(first, time.Minute, snap.EtcdStopped(3))
 			c.during(second, end, unknownEtcd)
 		},
-		"split brain": func(c *simulation) { c.during(first, end, secondOwner) },
+		"split brain": func(c *simulation) { c.during(first, end, snap.AddAddress(3, "192.0.2.50/32", "eth0")) },
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			c.command, c.commandTime = rebootsInto(noChange), 10*time.Second
