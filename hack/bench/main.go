@@ -32,6 +32,7 @@ var benches = map[string]func(ctx context.Context, args []string, out io.Writer)
 	"failover":    benchFailover,
 	"upgrade":     benchUpgrade,
 	"watch":       benchWatch,
+	"kubeprism":   benchKubePrism,
 	"fleet":       benchFleet,
 	"monitor":     benchMonitor,
 	"serve-fleet": serveFleet, // serves the fleet that "bench fleet" measures
