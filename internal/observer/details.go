@@ -4,10 +4,12 @@ import (
 	"context"
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
+	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -20,10 +22,25 @@ func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks
 	if readsHistory {
 		o.recordVIPHistory(ctx, assessment)
 	}
-	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) && !readsHistory {
+	readsPods := o.explainMissingAgents(ctx, assessment.Snapshot)
+	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) && !readsHistory && !readsPods {
 		return assessment
 	}
 	return checks.Assess(assessment.Snapshot)
+}
+
+// explainMissingAgents reads the pods of the missing agents, if the command diagnoses the cluster. It reports whether it
+// queried Kubernetes.
+func (o *Observer) explainMissingAgents(ctx context.Context, snap *cluster.Snapshot) (queried bool) {
+	if o.Facts != talos.Past || !slices.ContainsFunc(snap.Each(), analysis.HasAgent) {
+		return false
+	}
+	for _, n := range snap.Each() {
+		if n.Agent.Known() && !n.Agent.Value {
+			n.AgentPodReason, queried = o.Kube.AgentPodReason(ctx, ReachableAPIServers(snap), n.InKubernetes()), true
+		}
+	}
+	return queried
 }
 
 // findConflictingServices checks whether a VIP that a foreign host claims is the address of a Kubernetes Service, which a load

@@ -307,6 +307,8 @@ type Node struct {
 	// AgentTrouble is the reason why the agent cannot move the VIPs, according to its log. It is "" for a
 	// working agent.
 	AgentTrouble string `json:"agentTrouble,omitempty"`
+	// AgentPodReason is why the agent's pod is not running, according to Kubernetes. It is "" if unknown.
+	AgentPodReason string `json:"agentPodReason,omitempty"`
 	// Tries holds the results of repeated connections to the node's ports. It is empty unless a connection to
 	// some node was slow or failed.
 	Tries []Tries `json:"tries,omitempty"`

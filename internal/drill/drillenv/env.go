@@ -53,6 +53,7 @@ type Env struct {
 	// namedNodes is the value of --nodes. The flag does not select the target, but users may expect that, so
 	// a drill is refused if its target is not in this list.
 	namedNodes       []string
+	before           *cluster.Snapshot               // the cluster before the latest disruption
 	powerControllers map[string]*chaos.TrackedSwitch // the open power controllers, by node
 }
 

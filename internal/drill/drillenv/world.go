@@ -48,6 +48,7 @@ func (e *Env) World(r Recorder) chaos.World {
 			if !e.VIP.IsValid() {
 				return chaos.Observation{Moments: func() []chaos.Moment { return nil }}
 			}
+			e.before = before.Snapshot
 			w := &watcher{
 				observer: e.Observer, limits: e.Options.Limits, clock: e.Clock, vip: e.VIP, otherVIPs: e.OtherVIPs,
 				nodes: before.Snapshot.Nodes, target: target, onSample: r.OnSample, isAuthenticated: e.Observer.IsAuthenticated(before.Snapshot),

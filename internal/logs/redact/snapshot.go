@@ -33,7 +33,7 @@ func Snapshot(snap *cluster.Snapshot) {
 // not write to the slices and maps of n, which earlier readings share.
 func Node(n cluster.Node) cluster.Node {
 	redactFactErrors(&n)
-	n.AgentTrouble = Text(n.AgentTrouble)
+	n.AgentTrouble, n.AgentPodReason = Text(n.AgentTrouble), Text(n.AgentPodReason)
 	n.EtcdError.Value = Line(n.EtcdError.Value)
 	n.Endpoint.Value = stripURL(n.Endpoint.Value)
 	n.EtcdConfig.Value.ExtraArgs = redactEtcdArgs(n.EtcdConfig.Value.ExtraArgs)

@@ -227,7 +227,7 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 			drill.World, drill.Abandon = d.newWorld(), d.abandon
 			out := drill.Run(ctx)
 			out.Agent = d.env.FindAgentMove(ctx, d.initial.Snapshot, out)
-			d.recordOutcome(out)
+			d.recordOutcome(ctx, out)
 			if isLast := i == len(drills)-1; isLast || out.Result.Stops() {
 				return nil
 			}

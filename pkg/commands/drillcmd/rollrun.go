@@ -75,7 +75,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []strin
 		StartCommand:   command.Start,
 		SuspendCommand: command.Suspend,
 		Save:           func(p runstate.Progress) error { return d.run.KeepRoll(p) },
-		OnOutcome:      func(out chaos.Outcome, caveats []string) { o.recordNode(d, out, caveats) },
+		OnOutcome:      func(out chaos.Outcome, caveats []string) { o.recordNode(ctx, d, out, caveats) },
 		Abandon:        d.abandon,
 	}
 	if len(o.Command) == 0 || o.RunsOnlyTalosctl() {
@@ -119,9 +119,9 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 }
 
 // recordNode adds the outcome for a node to the report.
-func (o *rollOptions) recordNode(d *session, out chaos.Outcome, caveats []string) {
+func (o *rollOptions) recordNode(ctx context.Context, d *session, out chaos.Outcome, caveats []string) {
 	d.doc.Roll = rollReport(o.Progress)
-	d.recordOutcome(out, caveats...)
+	d.recordOutcome(ctx, out, caveats...)
 	last := &d.doc.Drills[len(d.doc.Drills)-1]
 	last.Hint = cmp.Or(usererr.HintOf(out.Err), last.Hint)
 	if out.Result == chaos.ResultPass && !o.DryRun {

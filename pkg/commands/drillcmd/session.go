@@ -186,9 +186,10 @@ func (d *session) prepare(ctx context.Context) (err error) {
 	return nil
 }
 
-// recordOutcome stops the progress timer and adds a finished drill to the report.
-func (d *session) recordOutcome(out chaos.Outcome, caveats ...string) {
+// recordOutcome stops the progress timer, waits for the agent of the target, and adds a finished drill to the report.
+func (d *session) recordOutcome(ctx context.Context, out chaos.Outcome, caveats ...string) {
 	d.progress.stopTimer()
+	caveats = append(caveats, d.env.CheckAgents(ctx, out, func(message string) { d.progress.print(time.Now(), message) })...)
 	d.doc.Add(out)
 	if out.FaultAt > 0 {
 		d.doc.Drills[len(d.doc.Drills)-1].Caveats = append(caveats, d.env.DescribeUnmeasured(d.initial.Snapshot)...)

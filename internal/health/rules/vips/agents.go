@@ -94,7 +94,10 @@ func checkAgents(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if n.AgentTrouble != "" {
 			found.Add(&agentNotWorking, n.Name).With("error", n.AgentTrouble).With("lease", formatLease(d))
 		} else if d.Nodes.LacksAgent(n) {
-			found.Add(&agentMissing, n.Name).With("lease", formatLease(d))
+			s := found.Add(&agentMissing, n.Name).With("lease", formatLease(d))
+			if n.AgentPodReason != "" {
+				s.With("reason", n.AgentPodReason).Evidence = "Kubernetes reports the pod's status as {reason}."
+			}
 		}
 	}
 }
