@@ -82,8 +82,9 @@ you can also pass them with --notify-file or VIPCTL_NOTIFY:
   ` + strings.Join(notify.URLFormats(), "\n  ") + `
 
 Records are kept for 400 days. Use "vipctl monitor report" to view them. Periods
-in which no monitor was running or no node was reachable are recorded as gaps,
-which count as neither uptime nor downtime.
+in which no monitor was running are recorded as gaps, which count as neither
+uptime nor downtime. A period in which no node was reachable is also a gap,
+unless the nodes' boot times show afterward that it was an outage.
 
 The monitor requires the os:reader role, or os:admin with --fast-failover.
 Credentials are reloaded when their file changes.`,
