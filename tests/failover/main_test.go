@@ -11,5 +11,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	e2etest.Programs["hold-connections"] = holdConnections
 	os.Exit(e2etest.Main(m))
 }
