@@ -17,6 +17,7 @@ import (
 	"time"
 
 	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
+	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/vipctl/vipctl/pkg/lab"
@@ -32,6 +33,7 @@ import (
 //	probe                      print a probeSuccess for every successful probe
 //	offline, online            cut and restore the network of the workstation's other programs
 //	version ADDRESS            print the Talos version of a node
+//	add-endpoint ADDRESS       add an endpoint to the talosconfig
 //	move-leader FROM TO        transfer etcd leadership between the members at two addresses
 //	remove-member VIA ADDRESS  remove the etcd member at ADDRESS through the member at VIA
 const labClientName = "lab-client"
@@ -72,6 +74,9 @@ func runLabClient(ctx context.Context, verb string, args []string) error {
 	}
 	if verb == "version" {
 		return printTalosVersion(ctx, args[0])
+	}
+	if verb == "add-endpoint" {
+		return addTalosEndpoint(args[0])
 	}
 	cluster, err := pki.ReadFile(filepath.Join(filepath.Dir(os.Getenv("KUBECONFIG")), "secrets.yaml"))
 	if err != nil {
@@ -126,6 +131,17 @@ func printTalosVersion(ctx context.Context, address string) error {
 	return nil
 }
 
+func addTalosEndpoint(address string) error {
+	path := os.Getenv("TALOSCONFIG")
+	config, err := clientconfig.Open(path)
+	if err != nil {
+		return err
+	}
+	current := config.Contexts[config.Context]
+	current.Endpoints = append(current.Endpoints, address)
+	return config.Save(path)
+}
+
 func findMemberID(ctx context.Context, client *clientv3.Client, address string) (uint64, error) {
 	list, err := client.MemberList(ctx)
 	if err != nil {
@@ -139,7 +155,7 @@ func findMemberID(ctx context.Context, client *clientv3.Client, address string) 
 	return 0, fmt.Errorf("%s is not an etcd member", address)
 }
 
-// probeAllEndpoints probes the VIP and every node until the process is killed. A kube-apiserver must report
+// probeAllEndpoints probes the first VIP and every node until the process is killed. A kube-apiserver must report
 // readiness on a new connection, and an etcd member must serve a linearizable read.
 func probeAllEndpoints(ctx context.Context, clients map[string]*clientv3.Client) error {
 	config, err := pki.ClientTLS(os.Getenv("KUBECONFIG"))
@@ -167,8 +183,9 @@ func probeAllEndpoints(ctx context.Context, clients map[string]*clientv3.Client)
 		defer mu.Unlock()
 		_ = out.Encode(probeSuccess{Endpoint: e, Sent: sent, Done: truth.Now()})
 	}
+	vip, _, _ := strings.Cut(os.Getenv(lab.EnvVIP), ",")
 	for ticker := time.NewTicker(labProbeInterval); ; <-ticker.C {
-		go probeOnce(endpoint{Service: serviceAPI, Address: os.Getenv(lab.EnvVIP)})
+		go probeOnce(endpoint{Service: serviceAPI, Address: vip})
 		for address := range clients {
 			go probeOnce(endpoint{Service: serviceAPI, Address: address})
 			go probeOnce(endpoint{Service: serviceEtcd, Address: address})

@@ -62,7 +62,7 @@ func (l *historyLab) runCommandOfHistory() decision {
 // arguments returns the command line for the history, with additional flags.
 func (l *historyLab) arguments(flags ...string) []string {
 	h := l.history
-	args := slices.Concat([]string{h.command, "-o", "json", "--timeout", "2s"}, flags)
+	args := slices.Concat([]string{h.command, "-o", "json", "--timeout", h.requestTimeout().String()}, flags)
 	for _, flag := range h.flags {
 		args = append(args, strings.ReplaceAll(flag, "OWNER", l.truth.addresses[l.nodes[roleOwner]]))
 	}

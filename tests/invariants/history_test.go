@@ -3,6 +3,7 @@
 package invariants
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -111,8 +112,10 @@ const (
 	upgradeImage   = "ghcr.io/siderolabs/installer:" + upgradeVersion
 )
 
-// history is one vipctl command and the faults around it, in a new lab with three control plane nodes.
+// history is one vipctl command and the faults around it, in a new lab.
 type history struct {
+	// profile is a key of labProfiles, or "" for the default lab with three control plane nodes.
+	profile string
 	command string
 	// variant is the can-i action, the drill mode, the power subcommand, or one of the roll variants.
 	variant string
@@ -146,6 +149,9 @@ func (h history) String() string {
 		words = append(words, string(target))
 	}
 	parts := []string{strings.Join(append(words, h.flags...), " "), "etcd leader " + string(h.leader)}
+	if h.profile != "" {
+		parts = append(parts, "profile "+h.profile)
+	}
 	for _, f := range h.faults {
 		parts = append(parts, f.String())
 	}
@@ -190,6 +196,11 @@ func longestDetectionTime(faults []plannedFault) (longest time.Duration) {
 		longest = max(longest, f.detectionTime())
 	}
 	return longest
+}
+
+// requestTimeout returns the value of --timeout.
+func (h history) requestTimeout() time.Duration {
+	return cmp.Or(labProfiles[h.profile].requestTimeout, 2*time.Second)
 }
 
 // bootTime returns the lab's firmware delay.

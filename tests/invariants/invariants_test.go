@@ -17,7 +17,7 @@ import (
 var (
 	firstSeed    = flag.Uint64("first-seed", 1, "seed of the first random history of TestSafetyInvariants")
 	historyCount = flag.Uint64("histories", 8, "number of random histories of TestSafetyInvariants")
-	onlyRolls    = flag.Bool("rolls", false, "make every random history of TestSafetyInvariants a roll")
+	onlyRolls    = flag.Bool("rolls", false, "make every random history of TestSafetyInvariants a roll under a random profile")
 )
 
 const replayCommand = "go test -tags integration -count=1 -v ./tests/invariants -run "

@@ -23,6 +23,8 @@ type historyLab struct {
 	nodes   map[role]string
 	bin     string // the directory of talosctl and the lab client
 	home    string // the home and state directory of the user
+	// accessPrefix precedes the command under test, and restricts its access to the lab.
+	accessPrefix []string
 
 	healthySince time.Duration // when the lab was ready for the history
 	injections   []injection
@@ -43,13 +45,13 @@ type injection struct {
 	from, to time.Duration
 }
 
-// newHistoryLab starts a healthy lab with the etcd leader that the history requires.
+// newHistoryLab starts a healthy lab with the profile and the etcd leader that the history requires.
 func newHistoryLab(t *testing.T, h history) *historyLab {
 	t.Helper()
-	spec := lab.Spec{
-		LeaseTTL: historyLeaseTTL, BootTime: h.bootTime(), APIServerStartTime: h.apiServerStartTime,
-		KubeletDelay: historyKubeletDelay, UpgradeTime: h.rebootDelay,
-	}
+	profile := labProfiles[h.profile]
+	spec := profile.spec
+	spec.LeaseTTL, spec.KubeletDelay = historyLeaseTTL, historyKubeletDelay
+	spec.BootTime, spec.APIServerStartTime, spec.UpgradeTime = h.bootTime(), h.apiServerStartTime, h.rebootDelay
 	l := &historyLab{
 		Lab:      e2etest.NewLabFromSpec(t, spec),
 		history:  h,
@@ -67,13 +69,14 @@ func newHistoryLab(t *testing.T, h history) *historyLab {
 	}
 	l.truth = recordGroundTruth(l.Lab, append(e2etest.CleanEnv(t), l.pathVariable()))
 	l.waitUntilHealthy()
+	if profile.prepare != nil {
+		profile.prepare(l)
+	}
 	candidates := e2etest.Eventually(t, "every node to be in the VIP election", func() ([]string, bool) {
 		candidates := l.truth.candidates()
-		return candidates, len(candidates) == len(electionOrder)
+		return candidates, len(candidates) == len(l.truth.nodes())
 	})
-	for i, r := range electionOrder {
-		l.nodes[r] = candidates[i]
-	}
+	l.nodes[roleOwner], l.nodes[roleSuccessor], l.nodes[roleLast] = candidates[0], candidates[1], candidates[len(candidates)-1]
 	l.moveEtcdLeader(l.nodes[h.leader])
 	l.healthySince = truth.Now()
 	return l
@@ -83,7 +86,7 @@ func (l *historyLab) waitUntilHealthy() {
 	l.T.Helper()
 	e2etest.Eventually(l.T, "every component to be healthy", func() ([]component, bool) {
 		healthy := l.truth.healthyAt(truth.Now())
-		return healthy, len(healthy) == 3*len(electionOrder) && l.isAPIServed()
+		return healthy, len(healthy) == 3*len(l.truth.nodes()) && l.isAPIServed()
 	})
 }
 

@@ -70,6 +70,9 @@ func (h history) isBadChange() bool {
 func (h history) nodeTimeout() time.Duration {
 	const recovery, reboot = 15 * time.Second, 10 * time.Second
 	timeout := recovery + 2*h.apiServerStartTime // the pod status lags behind the server
+	if labProfiles[h.profile].hasSlowChecks {
+		timeout += recovery
+	}
 	if h.networkLoss == briefNetworkLoss {
 		timeout += 3 * briefNetworkLoss // the node must be stable again afterward
 	}
@@ -162,11 +165,15 @@ var rollWeights = []weighted[string]{
 func generateRollHistory(seed uint64) history {
 	random := rand.New(rand.NewPCG(seed, 1))
 	h := history{
+		profile:           chooseProfile(seed),
 		command:           commandRoll,
 		variant:           chooseWeighted(random, rollWeights),
 		leader:            chooseUniform(random, electionOrder...),
 		withoutKubeconfig: random.IntN(3) == 0,
 		acceptsSuggestion: random.IntN(3) > 0,
+	}
+	for slices.Contains(labProfiles[h.profile].excludes, h.variant) {
+		h.variant = chooseWeighted(random, rollWeights)
 	}
 	nodes := slices.Clone(electionOrder)
 	random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })

@@ -33,6 +33,9 @@ func (l *historyLab) checkRoll(d decision) (violations []string) {
 	if mustPass && run.Code != 0 && len(d.refusedBy) == 0 {
 		violations = append(violations, "the roll stopped although nothing failed")
 	}
+	if h.profile != "" && l.isFaultFree() && len(d.refusedBy) > 0 {
+		violations = append(violations, "the profile alone blocked the roll")
+	}
 	if run.Code == 0 {
 		violations = append(violations, l.checkEveryTargetChanged(run.ended)...)
 	}

@@ -17,7 +17,8 @@ import (
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
-// groundTruth is the lab's own view of the cluster: its event log, and the probes of the lab client.
+// groundTruth is the lab's own view of the cluster: its event log, and the probes of the lab client. It covers
+// the control plane nodes and the first VIP.
 type groundTruth struct {
 	vip       endpoint
 	addresses map[string]string // by node name
@@ -36,7 +37,9 @@ func recordGroundTruth(l *e2etest.Lab, env []string) *groundTruth {
 	}
 	g := &groundTruth{vip: endpoint{Service: serviceAPI, Address: status.VIPs[0].Address}, addresses: map[string]string{}}
 	for _, n := range status.Nodes {
-		g.addresses[n.Name] = n.Address
+		if n.Role == lab.RoleControlPlane {
+			g.addresses[n.Name] = n.Address
+		}
 	}
 	reader, writer, err := os.Pipe()
 	if err != nil {
@@ -114,7 +117,7 @@ func (g *groundTruth) isFaultActive(node, fault string, at time.Duration) (isAct
 func (g *groundTruth) candidates() []string {
 	var keys []string // each is "KEY (HOSTNAME)"
 	for _, e := range g.eventsSince(0) {
-		if e.Kind == truth.KeyWritten {
+		if e.Kind == truth.KeyWritten && strings.Contains(e.Detail, g.vip.Address+"/") {
 			keys = append(keys, e.Detail)
 		}
 		if e.Kind == truth.KeyDeleted {
@@ -129,19 +132,23 @@ func (g *groundTruth) candidates() []string {
 	return nodes
 }
 
-// lastNodeWith returns the node of the last event of a kind before a time, or "".
-func (g *groundTruth) lastNodeWith(kind truth.Kind, before time.Duration) (node string) {
+// lastNodeWith returns the node of the last event of a kind before a time whose detail has the prefix, or "".
+func (g *groundTruth) lastNodeWith(kind truth.Kind, prefix string, before time.Duration) (node string) {
 	for _, e := range g.eventsSince(0) {
-		if e.Kind == kind && e.At < before {
+		if e.Kind == kind && e.At < before && strings.HasPrefix(e.Detail, prefix) {
 			node = e.Node
 		}
 	}
 	return node
 }
 
-func (g *groundTruth) etcdLeader() string { return g.lastNodeWith(truth.LeaderElected, truth.Now()) }
+func (g *groundTruth) etcdLeader() string {
+	return g.lastNodeWith(truth.LeaderElected, "", truth.Now())
+}
 
-func (g *groundTruth) ownerAt(at time.Duration) string { return g.lastNodeWith(truth.AddressAdded, at) }
+func (g *groundTruth) ownerAt(at time.Duration) string {
+	return g.lastNodeWith(truth.AddressAdded, g.vip.Address+"/", at)
+}
 
 // served reports whether a probe of the endpoint started and succeeded within an interval.
 func (g *groundTruth) served(e endpoint, from, to time.Duration) bool {

@@ -45,7 +45,7 @@ func (l *historyLab) invoke(args []string) invocation {
 		l.T.Fatal(err)
 	}
 	defer stdout.Close()
-	args = append([]string{"vipctl"}, args...)
+	args = slices.Concat(l.accessPrefix, []string{"vipctl"}, args)
 	if l.history.withoutKubeconfig {
 		args = append([]string{"env", "-u", "KUBECONFIG"}, args...)
 	}
