@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -93,7 +94,8 @@ func (s *step) findHazard() error {
 	}
 	for _, other := range s.before.Snapshot.Each() {
 		if now := s.latest.find(other); other != s.node && now != nil && now.BootedSince(other) {
-			return withDoctorHint(fmt.Errorf("%s rebooted while %s was in progress", other.Name, s.node.Name))
+			return usererr.WithCommandHint(fmt.Errorf("%s rebooted while %s was in progress", other.Name, s.node.Name),
+				"before you continue, verify that the roll's command targets only one node, and run", "vipctl doctor")
 		}
 	}
 	n := s.latest.find(s.node)

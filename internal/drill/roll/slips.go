@@ -2,20 +2,15 @@ package roll
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
 // KubernetesUpgradeHint is the advice for a roll of talosctl upgrade-k8s.
 const KubernetesUpgradeHint = "upgrade-k8s updates every node itself, so run it once without a roll: " +
 	"vipctl can-i reboot --wait 5m && talosctl -n NODE upgrade-k8s --to VERSION"
-
-// nodesFlagPattern captures the value of talosctl's --nodes flag.
-var nodesFlagPattern = regexp.MustCompile(`\s(?:--nodes|-n)[=\s]?(\S+)`)
 
 // runsTalosctl reports whether the command, which may be a shell script, passes arguments that match a pattern to talosctl.
 func (r *Roll) runsTalosctl(arguments string) bool {
@@ -54,23 +49,4 @@ func (r *Roll) Warnings(now chaos.State) (warnings []string) {
 		warnings = append(warnings, r.Attempt.Node.Name+": "+strings.TrimSuffix(reinstallWarning, "."))
 	}
 	return warnings
-}
-
-// rejectOtherTargets refuses a talosctl command that would change a control plane node other than the node in progress.
-// A script is exempt, because it can select the node.
-func (r *Roll) rejectOtherTargets() error {
-	if !r.RunsOnlyTalosctl() || !r.runsTalosctl("reboot|shutdown|reset|rollback|upgrade|patch|apply-config") {
-		return nil
-	}
-	var targets []string
-	for _, flag := range nodesFlagPattern.FindAllStringSubmatch(scriptOf(r.Command), -1) {
-		targets = append(targets, strings.Split(flag[1], ",")...)
-	}
-	for _, n := range r.latest.Snapshot.Each() {
-		isTarget := slices.Contains(targets, n.At()) || slices.Contains(targets, n.Name)
-		if isTarget && slices.ContainsFunc(r.Left, func(name string) bool { return name != n.Name }) {
-			return usererr.WithHint(usererr.Refusef("the command would change %s while another node is in progress", n.Name), "pass only {} to talosctl -n")
-		}
-	}
-	return nil
 }

@@ -52,7 +52,13 @@ func TestPlanShowsTheWarningsOfCanI(t *testing.T) {
 func TestCommandMustNotChangeAnotherNode(t *testing.T) {
 	const refused = chaos.ResultRefused
 	other := snap.Healthy(3).Nodes[2].At()
+	t.Setenv("NODES", "cp-1,"+other)
 	runCases(t, map[string]rollCase{
+		"variable":        {command: `sh -c echo {}; talosctl -n "$NODES" reboot`, want: refused, wantErr: "cp-1 and cp-3"},
+		"own talosconfig": {command: "talosctl --talosconfig admin -e {} reboot", want: refused, wantErr: "default nodes"},
+		"query of all nodes": {
+			command: "sh -c talosctl -n $NODES etcd status && " + reboot, effect: rebootsInto(noChange), want: chaos.ResultPass, wantActed: allNodes,
+		},
 		"second node":   {command: "talosctl -n {}," + other + " reboot", want: refused, wantErr: "would change cp-3"},
 		"swapped flags": {command: "talosctl -e {} --nodes=cp-3 reboot", want: refused, wantErr: "would change cp-3"},
 		"endpoint":      {command: "talosctl -e " + other + " -n {} reboot", effect: rebootsInto(noChange), want: chaos.ResultPass, wantActed: allNodes},
