@@ -143,3 +143,27 @@ func CampaignsOnlyForOtherVIPs(n *cluster.Node, addr netip.Addr) bool {
 	isDown := slices.ContainsFunc(n.Links.Value, func(l cluster.Link) bool { return l.Name == link && !IsUp(l) })
 	return len(n.VIPs.Value) > 1 && isDown && !slices.Contains(n.Campaigns.Value, link)
 }
+
+// TunnelOf returns the VPN interface on which the node has the address, or "".
+func TunnelOf(n *cluster.Node, addr netip.Addr) string {
+	name, _ := n.Holds(addr)
+	for _, link := range n.Links.Value {
+		if link.Name == name && (link.Kind == "tun" || link.Kind == "wireguard") {
+			return name
+		}
+	}
+	return ""
+}
+
+// DescribeUplink names what connects the nodes to each other.
+func (s *Nodes) DescribeUplink() string {
+	for _, n := range s.nodes {
+		if len(n.Advertise.Value) > 0 && TunnelOf(n, n.Advertise.Value[0]) != "" {
+			return "VPN connection"
+		}
+		if IsInCloud(n) || CloudIgnoringGratuitousARP(n) != "" || n.Version.Value.Platform == "openstack" {
+			return "cloud network"
+		}
+	}
+	return "switch port"
+}

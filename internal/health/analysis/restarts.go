@@ -109,3 +109,9 @@ func (s *Nodes) HasPodCrashedRecently(n *cluster.Node, pod cluster.APIServerPod)
 	hasFailed := slices.Contains([]string{cluster.ContainerError, cluster.ContainerOOMKilled, cluster.ContainerStartError}, pod.Ended.Reason)
 	return hasFailed && pod.Restarts > 1 && s.Clocks.Since(n, pod.Ended.At) < CrashLoopWindow
 }
+
+// HasExitedAtStart reports whether a pod exited too soon after its start to have lost a lease or failed a probe.
+func HasExitedAtStart(pod cluster.APIServerPod) bool {
+	const renewDeadline = 10 * time.Second // the default of --leader-elect-renew-deadline
+	return pod.Ended.Reason == cluster.ContainerError && pod.Ended.At.Sub(pod.Ended.StartedAt) < renewDeadline
+}

@@ -53,7 +53,7 @@ var causePatterns = []struct {
 	is    FailureCause
 	words *regexp.Regexp
 }{
-	{DiskError, regexp.MustCompile(`input/output error|read-only file system|structure needs cleaning|mkdir /var: file exists|SIGBUS`)},
+	{DiskError, regexp.MustCompile(`input/output error|read-only file system|structure needs cleaning|SIGBUS`)},
 	{KernelLimit, regexp.MustCompile(`(mount (src|source)|inotify|fsnotify|/sys/fs/cgroup|bpf).*(no space left on device|too many open files)`)},
 	{DiskFull, regexp.MustCompile(`no space left on device`)},
 	{OutOfMemory, regexp.MustCompile(`(?i)out of memory|oom-kill`)},

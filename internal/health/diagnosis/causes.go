@@ -31,11 +31,7 @@ func (d *Diagnosis) RootCauses(outcomes []Outcome) (roots Symptoms) {
 			all = append(all, new(*s)) // callers choose different checks, so the links go into copies
 		}
 	}
-	// The symptoms are visited in reverse order, so that if two symptoms explain each other, the earlier
-	// symptom becomes the cause.
-	for _, s := range slices.Backward(all) {
-		s.cause = all.causeOf(s)
-	}
+	all.linkCauses()
 	for _, s := range all {
 		if root := s.root(); root != s {
 			root.Consequences = append(root.Consequences, s)
@@ -45,6 +41,13 @@ func (d *Diagnosis) RootCauses(outcomes []Outcome) (roots Symptoms) {
 	}
 	slices.SortStableFunc(roots, func(a, b *Symptom) int { return a.rank() - b.rank() })
 	return roots
+}
+
+// linkCauses visits the symptoms in reverse order, so that the earlier of two that explain each other becomes the cause.
+func (all Symptoms) linkCauses() {
+	for _, s := range slices.Backward(all) {
+		s.cause = all.causeOf(s)
+	}
 }
 
 // rank orders the root causes: failures that cost users something now, other failures, warnings, and notes. The loss of a
@@ -61,6 +64,11 @@ func (s *Symptom) rank() int {
 // causeOf returns the cause of a symptom on its first node. It returns nil unless the symptom is
 // explained on each of its nodes, or on every node if it is cluster-wide.
 func (all Symptoms) causeOf(s *Symptom) (first *Symptom) {
+	for _, other := range all { // these may be copies
+		if fault := s.resourceFault; fault != nil && other.Is(fault.origin) && slices.Equal(other.Nodes, fault.Nodes) {
+			return other
+		}
+	}
 	nodes := s.Nodes
 	if len(nodes) == 0 {
 		nodes = s.d.Nodes.Names()

@@ -15,6 +15,8 @@ const (
 	EtcdArguments                         // etcd accepts its arguments
 	EtcdStorage                           // etcd's volume is available and has free space
 	FastWrites                            // etcd's disk syncs are fast enough for clients to renew their leases
+	Memory                                // the node has memory available
+	VPNAddress                            // the extension that provides a VPN address is running
 	PeerAddress                           // the other etcd members have the node's current address
 	PeerLinks                             // etcd reaches its peers
 	LargePackets                          // large packets get through between the peers
@@ -57,11 +59,12 @@ const (
 
 // The dependencies that several symptom types share.
 const (
+	Hardware       = FastWrites | Memory                                             // to respond in time
 	EtcdNeeds      = Machine | ControlPlane | EtcdArguments | EtcdStorage | EtcdData // to run etcd
 	MemberNeeds    = EtcdNeeds | Network | PeerLinks                                 // to participate in etcd
 	FollowerNeeds  = MemberNeeds | LargePackets | PeerAddress                        // to follow a leader
 	QuorumNeeds    = Machine | ControlPlane | TalosAPI | PeerLinks | PeerAddress | LocalEtcd | Votes | EtcdData
-	APIServerNeeds = Machine | ControlPlane | Network | LocalEtcd | FastWrites | LocalKubelet | EtcdQuorum | EtcdData
+	APIServerNeeds = Machine | ControlPlane | Network | LocalEtcd | Hardware | LocalKubelet | EtcdQuorum | EtcdData
 	CandidateNeeds = Machine | ControlPlane | Readiness | LocalEtcd | LocalKubelet | LocalAPIServer | LinkUp | EtcdQuorum | Leases | EtcdData
 	OwnerNeeds     = Machine | Candidacy | EtcdQuorum | Leases | EtcdData | UniqueHostnames
 	ResponseNeeds  = Machine | Network | LocalEtcd | LocalAPIServer | LinkUp | VIPSubnet | VIPOwner | VIPARP | EtcdQuorum | EtcdData

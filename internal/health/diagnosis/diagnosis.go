@@ -81,6 +81,7 @@ func (d *Diagnosis) runRules() Symptoms {
 	for _, symptom := range symptoms {
 		symptom.LogLine = symptom.selectLogLine()
 	}
+	symptoms.attributeToResources()
 	return symptoms
 }
 

@@ -32,14 +32,13 @@ var fixByCause = map[analysis.FailureCause][]string{
 	},
 	analysis.OutOfMemory: {"Add memory to the node, or set memory limits on its largest pods:", ListProcesses},
 	analysis.NoVolume: {
-		"Find out why the volume is not ready. An encrypted volume needs its key server and DNS:",
+		"Find out why the volume is not ready:",
 		"$ talosctl -n {addresses} get volumestatus",
 	},
 	analysis.NoAddress: {
 		"Compare the node's addresses with {nodeIPSetting} and cluster.etcd.advertisedSubnets. Talos also excludes the pod and service subnets:",
 		"$ talosctl -n {addresses} get addresses",
 		"$ talosctl -n {addresses} get nodeipconfigs -o yaml",
-		EditConfig,
 	},
 	analysis.PortInUse: {"Find the process that uses the port, and move it to another port:", ListListeners},
 	analysis.DNSFailure: {

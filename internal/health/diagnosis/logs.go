@@ -57,8 +57,10 @@ func (s *Symptom) readLogSteps() []string {
 	case log == cluster.KernelLog && s.Logs != evidence.Boot && len(s.FixIfUnexplained)+len(s.Fix) > 0 && !s.isExplained():
 		return nil
 	case log == cluster.KernelLog, len(s.Nodes) > 0 && !analysis.MayHaveLaunchedProcess(s.FirstNode(), log):
-		return []string{"Read the kernel log, which includes the errors of Talos:", "$ talosctl -n {addresses} dmesg"}
+		return readKernelLog
 	default:
 		return []string{"Read the " + log + " log:", "$ talosctl -n {address} logs " + log}
 	}
 }
+
+var readKernelLog = []string{"Read the kernel log, which includes the errors of Talos:", "$ talosctl -n {addresses} dmesg"}

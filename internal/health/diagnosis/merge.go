@@ -54,6 +54,7 @@ func (all Symptoms) merge() (merged Symptoms) {
 		first.Blocks = text.AppendUnique(slices.Clone(first.Blocks), s.Blocks...) // the lists are shared with the type
 		first.MayBlock = text.AppendUnique(slices.Clone(first.MayBlock), s.MayBlock...)
 		first.Past = append(first.Past, s.Past...)
+		first.Impair(first.impairs|s.impairs, s.impairedNodes...)
 		first.Breaks |= s.Breaks
 		first.Needs |= s.Needs
 		if len(first.Steps) == 0 {

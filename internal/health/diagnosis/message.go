@@ -40,6 +40,9 @@ func (s *Symptom) EvidenceText() string {
 	} else if s.Error != "" {
 		sentences = append(sentences, `The service status is "`+s.Error+`".`)
 	}
+	if len(s.effects) > 0 {
+		sentences = append(sentences, "At the same time, "+strings.Join(s.effects, ", and "))
+	}
 	return joinSentences(sentences)
 }
 
@@ -93,8 +96,21 @@ func (s *Symptom) generalFix() []string {
 	if len(s.Nodes) > 0 && !s.d.IsAnyReachable(s.Nodes[:1]) {
 		return []string{"Check the console of {nodes}."}
 	}
-	return append([]string{"If a change to the machine configuration caused the error, revert that change:", EditConfig}, s.readLogSteps()...)
+	steps := s.readLogSteps()
+	if len(steps) == 0 {
+		steps = readKernelLog
+	}
+	if rejectedSetting().MatchString(s.Error) || (s.LogLine != nil && rejectedSetting().MatchString(s.LogLine.Line)) {
+		const correctSetting = "If the error names a setting, or began with a configuration change, correct or revert that setting:"
+		return append([]string{correctSetting, EditConfig}, steps...)
+	}
+	return steps
 }
+
+// rejectedSetting matches the errors that point to the machine configuration, which is the input of the Talos controllers.
+var rejectedSetting = text.LazyRegexp(
+	`(?i)controller.* panicked|config|pars(e|ing)|decod|download|unmarshal|validat|(invalid|duplicate|unsupported) value| --\w|not allowed`,
+)
 
 // FixText returns the text of each step of FixSteps.
 func (s *Symptom) FixText() (lines []string) {

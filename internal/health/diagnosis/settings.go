@@ -33,7 +33,6 @@ var settings = map[string]setting{
 	"apiServerSetting": {path: "cluster.apiServer", document: "KubeAPIServerConfig", since: documentsSince},
 	"sansSetting":      {path: "cluster.apiServer.certSANs", document: "certExtraSANs of KubeAPIServerConfig", since: documentsSince},
 	"subnetsSetting":   {path: "cluster.network", document: "KubeNetworkConfig", since: documentsSince},
-	"kubeletSetting":   {path: "machine.kubelet", document: "KubeletConfig", since: documentsSince},
 	"nodeIPSetting":    {path: "machine.kubelet.nodeIP.validSubnets", document: "nodeIP.validSubnets of KubeNodeConfig", since: documentsSince},
 	"prismSetting":     {path: "machine.features.kubePrism", document: "KubePrismConfig", since: documentsSince},
 	"sysctlSetting":    {path: "machine.sysctls", document: "SysctlConfig", since: documentsSince},

@@ -108,6 +108,12 @@ type Symptom struct {
 	recentStart string
 	// isFixWithheld means that a wipe or a member removal was omitted because etcd may lack quorum.
 	isFixWithheld bool
+
+	// See resources.go.
+	impairs       Components
+	impairedNodes []string
+	effects       []string // the summaries of the symptoms whose resourceFault this is
+	resourceFault *Symptom
 }
 
 // Symptoms are the symptoms of one snapshot, in the order in which they were found.

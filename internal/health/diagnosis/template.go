@@ -23,6 +23,7 @@ import (
 //	{other}                  the address of a reachable node without the symptom, for a command that any node can run
 //	{each}, {every}          in a command, repeats the command for each of {addresses} or {cluster}
 //	{vip}, {server}, {port}  the symptom's VIP or all VIPs, the VIP with the kube-apiserver port, and that port
+//	{uplink}                 what connects the nodes to their network
 //	{is|are}                 the first text for a single node, and the second for several
 //
 // Templates are literals in the source code. Values are inserted in a single pass, so text from a node is never expanded.
@@ -102,6 +103,7 @@ var builtInPlaceholders = map[string]func(*Symptom) []string{
 	"address":   func(s *Symptom) []string { return first(s.addresses()) },
 	"cluster":   func(s *Symptom) []string { return s.d.reachableAddresses(nil) },
 	"other":     func(s *Symptom) []string { return first(s.d.reachableAddresses(s.Nodes)) },
+	"uplink":    func(s *Symptom) []string { return []string{s.d.Nodes.DescribeUplink()} },
 	"vip":       (*Symptom).vips,
 	"server":    func(s *Symptom) []string { return []string{s.d.APIServerAddress(s.serverAddress())} },
 	"port": func(s *Symptom) []string {

@@ -42,6 +42,7 @@ var (
 	VIP          = &Source{mentionedIn: kernelLog, isAlwaysRelevant: true, mention: text.LazyRegexp(`network\.Operator\w*Controller|shared IP`)}
 	Time         = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`time\.SyncController|time query`)}
 	Disk         = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(logline.DiskErrorPattern)}
+	OutOfMemory  = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`^Out of memory`)} // not the limit of a cgroup
 	Reset        = &Source{mentionedIn: kernelLog, isAlwaysRelevant: true, mention: text.LazyRegexp(logline.ResetReasonPattern)}
 	Network      = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(networkFaultPattern + `|network\.(Link|Address|Route)\w*Controller`)}
 	// Boot covers whatever keeps a node from starting or stopping its services.

@@ -56,6 +56,9 @@ func TestAdviceFollowsTheEvidence(t *testing.T) {
 	storageError := func(i int) snap.Change {
 		return withService(i, cluster.Service{ID: "kubelet", State: "Failed", Why: "failed rootfs umount: input/output error"})
 	}
+	lowMemory := snap.EditNode(3, func(n *cluster.Node) { n.Memory = cluster.Got(cluster.Capacity{Total: 4 << 30, Available: 150 << 20}) })
+	oomKill := snap.AddLogGroups(3, cluster.KernelLog, snap.NewLogGroup(cluster.LogError, "Out of memory: Killed process 7 (kubelet)", 1, time.Minute))
+	inCloud := snap.EditNode(1, func(n *cluster.Node) { n.Version.Value.Platform = "hcloud" })
 	renamedByUpgrade := snap.Healthy(3,
 		snap.SetTalosReleaseOnMetal(1, "v1.13.8"),
 		snap.SetHostname(2, "talos-0a1-b2c"),
@@ -134,6 +137,84 @@ func TestAdviceFollowsTheEvidence(t *testing.T) {
 			snapshot: snap.Healthy(3, etcdExits(2), etcdExits(3), storageError(3)),
 			want:     `Keep the old disk`,
 			reject:   "then rejoins etcd",
+		},
+		{
+			name:     "reboot cp-2, whose disk is intact",
+			snapshot: snapshot(t, "../causes/var-is-not-mounted"),
+			want:     `mkdir /var: file exists.*10.5.0.3 reboot`,
+			reject:   "disk",
+		},
+		{
+			name:     "add the VIP that the endpoint uses",
+			snapshot: snapshot(t, "../causes/generator-drops-the-vip"),
+			want:     `no node has a VIP configured.*lint --vip 10.5.0.50`,
+			reject:   "DNS",
+		},
+		{
+			name:     "check the disk, not the kube-apiserver",
+			snapshot: snapshot(t, "../causes/slow-disk-removes-the-kube-apiserver"),
+			want:     `^  fail [^:]*: the disk on cp-1 is slow.*kube-apiserver on cp-1`,
+			reject:   "in 30s",
+		},
+		{
+			name:     "check the disk instead of rebooting",
+			snapshot: snapshot(t, "../causes/slow-disk-stalls-etcd"),
+			want:     `^  fail [^:]*: the disk on cp-1 is slow.*not responding`,
+			reject:   "10.5.0.2 reboot",
+		},
+		{
+			name:     "repair the VPN extension",
+			snapshot: snapshot(t, "../causes/vpn-exits-on-two-nodes"),
+			want:     `^  fail [^:]*: ext-nebula.*valid PEM.*no quorum`,
+			reject:   "advertisedSubnets",
+		},
+		{
+			name:     "move etcd from the VPN to the LAN",
+			snapshot: snapshot(t, "../causes/etcd-moves-into-the-vpn"),
+			want:     `^  warn etcd-one-leader.*tailscale0.*advertisedSubnets`,
+			reject:   "note etcd-one-leader",
+		},
+		{
+			name:     "remove both retired nodes from the talosconfig",
+			snapshot: snapshot(t, "../causes/from-three-nodes-to-one"),
+			want:     `not etcd members.*remove 10.5.0.3 and 10.5.0.4`,
+			reject:   "cp-2 is not",
+		},
+		{
+			name:     "low memory explains a failed service",
+			snapshot: snap.Healthy(3, lowMemory, etcdExits(3)),
+			want:     `^  fail memory-available.*etcd is not running`,
+			reject:   "logs etcd",
+		},
+		{
+			name:     "an OOM kill explains a failed service",
+			snapshot: snap.Healthy(3, oomKill, etcdExits(3)),
+			want:     `^  fail [^:]*: cp-3 ran out of memory.*Add memory`,
+			reject:   "logs etcd",
+		},
+		{
+			name:     "low memory does not explain another node",
+			snapshot: snap.Healthy(3, lowMemory, etcdExits(2)),
+			want:     `logs etcd.*warn memory-available`,
+			reject:   "same time",
+		},
+		{
+			name:     "low memory does not explain a rejected flag",
+			snapshot: snap.Healthy(3, lowMemory, withService(3, cluster.Service{ID: "kubelet", State: "Failed", Why: "unknown flag: --x"})),
+			want:     `rejected setting.*warn memory-available`,
+			reject:   "same time",
+		},
+		{
+			name:     "an error names no setting",
+			snapshot: snap.Healthy(3, withService(3, cluster.Service{ID: "kubelet", State: "Failed", Why: "open x: read-only file system"})),
+			want:     `file system error.*dmesg`,
+			reject:   "replace",
+		},
+		{
+			name:     "a cloud has no switch port",
+			snapshot: edited(snapshot(t, "../causes/one-node-cut-off-from-both-peers"), inCloud),
+			want:     `cloud network`,
+			reject:   "switch",
 		},
 	} {
 		output, _ := doctorOutput(tt.snapshot)

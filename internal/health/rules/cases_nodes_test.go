@@ -339,7 +339,7 @@ func TestNodeFaultDiagnoses(t *testing.T) {
 			// siderolabs/talos#7786
 			name:     "no container can start",
 			snapshot: snap.Healthy(3, servicesFailWith(3, `failed to create task: "%s": failed to start shim: mkdir /var: file exists`)),
-			problems: "fail nodes-up [cp-3]",
+			problems: "fail kubelet-runs [cp-3]",
 		},
 		{
 			name:     "etcd and the kubelet fail with I/O errors",

@@ -18,7 +18,8 @@ var (
 		Summary: "etcd on {nodes} {event}",
 	}
 	keepsExiting = diagnosis.Type{
-		Check: VotersID, Severity: diagnosis.Warn, IsLatent: true, Needs: diagnosis.EtcdStorage | diagnosis.PeerAddress, Logs: evidence.Etcd,
+		Check: VotersID, Severity: diagnosis.Warn, IsLatent: true,
+		Needs: diagnosis.EtcdStorage | diagnosis.PeerAddress | diagnosis.Memory, Logs: evidence.Etcd,
 		MayBlock: diagnosis.AllActions, Supersedes: []*diagnosis.Type{&exited},
 		Summary:     "etcd on {nodes} keeps exiting",
 		Evidence:    "The last exit was {ago} ago.",

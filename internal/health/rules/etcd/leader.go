@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
 	"github.com/vipctl/vipctl/internal/health/quorum"
@@ -28,14 +30,14 @@ var LeaderCheck = diagnosis.Check{
 var (
 	leaderless = diagnosis.Type{
 		Check: LeaderID, Severity: diagnosis.Fail,
-		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.FollowerNeeds, Logs: evidence.Etcd,
+		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.FollowerNeeds | diagnosis.Hardware, Logs: evidence.Etcd,
 		Summary:          "etcd on {nodes} has no leader",
 		Impact:           "{nodes} cannot obtain an etcd lease, and therefore cannot acquire the VIP.",
 		FixIfUnexplained: []string{retryAfterElection, checkPeerNetwork},
 	}
 	leaderUnreachable = diagnosis.Type{
 		Check: LeaderID, Severity: diagnosis.Fail,
-		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.FollowerNeeds, Logs: evidence.Etcd,
+		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.FollowerNeeds | diagnosis.Hardware, Logs: evidence.Etcd,
 		Summary: "etcd on {nodes} gets no response from the leader",
 		Impact:  "The member rejects requests, so the kube-apiserver on the same node fails too.",
 		Fix:     []string{retryAfterElection, checkPeerNetwork},
@@ -44,11 +46,11 @@ var (
 		Check: LeaderID, Severity: diagnosis.Fail, Needs: diagnosis.QuorumNeeds,
 		Summary:  "the etcd members disagree on the leader or the Raft term",
 		Evidence: "The reported leaders are {leaders}.",
-		Fix:      []string{retryAfterElection, checkPeerNetwork},
+		Fix:      showMembers,
 	}
 	elections = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Fail,
-		Breaks: diagnosis.Votes, Needs: diagnosis.MemberNeeds | diagnosis.LocalEtcd, Logs: evidence.Etcd,
+		Breaks: diagnosis.Votes, Needs: diagnosis.MemberNeeds | diagnosis.LocalEtcd | diagnosis.Hardware, Logs: evidence.Etcd,
 		Summary: "etcd held {count} during the check",
 		Impact:  "Each election takes at least a second and resets the TTL of every etcd lease.",
 	}
@@ -130,8 +132,25 @@ func checkPastElections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	losses := slices.DeleteFunc(groupEventsIntoEpisodes(d), func(e episode) bool { return len(e.withoutRestartEvents(d).nodesLeaderlessFor(0)) == 0 })
 	if len(losses) >= manyLosses {
 		period := text.ApproximateDuration(d.Snapshot.TakenAt.Sub(losses[0].from))
-		found.Add(&frequentElections).With("event", fmt.Sprintf("lost its leader at least %d times in the last %s", len(losses), period))
+		s := found.Add(&frequentElections).With("event", fmt.Sprintf("lost its leader at least %d times in the last %s", len(losses), period))
+		if d.Snapshot.TakenAt.Sub(losses[len(losses)-1].to) < time.Hour {
+			adviseOnTunnel(d, s)
+		}
 	} else if leader := d.Etcd.Leader; leader != nil && leader.Status().Term > highTerm {
 		found.Add(&frequentElections).With("event", fmt.Sprintf("has held many leader elections since the bootstrap (Raft term %d)", leader.Status().Term))
 	}
+}
+
+// adviseOnTunnel makes frequent elections a warning if etcd runs over a VPN.
+func adviseOnTunnel(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
+	m := analysis.FindFirst(d.Etcd.Members, func(m *analysis.Member) bool {
+		return m.Node != nil && analysis.TunnelOf(m.Node, analysis.PeerAddr(m)) != ""
+	})
+	if m == nil {
+		return
+	}
+	s.Severity, s.IsLatent, s.Impact = diagnosis.Warn, true, elections.Impact
+	s.With("tunnel", analysis.TunnelOf(m.Node, analysis.PeerAddr(m))).Evidence = "The members connect through the VPN interface {tunnel}."
+	s.AddFix("Check the latency of the VPN. If the nodes share a LAN, set cluster.etcd.advertisedSubnets to its subnet:",
+		diagnosis.EditAllConfigs, rebootToApplySettings)
 }

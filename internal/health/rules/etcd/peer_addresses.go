@@ -61,11 +61,11 @@ var (
 		},
 	}
 	wrongPeerAddress = diagnosis.Type{
-		Check: PeerAddressesID, Severity: diagnosis.Fail, Breaks: diagnosis.PeerAddress,
+		Check: PeerAddressesID, Severity: diagnosis.Fail, Breaks: diagnosis.PeerAddress, Needs: diagnosis.VPNAddress,
 		Summary:  "etcd has the wrong peer address for {nodes}",
 		Evidence: "The member list has {peerAddresses}, but {the node is|the nodes are} at {addresses}.",
 		Impact:   "The other etcd members cannot connect to {nodes}.",
-		Fix:      []string{"If DHCP changed the address, restore and reserve the old address. Otherwise, continue with the next step."},
+		Fix:      []string{"Restore the old address, unless the change was intended. If DHCP assigns the address, reserve it."},
 	}
 	sharedPeerAddress = diagnosis.Type{
 		Check: PeerAddressesID, Severity: diagnosis.Fail, Breaks: diagnosis.PeerAddress,
@@ -147,7 +147,7 @@ func checkPeerAddresses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	if len(misaddressed) > 0 {
 		s := found.Add(&wrongPeerAddress, misaddressed...).With("peerAddresses", entries)
-		s.AddReboot(remedy.ConfirmedBySnapshot(),
+		s.AddReboot(remedy.OnlyIf("the new address is permanent"),
 			"Reboot {node}, so that Talos updates its peer address in etcd. Run vipctl doctor again before the next node:")
 	}
 }

@@ -46,10 +46,8 @@ var (
 		Summary:  "no etcd member can reach another on port 2380",
 		Evidence: "The nodes are reachable from this machine.",
 		Fix: []string{
-			"Review the latest change that applies to all nodes, such as a firewall rule, a host policy of the CNI plugin or the MTU:",
+			"Check what all nodes share: firewall rules, host policies of the CNI plugin, the MTU and their network:",
 			"$ talosctl -n {cluster} get nftableschains -o yaml",
-			"If a policy is stored in Kubernetes, you can delete it right after the nodes reboot, before the CNI plugin loads it.",
-			"Otherwise, check the network between the nodes: the switch, the VLAN, the hypervisor, and any tunnel such as KubeSpan.",
 		},
 	}
 	inboundBlocked = diagnosis.Type{
@@ -71,7 +69,7 @@ var (
 		Fix:        inboundBlocked.Fix,
 	}
 	renumberedPeers = diagnosis.Type{
-		Check: PeersID, Severity: diagnosis.Fail, Breaks: diagnosis.Votes | diagnosis.PeerAddress,
+		Check: PeersID, Severity: diagnosis.Fail, Breaks: diagnosis.Votes | diagnosis.PeerAddress, Needs: diagnosis.VPNAddress,
 		Summary:  "etcd is dialing peer addresses that no node has",
 		Evidence: "etcd dials {outdated}.",
 		Impact:   "The etcd members cannot reach each other.",
@@ -99,7 +97,7 @@ func checkPeerConnections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if len(gap.Here) == 1 && len(gap.There) > 1 {
 			s.Summary = "etcd member {partition}"
 			s.Fix = []string{
-				"Check the firewall, host and switch port of {node}. Port 2380 must be open in both directions, and carry full-size packets (MTU).",
+				"Check the firewall, host and {uplink} of {node}. Port 2380 must be open in both directions, and carry full-size packets (MTU).",
 			}
 		}
 	}

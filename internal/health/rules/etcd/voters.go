@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/remedy"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -56,19 +54,19 @@ var (
 	}
 	memberStopped = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Fail,
-		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.EtcdNeeds, Logs: evidence.Etcd,
+		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.EtcdNeeds | diagnosis.Memory, Logs: evidence.Etcd,
 		Summary:          "etcd is not running on {nodes}",
 		FixIfUnexplained: []string{"Check the last event of each service:", "$ talosctl -n {addresses} service"},
 	}
 	memberUnhealthy = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Fail,
-		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.FollowerNeeds | diagnosis.EtcdQuorum, Logs: evidence.Etcd,
+		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.FollowerNeeds | diagnosis.EtcdQuorum | diagnosis.Hardware, Logs: evidence.Etcd,
 		Summary: "etcd on {nodes} is running but {condition}",
 		Impact:  "The kube-apiserver on the same node depends on this etcd member.",
 	}
 	memberSlow = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Warn,
-		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.MemberNeeds | diagnosis.FastWrites, Logs: evidence.Etcd,
+		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.MemberNeeds | diagnosis.Hardware, Logs: evidence.Etcd,
 		Summary:  "etcd on {nodes} is slow",
 		Evidence: "A request to {node} took {seconds}s. A healthy member responds within 0.1s.",
 		Impact:   "Kubernetes API requests are delayed, and etcd can lose its leader.",
@@ -100,11 +98,11 @@ func checkRaftProgress(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
-// checkSlowDisks reports members that log slow disk writes repeatedly, or while they respond slowly. That is a failure
-// if it has stopped a control plane pod.
+// checkSlowDisks reports members that log slow disk writes repeatedly, or while they respond slowly.
 func checkSlowDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	hasSlowSyncs := func(n *cluster.Node) bool { return d.Logs().Select(evidence.SlowDisk, []string{n.Name}) != nil }
 	isSlowNow := func(n *cluster.Node) bool {
-		return analysis.MayHaveSlowDisk(n) && d.Logs().Select(evidence.SlowDisk, []string{n.Name}) != nil
+		return (analysis.MayHaveSlowDisk(n) || n.LatestEtcd().Reason == cluster.Silent) && hasSlowSyncs(n)
 	}
 	slow := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return isSlowNow(n) || d.Logs().HasRepeatedSlowSyncs(n.Name) })
 	if len(slow) == 0 {
@@ -112,39 +110,21 @@ func checkSlowDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	s := found.Add(&slowDisk, slow...)
 	s.IsLatent = d.Nodes.Count(isSlowNow) == 0
-	var exited []string
-	for _, n := range d.Nodes.Each() {
-		if pods := podsExitedDuringSlowSyncs(d, n); len(pods) > 0 {
-			exited, s.Affected = text.AppendUnique(exited, pods...), append(s.Affected, n.Name)
+	for _, n := range d.Nodes.FilterByNames(slow) {
+		if !hasSlowSyncs(n) {
+			continue
 		}
-	}
-	if len(exited) > 0 {
-		s.Severity, s.IsLatent, s.Breaks = diagnosis.Fail, false, diagnosis.FastWrites
-		s.With("pods", exited).Evidence += " The {pods} exited during that time."
+		s.Impair(diagnosis.FastWrites, n.Name)
+		if d.Etcd.Leader != nil && d.Etcd.Leader.Node == n { // the pods of every node renew their leases through the leader
+			s.Impair(diagnosis.FastWrites, d.Nodes.NamesMatching(hasExitedPod)...)
+		}
 	}
 }
 
-// podsExitedDuringSlowSyncs returns the node's control plane pods that are down, and that exited while the disk of the
-// node or of the etcd leader was slow. A pod that exits right after its start has not lost a lease or failed a probe.
-func podsExitedDuringSlowSyncs(d *diagnosis.Diagnosis, n *cluster.Node) (names []string) {
-	const renewDeadline = 10 * time.Second // the default of --leader-elect-renew-deadline
-	disks := []string{n.Name}
-	if d.Etcd.Leader != nil {
-		disks = append(disks, d.Etcd.Leader.Name())
-	}
-	syncs := d.Logs().Select(evidence.SlowDisk, disks)
-	if syncs == nil {
-		return nil
-	}
-	for _, pod := range n.StaticPods.Value {
-		ended := pod.Status.Ended
-		hadRun := ended.Reason == cluster.ContainerError && ended.At.Sub(ended.StartedAt) >= renewDeadline
-		isDuring := diagnosis.Period{From: syncs.First, To: syncs.Last}.MayExplain(d.Nodes.Clocks.ToLocalTime(n, ended.At))
-		if !pod.Status.Ready && hadRun && isDuring {
-			names = append(names, pod.Name)
-		}
-	}
-	return names
+func hasExitedPod(n *cluster.Node) bool {
+	return slices.ContainsFunc(n.StaticPods.Value, func(pod cluster.StaticPod) bool {
+		return !pod.Status.Ready && pod.Status.Ended.Reason == cluster.ContainerError
+	})
 }
 
 // diagnoseVoter reports the symptom of a member that should be voting, if it has a known problem.
@@ -229,7 +209,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	case analysis.BadCertificate:
 		s.Needs |= diagnosis.CorrectTime
 	case analysis.NoAddress, analysis.PeersUnreachable:
-		s.Needs |= diagnosis.PeerAddress
+		s.Needs |= diagnosis.PeerAddress | diagnosis.VPNAddress
 		if len(unmatchedSubnets) > 0 {
 			s.With("subnets", unmatchedSubnets)
 			s.Evidence, s.Error = "No node address is in cluster.etcd.advertisedSubnets ({subnets}).", ""

@@ -44,7 +44,7 @@ var (
 		Breaks: diagnosis.LocalAPIServer, Needs: diagnosis.APIServerNeeds, Logs: evidence.APIServer,
 		Summary:          "the kube-apiserver on {nodes} is not {condition}",
 		Evidence:         "On {node}, {probe}. {pod}",
-		FixIfUnexplained: []string{"Check again in 30s. Talos restarts a kube-apiserver whenever its configuration changes."},
+		FixIfUnexplained: []string{"Check again in 30s."},
 	}
 	serverEtcdFailing = diagnosis.Type{
 		Check: APIServerID, Severity: diagnosis.Unknown, Needs: diagnosis.APIServerNeeds | diagnosis.TalosAPI,
@@ -58,7 +58,7 @@ var (
 		Summary:  "another process is using port {port} on {nodes}",
 		Evidence: "The certificate on that port is for {names}, not for a kube-apiserver.",
 		Fix: []string{
-			"Find the process and move it to another port. It is often a pod with hostPort or hostNetwork, such as an ingress controller:",
+			"Find the process or pod, and move it to another port:",
 			diagnosis.ListListeners,
 		},
 	}
@@ -153,8 +153,6 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 	if n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n) {
 		s.With("pod", "Talos has not created the static pod.")
 		s.FixIfUnexplained = findFailingController
-		s.AddFix("If the controller rejects a setting, remove the setting. " +
-			"If the problem began with an upgrade, roll back one node at a time, which reboots the node.")
 	}
 	if d.Nodes.Count(d.Nodes.APIServers.HasFailed) == len(d.Snapshot.Nodes) {
 		s.Needs |= diagnosis.Leases
@@ -165,7 +163,11 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 		}
 		return s
 	}
-	s.FixIfUnexplained = []string{"Review recent changes to {apiServerSetting}. Do not apply them to other nodes."}
+	s.FixIfUnexplained = nil
+	if analysis.HasExitedAtStart(pod) {
+		s.Needs &^= diagnosis.Hardware
+		s.FixIfUnexplained = []string{"The kube-apiserver exits as it starts. Review recent changes to {apiServerSetting}."}
+	}
 	if probe.Status == statusUnauthorized && !pod.Ready {
 		s.AddFix("Without anonymous access to the health endpoints, the kubelet's probes also get HTTP 401, and the kubelet kills the container. " +
 			"Allow that access, or disable the probes.")

@@ -52,7 +52,7 @@ var NodeIPCheck = diagnosis.Check{
 var (
 	kubeletDown = diagnosis.Type{
 		Check: KubeletID, Severity: diagnosis.Fail,
-		Breaks: diagnosis.LocalKubelet | diagnosis.Candidacy, Needs: diagnosis.Machine, Logs: evidence.Kubelet,
+		Breaks: diagnosis.LocalKubelet | diagnosis.Candidacy, Needs: diagnosis.Machine | diagnosis.Memory, Logs: evidence.Kubelet,
 		Summary:          "the kubelet on {nodes} {condition}",
 		FixIfUnexplained: []string{"Check the events of the service:", "$ talosctl -n {addresses} service kubelet"},
 	}
@@ -66,7 +66,7 @@ var (
 	}
 	staleNodeIP = diagnosis.Type{
 		Check: KubeletID, Severity: diagnosis.Fail,
-		Breaks: diagnosis.LocalKubelet, Needs: diagnosis.Machine | diagnosis.PeerAddress,
+		Breaks: diagnosis.LocalKubelet, Needs: diagnosis.Machine | diagnosis.PeerAddress | diagnosis.VPNAddress,
 		Summary:  "the kubelet on {nodes} uses the wrong node IP",
 		Evidence: "The node IP is {nodeIP}, but the node does not have that address.",
 		Impact:   "Kubernetes cannot reach the kubelet and marks the node NotReady.",
@@ -136,8 +136,7 @@ func checkCoreServices(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 		if n.DiskUsage.Reason == cluster.Absent {
 			s.Evidence += " EPHEMERAL is not mounted."
 		}
-		s.AddFix("If the log points to the machine configuration, correct the setting. Do not reboot another node that has the same setting:",
-			diagnosis.EditConfig)
+		s.Impact = "Do not reboot another node until the cause is known, because its boot may stop too."
 		return
 	}
 	etcd, kubelet := analysis.Service(n, "etcd"), analysis.Service(n, "kubelet")
@@ -172,6 +171,7 @@ func reportFailedKubelet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 	s := found.Add(&kubeletDown, n.Name).With("condition", "is not running")
 	s.SetServiceError(kubelet)
 	if kubelet.State == cluster.ServiceRunning {
+		s.Needs |= diagnosis.FastWrites
 		s.With("condition", "is unhealthy")
 	}
 	hasCause := s.Cause != "" && s.Cause != analysis.OtherService
@@ -184,7 +184,6 @@ func reportFailedKubelet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		s.Evidence, s.Cause, s.Logs = "Talos is still pulling the kubelet image.", analysis.WrongImage, evidence.KubeletImage
 	case !hasCause && (analysis.HasExitedUnexpectedly(kubelet) || d.Nodes.RecentExits(n, kubelet) > 1):
 		s.With("condition", "keeps exiting")
-		s.FixIfUnexplained = []string{"If a recent change to {kubeletSetting} caused this, revert it:", diagnosis.EditConfig}
 	case d.Nodes.IsKubeletRestarting(n) && !hasCause:
 		s.Severity, s.Breaks, s.Logs = diagnosis.Warn, diagnosis.LocalKubelet, nil
 		s.FixIfUnexplained = []string{"Retry in 30s. The kubelet may only be restarting."}

@@ -26,10 +26,9 @@ var (
 		Impact:     "Each OOM kill interrupts the Kubernetes API on that node.",
 		Fix: []string{
 			"If the machine configuration limits the memory of the kube-apiserver, raise the limit.",
-			"Otherwise, find and stop the client that sends too many or too large requests. It is often the most recently installed workload:",
+			"Otherwise, check what uses the memory and which requests are frequent, then reduce that load or add memory:",
 			diagnosis.ListProcesses,
 			"$ kubectl get --raw /metrics | grep ^apiserver_request_total",
-			"If all clients are needed, add memory to the nodes. A reboot only shifts the load to other nodes.",
 		},
 	}
 	failedEarlier = diagnosis.Type{

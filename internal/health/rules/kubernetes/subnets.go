@@ -7,11 +7,12 @@ import (
 )
 
 var noAddressInSubnets = diagnosis.Type{
-	Check: KubeletID, Severity: diagnosis.Warn, Blocks: diagnosis.WithBoot,
+	Check: KubeletID, Severity: diagnosis.Warn, Needs: diagnosis.VPNAddress, Blocks: diagnosis.WithBoot,
 	Summary:     "no address of {nodes} is in the subnets for {service}",
 	Evidence:    "The machine configuration allows only {subnets}.",
 	Impact:      "Talos cannot start {service} after a boot.",
 	BlockReason: "{service} would not start again, because the node has no address in {subnets}",
+	Fix:         []string{"Check whether the node has lost an address:", "$ talosctl -n {addresses} get addresses"},
 }
 
 // checkSubnetFilters reports subnets that match no address. No controller fails in that case: Talos keeps the previous
@@ -23,7 +24,7 @@ func checkSubnetFilters(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		}
 		if subnets := analysis.UnmatchedSubnets(n, n.NodeIPSubnets.Value); len(subnets) > 0 {
 			s := found.Add(&noAddressInSubnets, n.Name).With("service", "the kubelet").With("subnets", subnets)
-			s.AddFix("Correct {nodeIPSetting}:", diagnosis.EditConfig)
+			s.AddFix("Otherwise, correct {nodeIPSetting}:", diagnosis.EditConfig)
 			if analysis.IsServiceUnlisted(n, "kubelet") {
 				s.Severity, s.Breaks = diagnosis.Fail, diagnosis.LocalKubelet
 			}
@@ -32,7 +33,7 @@ func checkSubnetFilters(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if subnets := analysis.UnmatchedSubnets(n, n.EtcdConfig.Value.AdvertisedSubnets); len(subnets) > 0 && !analysis.IsEtcdStopped(n) {
 			s := found.Add(&noAddressInSubnets, n.Name).With("service", "etcd").With("subnets", subnets)
 			s.Check = etcd.PeerAddressesID
-			s.AddFix("Correct cluster.etcd.advertisedSubnets:", diagnosis.EditConfig)
+			s.AddFix("Otherwise, correct cluster.etcd.advertisedSubnets:", diagnosis.EditConfig)
 		}
 	}
 }

@@ -16,7 +16,7 @@ var (
 		Evidence: "Both {nodes} ({nodeMAC}) and {device} ({deviceMAC}) reply to ARP for {addresses}.",
 		Impact:   "Connections to {nodes} can reach the other device instead.",
 		Fix: []string{
-			"Find {deviceMAC} in the switch's MAC address table, and assign a different IP address to the device on that port.",
+			"Assign a different IP address to the device with the MAC address {deviceMAC}.",
 			"If the device uses DHCP, exclude {addresses} from the DHCP pool.",
 		},
 	}

@@ -11,7 +11,7 @@ import (
 
 var controllerNotReady = diagnosis.Type{
 	Check: ReadyID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Warn,
-	Breaks: diagnosis.Readiness, Needs: diagnosis.Machine | diagnosis.FastWrites | podNeeds,
+	Breaks: diagnosis.Readiness, Needs: diagnosis.Machine | diagnosis.Hardware | podNeeds,
 	Supersedes: []*diagnosis.Type{&notReady, &notReadyInTalos},
 	Summary:    "the {pod} on {nodes} is not ready",
 	Impact:     "If this pod is down on every node, Kubernetes cannot schedule or replace pods.",
@@ -42,6 +42,9 @@ func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 func addPodStatus(d *diagnosis.Diagnosis, s *diagnosis.Symptom, pod cluster.APIServerPod) {
 	if pod.Phase == cluster.PodPending || d.Nodes.HasPodCrashedRecently(s.FirstNode(), pod) {
 		s.With("status", d.Nodes.DescribePod(s.FirstNode(), pod)).Evidence = "Status on {node}: {status}"
+	}
+	if analysis.HasExitedAtStart(pod) {
+		s.Needs &^= diagnosis.Hardware
 	}
 	if pod.Message != "" { // the pod has no container
 		s.Error, s.Logs = pod.Message, evidence.Kubelet

@@ -1,6 +1,8 @@
 package nodes
 
 import (
+	"strings"
+
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
@@ -29,7 +31,8 @@ func checkDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			continue
 		}
 		serviceError, hasServiceError := analysis.StorageError(n)
-		if !hasServiceError && d.Logs().Select(evidence.Disk, []string{n.Name}) == nil {
+		hasKernelError := d.Logs().Select(evidence.Disk, []string{n.Name}) != nil
+		if !hasServiceError && !hasKernelError {
 			continue
 		}
 		s := found.Add(&diskFailure, n.Name).With("services", services)
@@ -38,11 +41,15 @@ func checkDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if !hasServiceError && len(services) < 2 {
 			s.Severity, s.Breaks = diagnosis.Warn, 0
 		}
+		if !hasKernelError && !strings.Contains(serviceError, "input/output error") { // the hardware may be intact
+			s.Summary, s.Fix = "{nodes} {has|have} a file system error", nil
+			continue
+		}
 		rest := d.Etcd.Quorum.SurvivesWithout(n.Name)
 		if rest == quorum.Won {
-			s.AddFix("If it does, replace the disk, its cable or its controller, and reinstall the node. The node then rejoins etcd.")
+			s.AddFix("If it does, check the disk and its connection. If you replace the disk, reinstall the node. The node then rejoins etcd.")
 		} else { // the disk may hold the latest or the only copy of the data
-			s.AddFix("If it does, replace the disk, its cable or its controller. Keep the old disk, because etcd may need its data.")
+			s.AddFix("If it does, check the disk and its connection. Keep the old disk if you replace it, because etcd may need its data.")
 		}
 		if rest == quorum.Lost {
 			s.AddFix("Copy the etcd database first:", "$ talosctl -n {address} cp /var/lib/etcd/member/snap/db .")

@@ -1,7 +1,9 @@
 package nodes
 
 import (
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/evidence"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -40,11 +42,25 @@ func checkMemory(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
 		memory, known := n.Memory.Get()
 		if !known || memory.Available >= lowMemoryBytes {
+			checkOOMKills(d, found, n)
 			continue
 		}
 		s := found.Add(&lowMemory, n.Name).With("available", text.ByteSize(memory.Available)).With("total", text.ByteSize(memory.Total))
+		s.Impair(diagnosis.Memory, n.Name)
 		if memory.Available < exhaustedMemoryBytes {
 			s.Severity, s.IsLatent = diagnosis.Fail, false
 		}
 	}
+}
+
+// checkOOMKills reports a node that has not recovered from running out of memory. The kill itself frees memory.
+func checkOOMKills(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
+	kill := d.Logs().Select(evidence.OutOfMemory, []string{n.Name})
+	hasRecovered := analysis.IsReady(n) && len(analysis.FailingServices(n)) == 0
+	if kill == nil || hasRecovered || d.Snapshot.TakenAt.Sub(kill.Last) > analysis.CrashLoopWindow {
+		return
+	}
+	s := found.Add(&lowMemory, n.Name)
+	s.Summary, s.Evidence, s.Logs, s.Fix = "{nodes} ran out of memory", "", evidence.OutOfMemory, nil
+	s.Impair(diagnosis.Memory, n.Name)
 }

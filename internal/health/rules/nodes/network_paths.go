@@ -19,7 +19,7 @@ var (
 		Evidence: "Connections from {clients} stall.",
 		Impact:   "Requests to {nodes} are slow and fail intermittently.",
 		Fix: []string{
-			"Check the cable, switch port and NIC of {nodes}. The kernel log shows whether the interface goes down:",
+			"Check the NIC and {uplink} of {nodes}. The kernel log shows whether the interface goes down:",
 			"$ talosctl -n {addresses} dmesg",
 		},
 	}
@@ -29,7 +29,7 @@ var (
 		Evidence: "Ports 50000 and {port} accept connections, but only a few bytes get through.",
 		Impact:   "Requests to {nodes} time out.",
 		Fix: []string{
-			"Compare the interface MTU of {nodes} with the MTU of the switch, any tunnel and the other nodes.",
+			"Compare the interface MTU of {nodes} with the MTU of the {uplink}, any tunnel and the other nodes.",
 			"Test the path. If the ping fails, 1500-byte packets are being dropped:",
 			"$ ping -M do -s 1472 {each}",
 		},
@@ -39,7 +39,7 @@ var (
 		Summary:          "{hosts} {is|are} dropping new connections",
 		Evidence:         "{lost} of {tried} connections from this machine to {node} failed, and every port is affected.",
 		Impact:           "Established connections keep working, but new connections succeed only intermittently.",
-		FixIfUnexplained: []string{"Check the switch port and any firewall in front of {nodes}."},
+		FixIfUnexplained: []string{"Check the {uplink} and any firewall in front of {nodes}."},
 		Fix: []string{
 			"If the conntrack table is full, find the source of the connections, and raise net.netfilter.nf_conntrack_max in {sysctlSetting}.",
 		},
@@ -57,8 +57,7 @@ var (
 		Evidence:   "Connections from this machine take up to {slowest}, more than four times as long as to the other nodes.",
 		Impact:     "Requests through {nodes} are slow and can delay etcd. etcd members should be within a few milliseconds of each other.",
 		Fix: []string{
-			"If {nodes} {is|are} at a remote site, keep the etcd leader on another node.",
-			"Otherwise, compare the load with the other nodes, and then check the interface and switch port:",
+			"Check the load and the {uplink} of {nodes}:",
 			"$ talosctl -n {addresses} dashboard",
 		},
 	}

@@ -68,7 +68,7 @@ var (
 		Summary:  "port 50000 on {hosts} is unreachable from this machine",
 		Evidence: runningNodeEvidence,
 		Impact:   talosAPIOutageImpact,
-		Fix:      []string{"Check the route and VPN from this machine to {addresses}, and check for a firewall that blocks port 50000."},
+		Fix:      []string{"Check what drops connections to port 50000 of {addresses}, on the node or on the path from this machine."},
 	}
 	talosAPIDown = diagnosis.Type{
 		Check: ReachableID, Severity: diagnosis.Fail, Breaks: diagnosis.TalosAPI,
@@ -88,16 +88,22 @@ const (
 	talosAPIOutageImpact = "talosctl cannot reach {nodes}, and the health of {its etcd member|their etcd members} is unknown."
 )
 
+var checkOmni = []string{
+	"Check in Omni whether {nodes} {is|are} connected.",
+	"A node can keep running without its Omni connection. Check its status in Kubernetes:",
+	"$ kubectl get nodes",
+}
+
 var testMTU = []string{
 	"Test whether 1500-byte packets get through:",
 	"$ ping -M do -s 1472 {address}",
-	"If the ping fails, large packets are being dropped. Compare the MTU of the interfaces, the switch and any tunnel.",
+	"If the ping fails, large packets are being dropped. Compare the MTU of the interfaces and tunnels on the path.",
 }
 
 // droppedHandshakeFix covers firewalls that drop a TLS ClientHello of two packets, which Go sends since version 1.24.
 var droppedHandshakeFix = slices.Concat(testMTU, []string{
 	"If the ping succeeds, a firewall may drop TLS handshakes with a post-quantum key. Retry with GODEBUG=tlsmlkem=0, which also works for kubectl.",
-	"If that helps, repair the firewall. Otherwise, try from another network, and then check the console.",
+	"If that fails too, try from another network, and then check the console.",
 })
 
 // fixByReason holds the steps for the reason why the Talos API request failed.
@@ -157,6 +163,10 @@ func reportUnreachableCluster(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	probed := d.Nodes.Count(func(n *cluster.Node) bool { return n.ARP.Known() })
 	const checkMacOS = "On macOS, allow this terminal under System Settings > Privacy & Security > Local Network."
 	switch macs := len(countARPRepliesByMAC(nodes, nil)); {
+	case d.Snapshot.Forwarded:
+		s.Fix = checkOmni
+	case nodes[0].Addr.IsLoopback():
+		s.AddFix("Check the tunnel or port forwarding that listens on {address}.")
 	case nodes[0].Reachable.Reason == cluster.Silent:
 		s.With("arp", "Nodes rarely hang together, so the path from this machine probably drops the TLS handshake.").Fix = droppedHandshakeFix
 	case macs >= len(nodes):
@@ -168,7 +178,7 @@ func reportUnreachableCluster(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		s.AddFix("Check from another machine or at a console whether the nodes have power.",
 			"If the nodes are running, check the cable, VLAN and switch between this machine and the nodes.")
 	default:
-		s.AddFix("Check this machine's VPN or tunnel, routes and DNS for the node network.", checkMacOS,
+		s.AddFix("Check this machine's connection to the node network, including any VPN.", checkMacOS,
 			"Verify that the talosconfig selects the right cluster:", "$ talosctl config info",
 			"If the nodes are also unreachable from other machines, check their power.")
 	}
@@ -229,11 +239,7 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 		s.Fix = droppedHandshakeFix
 	}
 	if d.Snapshot.Forwarded {
-		s.Fix = []string{
-			"Check in Omni whether {nodes} {is|are} connected.",
-			"A node can keep running without its Omni connection. Check its status in Kubernetes:",
-			"$ kubectl get nodes",
-		}
+		s.Fix = checkOmni
 	}
 }
 
@@ -242,21 +248,21 @@ func adviseOnOfflineNode(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluste
 	if addresses := d.Nodes.Paths.AlternateAddresses(n); len(addresses) > 0 {
 		s.With("alternate", addresses[0])
 		s.Fix = append([]string{
-			"Discovery also lists {node} at {alternate}. If the node responds there, DHCP has changed its address:",
+			"Discovery also lists {node} at {alternate}. If the node responds there, its address has changed:",
 			"$ talosctl -n {alternate} version",
 		}, s.Fix...)
 	}
 	member := d.Etcd.MemberOn(n)
 	if member == nil {
-		if d.Etcd.IsComplete() {
-			s.Severity, s.Summary = diagnosis.Warn, "{hosts} {is unreachable and not an etcd member|are unreachable and not etcd members}"
-			s.Impact = "etcd is healthy without {nodes}, and only an etcd member can acquire the VIP."
+		if len(d.Etcd.Members) > 0 {
+			s.Summary = "{hosts} {is unreachable and not an etcd member|are unreachable and not etcd members}"
 			s.Fix = []string{
 				"If {nodes} {was|were} retired, remove {addresses} from the talosconfig. Discovery forgets a node within 30 minutes.",
 				"Otherwise, check the power and network of {nodes}.",
 			}
-		} else if len(d.Etcd.Members) > 0 {
-			s.Steps = s.ExpandSteps("{node} is not an etcd member. If the node is retired, remove it from the talosconfig.")
+		}
+		if d.Etcd.IsComplete() {
+			s.Severity, s.Impact = diagnosis.Warn, "etcd is healthy without {nodes}, and only an etcd member can acquire the VIP."
 		}
 		return
 	}

@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -77,7 +78,7 @@ var (
 	extensionExits = diagnosis.Type{
 		Check: ReadyID, Severity: diagnosis.Warn, IsLatent: true,
 		Summary: "{service} on {nodes} keeps exiting",
-		Impact:  "Anything that the extension provides, such as a VPN address, is unavailable.",
+		Impact:  "Anything that the extension provides is unavailable.",
 		Fix:     []string{"Compare the extension's log with its ExtensionServiceConfig:", "$ talosctl -n {address} logs {service}"},
 	}
 )
@@ -86,6 +87,8 @@ const (
 	unmetConditionsEvidence = `Talos reports "{conditions}".`
 	noNewPodsImpact         = "Kubernetes does not schedule new pods on {nodes}."
 )
+
+var vpnExtensions = []string{"ext-nebula", "ext-netbird", "ext-tailscale", "ext-zerotier"}
 
 // checkReadiness reports the nodes that Talos reports as not ready, unless that status is stale.
 func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
@@ -100,7 +103,11 @@ func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		}
 		for _, service := range n.Services.Value {
 			if services == "" && strings.HasPrefix(service.ID, "ext-") && d.Nodes.KeepsExiting(n, service) {
-				found.Add(&extensionExits, n.Name).With("service", service.ID).SetServiceError(service)
+				s := found.Add(&extensionExits, n.Name).With("service", service.ID)
+				s.SetServiceError(service)
+				if slices.Contains(vpnExtensions, service.ID) {
+					s.Impair(diagnosis.VPNAddress, n.Name)
+				}
 			}
 		}
 		state := strings.Replace(n.Stage.Value.Stage, cluster.StageRunning, "not ready", 1)

@@ -59,7 +59,7 @@ var (
 			"If the upgraded nodes work as intended, upgrade the others one at a time, with the VIP owner last. " +
 				"An upgrade reboots the node, so first check that it is safe:",
 			"$ vipctl can-i upgrade",
-			"If an upgrade fails, check the node's kernel log. If the boot partition is too small for the new release, reinstall the node.",
+			"If an upgrade fails, read the node's kernel log. If the log shows a full boot partition, reinstall the node.",
 		},
 	}
 	upgradeRolledBack = diagnosis.Type{
@@ -72,8 +72,7 @@ var (
 		Fix: []string{
 			"Compare the system extensions of the nodes:",
 			"$ talosctl -n {cluster} get extensions",
-			"Before moving to a newer release, upgrade {nodes} again with an image that has the same extensions as the other nodes. " +
-				"First check that the upgrade is safe:",
+			"Upgrade {nodes} again, with the extensions that the other nodes have. First check that the upgrade is safe:",
 			"$ vipctl can-i upgrade",
 		},
 	}

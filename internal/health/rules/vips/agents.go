@@ -60,8 +60,7 @@ var (
 		Evidence: "The {agent reports|agents report}: {error}.",
 		Impact:   "If the VIP owner crashes, the VIP may be down for up to {lease}.",
 		Fix: []string{
-			"Read about this check, then read the agent logs:",
-			"$ vipctl doctor explain " + AgentsID,
+			"Read the agent logs:",
 			"$ kubectl -n kube-system logs --prefix --tail=-1 -l app=vipctl-agent",
 		},
 	}

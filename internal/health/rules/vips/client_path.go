@@ -51,12 +51,33 @@ func diagnoseEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report, endpoint 
 			[]string{"Add a health check for port {port} to the load balancer. Until then, remove {nodes} from its backends."}
 	}
 	s = found.Add(&endpointNotServing).With("error", failure)
+	adviseOnEndpoint(d, s, endpoint)
 	kubeconfig := d.Snapshot.Kubeconfig
 	isShared := func(addr netip.Addr) bool { return slices.Contains(endpoint.Addresses, addr) }
 	if kubeconfig == nil || (kubeconfig.Name != endpoint.Name && !slices.ContainsFunc(kubeconfig.Addresses, isShared)) {
 		s.Severity = diagnosis.Unknown // the endpoint may not be meant for this machine
 	}
 	return s, nil
+}
+
+// adviseOnEndpoint adds a step for each part of the path that a failing endpoint has.
+func adviseOnEndpoint(d *diagnosis.Diagnosis, s *diagnosis.Symptom, endpoint cluster.Endpoint) {
+	if !analysis.AddrFromURL(endpoint.Name).IsValid() {
+		s.AddFix("Check the DNS record of the endpoint.")
+	}
+	if len(endpoint.Addresses) == 0 {
+		return
+	}
+	subnet, link := analysis.SegmentOf(d.Nodes.Each()[0], endpoint.Addresses[0])
+	s.With("target", endpoint.Addresses[0]).With("link", link)
+	hasNoVIP := len(d.VIPs) == 0 && requireConfiguredVIPs(d).Status == diagnosis.Pass
+	if hasNoVIP && subnet.IsValid() && d.Snapshot.EndpointServer.Value.Reason == cluster.NoConnection {
+		s.Evidence += " {target} is in the nodes' subnet, but no node has a VIP configured."
+		s.AddFix("If a load balancer should have {target}, check that host. Otherwise, add the VIP to each control plane node:",
+			"$ vipctl lint --vip {target} --link {link}")
+		return
+	}
+	s.AddFix("Check the host at {target}. A load balancer must pass TCP through to the kube-apiservers without terminating TLS.")
 }
 
 // endpointFailure returns the error of a request to the endpoint, or "" if it succeeded or was not made.

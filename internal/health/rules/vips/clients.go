@@ -41,10 +41,6 @@ var (
 		Summary:  "the cluster endpoint does not serve the Kubernetes API",
 		Evidence: "A request to {endpoint} failed: {error}.",
 		Loss:     endpointLoss,
-		Fix: []string{
-			"Check the DNS record of the endpoint, and any load balancer or proxy at that address. " +
-				"It must pass TCP through to the kube-apiservers without terminating TLS.",
-		},
 	}
 	endpointBackendDown = diagnosis.Type{
 		Check: UsedID, Severity: diagnosis.Fail, Needs: diagnosis.ResponseNeeds &^ diagnosis.AllOfVIP,
@@ -57,7 +53,7 @@ var (
 		Summary:  "the cluster endpoint resolves to an unknown address",
 		Evidence: "One of the addresses of {endpoint} is {stale}, which no control plane node has.",
 		Impact:   "Clients that pick that address hang or fail, so kubectl works only intermittently.",
-		Fix:      []string{"Remove {stale} from the DNS record."},
+		Fix:      []string{"Unless {stale} is a load balancer, remove the address from the DNS record."},
 	}
 	wrongPort = diagnosis.Type{
 		Check: UsedID, Severity: diagnosis.Warn,

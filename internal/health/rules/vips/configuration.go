@@ -123,7 +123,7 @@ var (
 		Check: LinkID, Severity: diagnosis.Fail, Breaks: diagnosis.LinkUp,
 		Summary:  "interface {link} on {nodes} is not up",
 		Evidence: "Its state is {state}.",
-		Fix:      []string{"Check the cable, the bond and the VLAN:", listInterfaces},
+		Fix:      []string{"Check the interface, any bond or VLAN, and the {uplink}:", listInterfaces},
 	}
 )
 
@@ -199,7 +199,10 @@ func checkNetwork(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.No
 	link := interfaceFor(n, addr)
 	for _, l := range n.Links.Value {
 		if l.Name == link && !analysis.IsUp(l) {
-			found.Add(&linkDown, n.Name).On(addr).With("link", l.Name).With("state", l.State)
+			s := found.Add(&linkDown, n.Name).On(addr).With("link", l.Name).With("state", l.State)
+			if len(n.Advertise.Value) > 0 && interfaceFor(n, n.Advertise.Value[0]) == link { // etcd uses the interface too
+				s.Impair(diagnosis.Network, n.Name)
+			}
 		}
 	}
 	if links := analysis.InterfacesReplyingToARP(n, d.Snapshot.VIP(addr)); len(links) > 1 {

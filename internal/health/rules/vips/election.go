@@ -45,7 +45,6 @@ var (
 		FixIfUnexplained: []string{
 			"Check that the VIP is configured on an interface that exists and is up:",
 			listInterfaces,
-			diagnosis.EditConfig,
 		},
 	}
 	electionPending = diagnosis.Type{

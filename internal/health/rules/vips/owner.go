@@ -42,7 +42,7 @@ var (
 	noOwner = diagnosis.Type{
 		Check: OwnerID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPOwner, Needs: diagnosis.OwnerNeeds, Logs: evidence.VIP,
 		Summary:          "no node owns {vip}",
-		FixIfUnexplained: []string{"Check again in a minute, when the etcd lease of the previous owner has expired:", "$ vipctl owner"},
+		FixIfUnexplained: []string{"Check again in a minute:", "$ vipctl owner"},
 	}
 	ownerUnknown = diagnosis.Type{
 		Check: OwnerID, Severity: diagnosis.Unknown,

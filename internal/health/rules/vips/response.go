@@ -83,8 +83,7 @@ var (
 		Evidence: "{lost} of {tried} connections were lost.",
 		Loss:     "Clients of {vip} fail intermittently.",
 		Fix: []string{
-			"Check the hypervisor firewall and each bond or trunk member on the path to the VIP owner. " +
-				"Connections are hashed by TCP source port, so one broken path affects only some of them.",
+			"Check each firewall and each bond or trunk member on the path to the VIP owner.",
 			"To rule out a local network problem, run this on another machine:",
 			"$ vipctl doctor",
 		},
@@ -188,6 +187,14 @@ func reportUnreachableVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 		return s
 	}
 	s.Loss = "kubectl on this machine cannot reach {vip}, and other clients may also fail."
+	adviseOnPathToOwner(d, s, v)
+	return s
+}
+
+// adviseOnPathToOwner adds the steps for the kind of network that is between this machine and an unreachable VIP.
+func adviseOnPathToOwner(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP) {
+	facts, owner := d.Snapshot.VIP(v.Addr), d.Nodes.Node(v.SoleOwner())
+	server := facts.APIServer.Value
 	vipLink, _ := owner.Holds(v.Addr)
 	nodeLink, _ := owner.Holds(owner.Addr)
 	switch cloud := analysis.CloudIgnoringGratuitousARP(owner); {
@@ -200,6 +207,10 @@ func reportUnreachableVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 	case server.Reason == cluster.Silent && server.Tried > 0: // older snapshots also report Silent if no connection was established
 		s.AddFix("The VIP accepts connections, but no response arrives. " +
 			"Check for an MTU mismatch, and for a firewall that drops replies on an asymmetric route.")
+	case analysis.IsInCloud(owner):
+		s.AddFix("Check the assignment of {vip} at the provider.")
+	case analysis.TunnelOf(owner, owner.Addr) != "":
+		s.AddFix("This machine reaches {nodes} through a VPN. Check that the VPN also routes {vip}.")
 	case nodeLink != "" && vipLink != nodeLink && len(facts.ARP.Value) == 0:
 		s.With("vipLink", vipLink).With("nodeLink", nodeLink).Evidence += " {nodes} responds on {nodeLink}, but the VIP is on {vipLink}."
 		s.AddFix("Check that the switch port or bridge of {nodes} carries the VLAN or network of {vipLink}.")
@@ -207,10 +218,11 @@ func reportUnreachableVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 			s.Fallback = handoverSteps(d, s, v)
 		}
 	default:
-		s.AddFix(`A router may still forward to the previous VIP owner. Run "ip neigh flush to {vip}" on the router.`,
-			"If the switch or hypervisor enforces port security, allow {nodes} to use {vip} as a source address.")
+		if !facts.ARP.Known() { // this machine may be behind a router
+			s.AddFix("Check whether the router's ARP entry for {vip} points to {nodes}.")
+		}
+		s.AddFix("If the switch or hypervisor enforces port security, allow {nodes} to use {vip} as a source address.")
 	}
-	return s
 }
 
 // localLinkToNodes returns the interface through which this machine reaches the nodes in the VIP's

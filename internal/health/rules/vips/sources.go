@@ -193,7 +193,6 @@ func adviseOnUnelectedOwner(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *ana
 }
 
 // adviseOnForeignHost adds the steps for a host that uses the VIP but is not a control plane node.
-// Most often, that host is one of the cluster's own load balancers.
 func adviseOnForeignHost(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 	facts := d.Snapshot.VIP(s.VIP)
 	if namespace, name, isKnown := strings.Cut(facts.Service.Value, "/"); isKnown {
