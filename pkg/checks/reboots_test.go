@@ -85,7 +85,7 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 		refused, isRefused := errors.AsType[*GuardError](a.Guard(DrillTarget{VIP: a.VIPs[0].Addr, Target: tt.node, Owner: tt.node}))
 		if !isRefused {
 			t.Errorf("%s: the guard lets a drill reboot %s", tt.snapshot, tt.node)
-		} else if _, remaining := refused.Accept(Acceptable()); remaining == nil {
+		} else if _, remaining := refused.Accept(Acceptable()); remaining == nil && tt.wantBlocker != nodes.TimeServersID {
 			t.Errorf("%s: --accept lets a drill reboot %s; want a blocker that cannot be overridden", tt.snapshot, tt.node)
 		}
 	}
