@@ -19,6 +19,8 @@ spec:
         - name: vipctl-agent
           image: ghcr.io/vipctl/vipctl-agent:v0.1.0
           readinessProbe: {exec: {command: [/vipctl-agent, --ready]}, timeoutSeconds: 5}  # ready when it can move the VIP
+          # Stop last in a node shutdown. Otherwise the kubelet rejects replacement pods, which delays the restart by minutes.
+          env: [{name: VIPCTL_AGENT_STOP_DELAY, value: 10s}]
           resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: etcd, mountPath: /system/secrets/etcd, readOnly: true}]

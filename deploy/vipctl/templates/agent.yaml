@@ -58,6 +58,8 @@ spec:
           {{- end }}
           readinessProbe: {exec: {command: [/vipctl-agent, --ready]}, timeoutSeconds: 5}
           {{- end }}
+          # Stop last in a node shutdown. Otherwise the kubelet rejects replacement pods, which delays the restart by minutes.
+          env: [{name: VIPCTL_AGENT_STOP_DELAY, value: 10s}]
           resources: {{- toYaml .Values.agent.resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false

@@ -31,7 +31,8 @@ func (o *Options) RegisterFlags(flags interface {
 	flags.StringVar(&o.Certificates, "certificates", "/system/secrets/etcd", "directory in which Talos stores the etcd client certificate")
 	flags.StringVar(&o.Listen, "listen", "", "address to serve metrics on, such as :9634")
 	flags.BoolVar(&o.ResetConnections, "reset-connections", false,
-		"reset stale Kubernetes API connections after a VIP move (requires NET_RAW and writes to etcd)")
+		"reset stale Kubernetes API connections after a VIP move (requires NET_RAW and writes to etcd); "+
+			"with NET_ADMIN, also close this node's connections to a dead node")
 	flags.BoolVar(&o.Ready, "ready", false, "check whether the agent on this node is ready to move the VIPs (exit code 1 if not ready)")
 }
 
@@ -43,7 +44,7 @@ func (ListenError) Hint() string {
 	return "pass an address with an unused port to --listen, such as :9634"
 }
 
-// Run runs this node's agent until ctx is canceled. It calls log for each log line.
+// Run runs this node's agent until ctx is canceled and the stop delay has passed. It calls log for each log line.
 func Run(ctx context.Context, o Options, log func(format string, args ...any)) error {
 	var moves histogram
 	if o.Listen != "" {
@@ -58,6 +59,7 @@ func Run(ctx context.Context, o Options, log func(format string, args ...any)) e
 	stamped := func(format string, args ...any) {
 		log(time.Now().UTC().Format("2006-01-02T15:04:05.000Z ")+format, args...)
 	}
+	ctx = withStopDelay(ctx, stamped)
 	now := newState()
 	go now.serve(ctx, socket, stamped)
 	a := agent.Agent{

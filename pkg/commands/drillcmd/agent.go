@@ -30,6 +30,10 @@ which grants full access to etcd. No port is opened unless --listen is set.
 
 With --reset-connections, the new VIP owner also resets the connections to the
 former owner, so that idle watches reconnect immediately instead of after 30s.
+With the NET_ADMIN capability, each agent also closes its node's connections to
+a dead node's kube-apiserver, so that clients behind KubePrism reconnect.
+
+$VIPCTL_AGENT_STOP_DELAY, such as 10s, keeps the agent running after SIGTERM.
 
 To install the agent, see docs/failover.md.`,
 		Example: `  vipctl agent
