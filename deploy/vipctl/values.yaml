@@ -8,6 +8,7 @@ image:
 agent:
   enabled: false
   # Run as root with NET_ADMIN, so that a former owner releases the VIP sooner after a network partition.
+  # With resetConnections, the agent also closes its node's connections to a dead node, such as those of KubePrism.
   networkCapabilities: false
   # Reset stale Kubernetes API connections after a VIP move, so that idle watches reconnect immediately. The agent then runs as
   # root with NET_RAW and writes to etcd (see docs/security.md). A pinned image must have the --reset-connections flag.

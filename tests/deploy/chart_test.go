@@ -16,6 +16,7 @@ import (
 	"text/template"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"sigs.k8s.io/yaml"
 
 	"github.com/vipctl/vipctl/tests/e2etest"
@@ -162,19 +163,33 @@ func TestChartGrantsAgentOnlyRequiredCapabilities(t *testing.T) {
 	}
 }
 
-func TestResetPatchMatchesChart(t *testing.T) {
-	var patch map[string]any
-	if err := yaml.UnmarshalStrict([]byte(readRepoFile(t, "deploy/reset-connections.yaml")), &patch); err != nil {
-		t.Fatal(err)
+// A pod that tolerates every taint is recreated and rejected if it exits before the kubelet does.
+func TestAgentOutlastsNodeShutdown(t *testing.T) {
+	daemonSet := chartObject(t, "agent.yaml", "agent:\n  enabled: false", "agent:\n  enabled: true")
+	want := fmt.Sprintf("[map[name:VIPCTL_AGENT_STOP_DELAY value:%s]]", constants.KubeletShutdownGracePeriodCriticalPods)
+	if got := fmt.Sprint(agentContainer(t, daemonSet)["env"]); got != want {
+		t.Errorf("env = %s; want %s", got, want)
 	}
+}
+
+// Users reapply these patches after an upgrade, so a patch must never gain a capability.
+func TestConnectionPatchesMatchChart(t *testing.T) {
 	summarize := func(daemonSet map[string]any) string {
 		container := agentContainer(t, daemonSet)
 		capabilities := container["securityContext"].(map[string]any)["capabilities"].(map[string]any)
 		return fmt.Sprint(container["name"], container["args"], capabilities["add"], strings.Contains(fmt.Sprint(daemonSet), "runAsUser:0"))
 	}
-	chart := chartObject(t, "agent.yaml", "agent:\n  enabled: false", "agent:\n  enabled: true", "resetConnections: false", "resetConnections: true")
-	if got, want := summarize(patch), summarize(chart); got != want {
-		t.Errorf("the patch sets %s; the chart sets %s", got, want)
+	for file, hasNetAdmin := range map[string]bool{"deploy/reset-connections.yaml": false, "deploy/close-connections.yaml": true} {
+		var patch map[string]any
+		if err := yaml.UnmarshalStrict([]byte(readRepoFile(t, file)), &patch); err != nil {
+			t.Fatal(err)
+		}
+		chart := chartObject(t, "agent.yaml", "agent:\n  enabled: false", "agent:\n  enabled: true",
+			"resetConnections: false", "resetConnections: true",
+			"networkCapabilities: false", fmt.Sprint("networkCapabilities: ", hasNetAdmin))
+		if got, want := summarize(patch), summarize(chart); got != want {
+			t.Errorf("%s sets %s; the chart sets %s", file, got, want)
+		}
 	}
 }
 
