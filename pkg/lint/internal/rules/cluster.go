@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"path"
@@ -40,8 +41,22 @@ func machineNames(machines []*model.Machine) (list []string) {
 	return model.Unique(list)
 }
 
+// rankVIPs sorts the VIPs by how likely each is the intended VIP: the cluster endpoint comes first, then the VIP of the
+// most nodes. In a tie, the VIP of the earlier node comes first.
+func rankVIPs(c *model.Cluster) []netip.Addr {
+	endpoints := make(tally)
+	for _, m := range c.ControlPlanes {
+		endpoints[m.EndpointHost()]++
+	}
+	return slices.SortedStableFunc(slices.Values(c.VIPs), func(a, b netip.Addr) int {
+		return cmp.Or(endpoints[b.String()]-endpoints[a.String()], len(c.MachinesByVIP[b])-len(c.MachinesByVIP[a]))
+	})
+}
+
 func checkVIPsMatch(c *model.Cluster, report reportFunc) {
-	for _, addr := range c.VIPs {
+	ranksHigher, isReported := make(map[netip.Addr]bool), make(map[*model.VIP]bool)
+	for _, addr := range rankVIPs(c) {
+		ranksHigher[addr] = true
 		with, without := partitionByVIP(c, addr)
 		if len(with) == 0 {
 			continue
@@ -59,10 +74,8 @@ func checkVIPsMatch(c *model.Cluster, report reportFunc) {
 				continue
 			}
 			if own := findDivergentVIP(m, addr, sample); own != nil {
-				alike := len(c.MachinesByVIP[own.Addr])
-				// In a tie, the VIP of the first control plane node is assumed to be correct.
-				isMinority := alike < len(with) || (alike == len(with) && m != c.ControlPlanes[0])
-				if isMinority {
+				if !ranksHigher[own.Addr] && !isReported[own] {
+					isReported[own] = true
 					report(own.At, finding.Error, addr.String(),
 						"%s uses VIP %s, but %s %s %s", m.Name, own.Addr, text.List(others), text.SingularOrPlural(others, "uses", "use"), addr)
 				}

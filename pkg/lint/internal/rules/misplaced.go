@@ -12,7 +12,7 @@ import (
 
 // redirectIfAddressMisplaced returns the function with which a rule reports that outside is not in a subnet of the
 // link. If at least two settings agree on the subnet of outside, the link's only IPv4 address is the cause, and the
-// function reports that address instead.
+// function reports that address instead, unless another setting confirms the address.
 func redirectIfAddressMisplaced(m *model.Machine, l *model.Link, outside netip.Addr, report reportFunc) reportFunc {
 	addresses := l.IPv4Addresses()
 	if len(addresses) != 1 || !outside.Is4() || l.HasDHCP() || l.HasUnknownSubnets() {
@@ -20,7 +20,7 @@ func redirectIfAddressMisplaced(m *model.Machine, l *model.Link, outside netip.A
 	}
 	own := addresses[0]
 	evidence := listSettingsInSubnet(m, l, netip.PrefixFrom(outside, min(own.Bits(), usualBits)))
-	if evidence == nil {
+	if evidence == nil || isAddressConfirmed(m, own.Prefix, outside) {
 		return report
 	}
 	for _, subnet := range slices.Concat(parseSubnets(m.EtcdSubnets), parseSubnets(m.KubeletSubnets)) {
@@ -35,6 +35,16 @@ func redirectIfAddressMisplaced(m *model.Machine, l *model.Link, outside netip.A
 		report(own.At, severity, "Correct the address or its prefix length.",
 			"node address %s is not in the same subnet as %s", own.Prefix, text.List(evidence))
 	}
+}
+
+// isAddressConfirmed reports whether a VIP or the cluster endpoint is in the subnet of a node address. Neither confirms the
+// prefix length, which can be the cause if outside is near the address.
+func isAddressConfirmed(m *model.Machine, own netip.Prefix, outside netip.Addr) bool {
+	if netip.PrefixFrom(outside, usualBits).Contains(own.Addr()) {
+		return false
+	}
+	endpoint, _ := netip.ParseAddr(m.EndpointHost()) // no subnet contains a DNS name
+	return own.Contains(endpoint) || slices.ContainsFunc(m.VIPs, func(v *model.VIP) bool { return own.Contains(v.Addr) })
 }
 
 // listSettingsInSubnet describes the VIPs and gateways of a link that are in the subnet but unreachable from the link.
