@@ -15,7 +15,7 @@ import (
 
 // controllerEvent captures the time, the message and the fields of the lines in which Talos reports the start and the
 // result of a controller's attempt (cosi-project/runtime v1.14.1). Some controllers reconcile each resource separately.
-var controllerEvent = text.LazyRegexp(`^(\S+) \S+ (controller (?:starting|failed)|reconcile (?:succeeded|failed)):? (\{.*)`)
+var controllerEvent = text.LazyRegexp(`^(\S+) \S+ (controller (?:starting|failed)|reconcile (?:succeeded|skipped|failed)):? (\{.*)`)
 
 // maxAttemptTime is the time after which a controller that has not failed again is considered to work.
 const maxAttemptTime = 2 * time.Minute
@@ -52,7 +52,7 @@ func FailingControllers(log string) ([]cluster.ControllerFailure, time.Time) {
 			}
 			a.took, a.startedAt = at.Sub(cmp.Or(a.startedAt, at)), time.Time{}
 			a.Count, a.Last, a.Error, a.RecoveredAt = a.Count+1, at, fields.Error, time.Time{}
-		case event[2] == "reconcile succeeded":
+		case event[2] == "reconcile succeeded", event[2] == "reconcile skipped":
 			delete(failing, key)
 		case a != nil: // Talos does not log that a controller works, so the attempt must outlast the previous one
 			a.startedAt, a.RecoveredAt = at, at.Add(2*a.took+time.Second)

@@ -42,6 +42,7 @@ func TestFailingControllers(t *testing.T) {
 		{name: "slow attempts", log: started(0) + failed(1) + started(2) + failed(12) + started(14), want: failure(2, s, 12*s, 35*s)},
 		{name: "a new series", log: started(0) + failed(1) + started(2) + failed(900), want: failure(1, 900*s, 900*s, 0)},
 		{name: "a resource is reconciled", log: line(0, "reconcile failed", `, "id": "x"`) + line(1, "reconcile succeeded", `, "id": "x"`)},
+		{name: "a resource is skipped", log: line(0, "reconcile failed", `, "id": "x"`) + line(1, "reconcile skipped", `, "id": "x"`)},
 		{
 			name: "another resource is reconciled",
 			log:  line(0, "reconcile failed", `, "id": "x"`) + line(1, "reconcile succeeded", `, "id": "y"`),
