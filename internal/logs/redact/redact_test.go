@@ -108,6 +108,8 @@ func TestRedactKeepsErrors(t *testing.T) {
 		"open /etc/passwd: no such file or directory",
 		"open /system/secrets/etcd/ca.key: bad file descriptor",
 		`secret "registry" not found`,
+		`error merging CRI config: error decoding "20-customization.part": toml: expected '=' after key`,
+		`error parsing "hosts.toml": toml: expected '=' after key`,
 		`invalid value "8G" for flag -quota-backend-bytes: parse error`,
 		`exec: "kubelet": executable file not found in $PATH`,
 		"unrecognized feature gate: UserNamespacesPodSecurityStandards",

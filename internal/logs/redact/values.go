@@ -214,6 +214,8 @@ var (
 	// publicTerm matches punctuation, flags, error messages, paths, URLs, image references and technical terms.
 	publicTerm = text.LazyRegexp(`^(\W*|key|token|-[a-z-]+|.*: .*|/[a-z][\w./-]*|[a-z]+://\S*|[a-z\d.-]+[.:][a-z\d]+/[\w./:@-]+|\[redacted\]|` +
 		`(?i:(base|sha|oauth|https?|luks|tpm|utf|ipv|u?int|pkcs|asn|tag#)\d+|(eth|en.|bond|sd.|nvme)\d\w*)|(system:|kube-)\S+)$`)
+	// configFileName matches the name of a configuration file. Talos merges the CRI configuration from .part files.
+	configFileName = text.LazyRegexp(`^[\w./-]+\.(part|toml|ya?ml|json|conf)$`)
 	// objectError matches the text after the quoted name of an object or YAML key.
 	objectError = text.LazyRegexp(`^\\*"( (not found|not registered|is forbidden|volume|already|in namespace)|/\\*")`)
 	// afterPassword matches a line that mentions a password. The first group is the rest of the line.
@@ -225,7 +227,8 @@ var (
 func redactUnlessName(before, value, after string) string {
 	noun := strings.ToLower(strings.TrimRight(before, ` =[\"'`))
 	isName := publicName().MatchString(noun) && !strings.HasSuffix(noun, "id") && !strings.ContainsAny(value, ": ")
-	if isName || objectError().MatchString(after) || publicTerm().MatchString(value) {
+	isPublic := publicTerm().MatchString(value) || configFileName().MatchString(value)
+	if isName || isPublic || objectError().MatchString(after) {
 		return value
 	}
 	return redacted
