@@ -2,6 +2,7 @@ package rules_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -123,5 +124,17 @@ func TestFailingControllers(t *testing.T) {
 				t.Errorf("can-i reboot cp-2 = %s (%s); want yes", p.Answer, p.Reason)
 			}
 		})
+	}
+}
+
+// A digest omits a long controller field, but the message of a panic names the controller too.
+func TestControllerPanicInOlderSnapshot(t *testing.T) {
+	const line = `[talos] controller failed: controller "k8s.ControlPlaneBootstrapManifestsController" panicked: could not parse reference:`
+	output, _ := doctorOutput(snap.Healthy(3,
+		snap.EditNode(1, func(n *cluster.Node) { n.FailingControllers = cluster.Fact[[]cluster.ControllerFailure]{} }),
+		snap.AddLogGroups(1, cluster.KernelLog, snap.NewLogGroup(cluster.LogError, line, 100, time.Second)),
+	))
+	if !strings.Contains(output, nodes.ControllersID) || !strings.Contains(output, "panicked: could not parse reference") {
+		t.Errorf("doctor reports %q; want the panic", output)
 	}
 }

@@ -29,9 +29,11 @@ var ControllersCheck = diagnosis.Check{
 	Details: []string{
 		"Talos accepts some invalid settings, such as an unknown kubelet field, and a controller rejects them afterward. The node " +
 			"keeps running on the earlier result until it reboots. The check reads `talosctl logs controller-runtime`.",
-		"A controller for the kubelet, etcd, static pods, secrets or the network fails the check and blocks reboots. Any other " +
-			"controller is a warning. Failures during a normal start are ignored. Talos retries up to 90s after a correction.",
-		"A duplicate route, a rejected Ethernet setting, and a single network error with which the node has booted are warnings too.",
+		"The check fails and blocks reboots if the next boot needs the controller, as it does for the kubelet, etcd, static pods, " +
+			"secrets and the network. It only warns about other controllers, and about network errors that do not prevent a boot: a " +
+			"duplicate route, a rejected Ethernet setting, or a single error with which the node has already booted.",
+		"Failures during a normal start are ignored. After you correct a setting, the problem remains until Talos retries the " +
+			"controller, which takes up to 90s.",
 	},
 }
 
@@ -52,8 +54,10 @@ var (
 		`\.(NodeApply|NodeStatus|ManifestApply|KubeletStaticPod|Endpoint|KubernetesPu..|Member|AdvertisedPeer)Controller`)
 	// number matches counters, times, ports and pointers. It captures IP addresses.
 	number = text.LazyRegexp(`(\d+(?:\.\d+){3}|[\da-f:]*::[\da-f:]*)|\b\d[\w.µ]*`)
-	// controllerField captures the controller in a line of the kernel log.
+	// controllerField captures the error and the controller in a line of the kernel log.
 	controllerField = text.LazyRegexp(`^\[talos\] controller failed: (.*) \(controller=([\w.]+)`)
+	// controllerPanic captures the same from a panic without that field, which a digest omits if the name is long.
+	controllerPanic = text.LazyRegexp(`^\[talos\] controller failed: (controller "([\w.]+)" panicked.*)`)
 )
 
 const (
@@ -162,7 +166,11 @@ func controllerFailures(n *cluster.Node) (failures []cluster.ControllerFailure) 
 	}
 	for _, digest := range n.Digests {
 		for _, g := range digest.Groups {
-			if m := controllerField().FindStringSubmatch(g.Line); m != nil {
+			m := controllerField().FindStringSubmatch(g.Line)
+			if m == nil {
+				m = controllerPanic().FindStringSubmatch(g.Line)
+			}
+			if m != nil {
 				failures = append(failures, cluster.ControllerFailure{Controller: m[2], Error: m[1], Count: g.Count, First: g.First, Last: g.Last})
 			}
 		}
