@@ -13,17 +13,20 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// collectProblemDetails fetches details about the problems in a full snapshot, and returns the updated assessment.
+// collectProblemDetails adds the leader Leases and details about the problems to a full snapshot, and returns the
+// updated assessment.
 func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks.Assessment) *checks.Assessment {
 	if !o.Facts.HasDetails() || o.NodesOnly {
 		return assessment
 	}
-	readsHistory := o.VIPHistory || hasRecentMove(rules.Diagnose(assessment.Snapshot))
+	d := rules.Diagnose(assessment.Snapshot)
+	d.Snapshot.LeaderLeases = o.readLeaderLeases(ctx, d)
+	readsHistory := o.VIPHistory || hasRecentMove(d)
 	if readsHistory {
 		o.recordVIPHistory(ctx, assessment)
 	}
-	readsPods := o.explainMissingAgents(ctx, assessment.Snapshot)
-	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) && !readsHistory && !readsPods {
+	readsKubernetes := o.explainMissingAgents(ctx, assessment.Snapshot) || len(d.Snapshot.LeaderLeases) > 0
+	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) && !readsHistory && !readsKubernetes {
 		return assessment
 	}
 	return checks.Assess(assessment.Snapshot)

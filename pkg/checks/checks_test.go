@@ -203,6 +203,10 @@ var talosRows = map[string][]row{
 			wantNodes: []string{"cp-2"},
 		},
 	},
+	"leases-renewed": {
+		{name: "an election", snapshot: snap.Healthy(3, snap.StopLeaseRenewal(20*time.Second, "")), want: Skip},
+		{name: "no renewal for a minute", snapshot: snap.Healthy(3, snap.StopLeaseRenewal(time.Minute, "")), want: Fail},
+	},
 	"memory-available": {
 		{name: "200 MiB", snapshot: snap.Healthy(3, snap.SetAvailableMemory(2, 200)), want: Pass},
 		{
@@ -565,6 +569,7 @@ var whileOff = map[string]Status{
 	vips.ResponderID:              Pass,
 	vips.UsedID:                   Pass,
 	kubernetes.CertificateNamesID: Pass,
+	kubernetes.LeasesID:           Pass,
 	etcd.StaleMembersID:           Pass,
 	etcd.LearnersID:               Pass,
 	etcd.AlarmsID:                 Pass,

@@ -35,7 +35,7 @@ func TestChoose(t *testing.T) {
 		{
 			name:   "a category with one check skipped",
 			choice: Choice{Categories: []string{"kubernetes"}, Skip: []string{"apiserver-ready"}},
-			want:   []string{"kubelet-runs", "apiserver-certificate", "apiserver-certificate-lasts", "node-ip-not-vip"},
+			want:   []string{"kubelet-runs", "leases-renewed", "apiserver-certificate", "apiserver-certificate-lasts", "node-ip-not-vip"},
 		},
 		{
 			name:   "a deprecated check name",

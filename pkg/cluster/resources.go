@@ -61,4 +61,6 @@ type StaticPod struct {
 	Version string `json:"version,omitempty"`
 	// Status is zero if the kubelet does not report the pod.
 	Status APIServerPod `json:"status,omitzero"`
+	// NoLeaderElection is true if the manifest has the argument --leader-elect=false.
+	NoLeaderElection bool `json:"noLeaderElection,omitempty"`
 }

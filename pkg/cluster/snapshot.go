@@ -52,6 +52,8 @@ type Snapshot struct {
 	// EndpointServer is the response of ClusterEndpoint to this machine. It is collected only if the endpoint
 	// is neither a VIP nor a node, but for example a load balancer.
 	EndpointServer Fact[APIServer] `json:"endpointServer,omitzero"`
+	// LeaderLeases lists the Leases of kube-controller-manager and kube-scheduler that exist and could be read.
+	LeaderLeases []LeaderLease `json:"leaderLeases,omitempty"`
 	// CredentialsExpire is the expiry time of the talosconfig's client certificate. It is zero if there is no
 	// certificate or the certificate is short-lived.
 	CredentialsExpire time.Time `json:"credentialsExpire,omitzero"`

@@ -141,7 +141,7 @@ func digestStaticPodLogs(ctx context.Context, c *connection) ([]cluster.LogDiges
 			sources = append(sources, logline.Source{Name: name, RecoveredAt: exitTime(pod.Ended)})
 		}
 	}
-	return c.readAndDigestLogs(sources, func(name string) (logTail, error) { return c.readContainerLog(ctx, name) }), nil
+	return c.readAndDigestLogs(sources, func(name string) (logTail, error) { return c.readContainerLog(ctx, name, containerExited) }), nil
 }
 
 // exitTime returns the latest time at which a container can have exited. Kubernetes rounds down to seconds.

@@ -25,12 +25,23 @@ const (
 	tailBytes = 2 << 20
 	// tailTimeout limits the time to read a log.
 	tailTimeout = 5 * time.Second
+
+	containerExited = "CONTAINER_EXITED"
 )
 
 // Log returns the end of a log. The name is a service such as kubelet, a control plane container such as
 // kube-apiserver, or cluster.KernelLog. For a container that has restarted, Log returns the log of the
 // previous instance. It takes at most a few seconds, and requires the os:reader role. The log is not redacted.
 func (c *Client) Log(ctx context.Context, n cluster.Node, name string) (string, error) {
+	return c.readLog(ctx, n, name, containerExited)
+}
+
+// CurrentLog is like Log, but prefers the running instance of a container that has restarted.
+func (c *Client) CurrentLog(ctx context.Context, n cluster.Node, name string) (string, error) {
+	return c.readLog(ctx, n, name, "CONTAINER_RUNNING")
+}
+
+func (c *Client) readLog(ctx context.Context, n cluster.Node, name, preferredStatus string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
 	defer cancel()
 	conn, ctx, err := c.connectToNode(ctx, n)
@@ -43,7 +54,7 @@ func (c *Client) Log(ctx context.Context, n cluster.Node, name string) (string, 
 	case name == cluster.KernelLog:
 		log, err = conn.readKernelLog(ctx)
 	case strings.HasPrefix(name, "kube-"):
-		log, err = conn.readContainerLog(ctx, name)
+		log, err = conn.readContainerLog(ctx, name, preferredStatus)
 	default:
 		log, err = conn.readServiceLog(ctx, name, tailLines)
 	}
@@ -129,8 +140,8 @@ func readFailingControllers(ctx context.Context, c *connection) ([]cluster.Contr
 	}
 }
 
-// readContainerLog reads the log of a container with the given name. It prefers a container that has exited.
-func (c *connection) readContainerLog(ctx context.Context, name string) (logTail, error) {
+// readContainerLog reads the log of a container with the given name. It prefers a container with the given status.
+func (c *connection) readContainerLog(ctx context.Context, name, status string) (logTail, error) {
 	list, err := listContainers(ctx, c, name)
 	if err != nil {
 		return logTail{}, err
@@ -138,12 +149,13 @@ func (c *connection) readContainerLog(ctx context.Context, name string) (logTail
 	if len(list) == 0 {
 		return logTail{}, newMissingError(cluster.Absent, "container "+name+" not found")
 	}
-	exited := slices.IndexFunc(list, func(container *machineapi.ContainerInfo) bool { return container.GetStatus() == "CONTAINER_EXITED" })
-	stream, err := c.Logs(ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI, list[max(0, exited)].GetId(), false, tailLines)
+	preferred := slices.IndexFunc(list, func(container *machineapi.ContainerInfo) bool { return container.GetStatus() == status })
+	container := list[max(0, preferred)]
+	stream, err := c.Logs(ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI, container.GetId(), false, tailLines)
 	if err != nil {
 		return logTail{}, err
 	}
 	log, err := readTail(stream, tailLines)
-	log.hasExited = exited >= 0
+	log.hasExited = container.GetStatus() == containerExited
 	return log, err
 }

@@ -2,6 +2,7 @@ package talos
 
 import (
 	"context"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -46,6 +47,7 @@ func readStaticPods(ctx context.Context, c *connection) ([]cluster.StaticPod, er
 		if manifest.Version().Value() > 1 {
 			pod.ChangedAt = manifest.Updated()
 		}
+		pod.NoLeaderElection = strings.Contains(fmt.Sprint(resource.TypedSpec().Pod), "--leader-elect=false")
 		pod.Status, _ = findPodStatus(statuses, pod.Name)
 		pods = append(pods, pod)
 	}

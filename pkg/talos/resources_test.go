@@ -168,6 +168,9 @@ func TestReadStaticPodsAndSchematic(t *testing.T) {
 			return r
 		}
 		scheduler, userPod := k8s.NewStaticPod(k8s.NamespaceName, k8s.SchedulerID), k8s.NewStaticPod(k8s.NamespaceName, "kube-system-haproxy")
+		scheduler.TypedSpec().Pod = map[string]any{
+			"spec": map[string]any{"containers": []any{map[string]any{"command": []any{"kube-scheduler", "--leader-elect=false"}}}},
+		}
 		node := w.StartNode("cp-1", "10.5.0.2")
 		node.PutResources(scheduler, userPod, extension("0", "iscsi-tools", "v0.2.0"), extension("1", "schematic", "3765"))
 		if err := node.State.Update(t.Context(), scheduler); err != nil {
@@ -180,7 +183,10 @@ func TestReadStaticPodsAndSchematic(t *testing.T) {
 		}
 		pods := got.StaticPods.Value
 		if len(pods) != 1 || pods[0].ChangedAt.IsZero() || pods[0].Status.Ready {
-			t.Errorf("static pods = %+v; want only a changed kube-scheduler without a status", got.StaticPods)
+			t.Fatalf("static pods = %+v; want only a changed kube-scheduler without a status", got.StaticPods)
+		}
+		if !pods[0].NoLeaderElection {
+			t.Error("the argument --leader-elect=false was not detected")
 		}
 	})
 }

@@ -42,6 +42,7 @@ var Checks = []*diagnosis.Check{
 
 	&kubernetes.KubeletCheck,
 	&kubernetes.APIServerCheck,
+	&kubernetes.LeasesCheck,
 	&kubernetes.CertificateNamesCheck,
 	&kubernetes.CertificateExpiryCheck,
 	&kubernetes.NodeIPCheck,

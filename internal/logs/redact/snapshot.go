@@ -21,6 +21,9 @@ func Snapshot(snap *cluster.Snapshot) {
 		for i, n := range s.Nodes {
 			s.Nodes[i] = Node(n)
 		}
+		for i, lease := range s.LeaderLeases {
+			s.LeaderLeases[i].Error = Line(lease.Error)
+		}
 		for _, v := range s.VIPs {
 			for i, move := range v.History {
 				v.History[i].Reason = Text(move.Reason)

@@ -7,7 +7,7 @@ import (
 
 // noKubeconfig makes every /readyz request anonymous. Talos 1.13 then returns 401 whether or not the server is ready.
 func noKubeconfig(s *cluster.Snapshot) {
-	s.Kubeconfig = nil
+	s.Kubeconfig, s.LeaderLeases = nil, nil
 	for _, response := range apiResponses(s) {
 		response.Status = 401
 	}
@@ -27,6 +27,7 @@ func leastRole(s *cluster.Snapshot) {
 // the certificate of apid, and retries both ports.
 func apiOnlyAtVIP(s *cluster.Snapshot) {
 	const attempts = 8
+	s.LeaderLeases = nil
 	for _, n := range s.Each() {
 		n.APIServer = cluster.Got(cluster.APIServer{Reason: cluster.NoConnection, Error: "connection timed out"})
 		talosPort := cluster.Tries{Port: 50000, Tried: attempts}

@@ -138,6 +138,7 @@ var clusterFaults = map[string]snap.Change{
 	"kube-vip":                   snap.VIPManagedByKubeVIP,
 	"VIP unreachable":            snap.VIPUnreachable,
 	"VIP served by another node": snap.SetVIPResponse(snap.APIServerResponse(2, 200)),
+	"Leases not renewed":         snap.StopLeaseRenewal(24*time.Hour, "Failed to update lock: Unauthorized"),
 	"foreign ARP reply":          snap.SetARPReplies(snap.MAC(1), snap.MAC(99)),
 	"Service has the VIP":        together(snap.SetARPReplies(snap.MAC(99)), snap.SetVIPResponse(refused), snap.ServiceWithVIP("default/ingress")),
 	"stale election key":         together(snap.AddElectionView(900, "cp-1", "cp-2", "cp-3", "cp-2"), snap.EditCandidate(2, expireSoon)),

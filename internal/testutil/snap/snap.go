@@ -45,7 +45,8 @@ type Change func(*cluster.Snapshot)
 func Healthy(n int, changes ...Change) *cluster.Snapshot {
 	s := &cluster.Snapshot{
 		APIVersion: cluster.APIVersion, Kind: cluster.Kind, TakenAt: TestTime, CredentialsExpire: TestTime.AddDate(1, 0, 0),
-		VIPs: []cluster.VIP{{Addr: TestVIP, APIServer: cluster.Got(APIServerResponse(1, 200))}},
+		VIPs:         []cluster.VIP{{Addr: TestVIP, APIServer: cluster.Got(APIServerResponse(1, 200))}},
+		LeaderLeases: leaderLeases(0, ""),
 	}
 	var members []cluster.Member
 	for i := 1; i <= n; i++ {
@@ -60,6 +61,9 @@ func Healthy(n int, changes ...Change) *cluster.Snapshot {
 	AddAddress(1, "192.0.2.50/32", "eth0")(s)
 	for _, c := range changes {
 		c(s)
+	}
+	if !slices.ContainsFunc(s.Each(), func(n *cluster.Node) bool { return n.APIServer.Value.Status == 200 }) {
+		s.LeaderLeases = nil // vipctl reads them from a ready kube-apiserver
 	}
 	return s
 }
