@@ -64,7 +64,7 @@ const (
 	Down        Type = "down"     // the VIP has been down for several seconds and has not recovered yet
 	Outage      Type = "outage"   // the VIP was down or moved, and has recovered
 	CauseUpdate Type = "cause"    // an update to an earlier outage with more information about its cause
-	Gap         Type = "gap"      // no data, because no monitor was running or no node was reachable
+	Gap         Type = "gap"      // no data, because no monitor was running or the monitor may have lost its own network
 	Losses      Type = "losses"   // some connections to the VIP failed while others succeeded
 )
 

@@ -3,6 +3,7 @@ package checks
 import (
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -130,6 +131,9 @@ func faultTolerance(a *Assessment) int {
 	isRefused := func(p Permission) bool { return p.Answer != Yes }
 	if err != nil || len(a.VIPs) == 0 || slices.ContainsFunc(list, isRefused) {
 		return 0
+	}
+	if slices.ContainsFunc(a.diagnosis.Symptoms(), func(s *diagnosis.Symptom) bool { return s.MayBePlanned }) {
+		return 0 // one node's reboot may have taken another node down
 	}
 	many := a.Etcd().Tolerance
 	for _, p := range list {

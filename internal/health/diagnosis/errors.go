@@ -39,6 +39,8 @@ var fixByCause = map[analysis.FailureCause][]string{
 		"Compare the node's addresses with {nodeIPSetting} and cluster.etcd.advertisedSubnets. Talos also excludes the pod and service subnets:",
 		"$ talosctl -n {addresses} get addresses",
 		"$ talosctl -n {addresses} get nodeipconfigs -o yaml",
+		"If the addresses are right, correct the setting:",
+		EditConfig,
 	},
 	analysis.PortInUse: {"Find the process that uses the port, and move it to another port:", ListListeners},
 	analysis.DNSFailure: {

@@ -46,7 +46,7 @@ var (
 		Check: LeaderID, Severity: diagnosis.Fail, Needs: diagnosis.QuorumNeeds,
 		Summary:  "the etcd members disagree on the leader or the Raft term",
 		Evidence: "The reported leaders are {leaders}.",
-		Fix:      showMembers,
+		Fix:      append([]string{retryAfterElection}, showMembers...),
 	}
 	elections = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Fail,

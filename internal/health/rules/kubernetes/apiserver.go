@@ -44,7 +44,7 @@ var (
 		Breaks: diagnosis.LocalAPIServer, Needs: diagnosis.APIServerNeeds, Logs: evidence.APIServer,
 		Summary:          "the kube-apiserver on {nodes} is not {condition}",
 		Evidence:         "On {node}, {probe}. {pod}",
-		FixIfUnexplained: []string{"Check again in 30s."},
+		FixIfUnexplained: []string{"Check again in 30s. Talos restarts a kube-apiserver whenever its configuration changes."},
 	}
 	serverEtcdFailing = diagnosis.Type{
 		Check: APIServerID, Severity: diagnosis.Unknown, Needs: diagnosis.APIServerNeeds | diagnosis.TalosAPI,
@@ -58,7 +58,7 @@ var (
 		Summary:  "another process is using port {port} on {nodes}",
 		Evidence: "The certificate on that port is for {names}, not for a kube-apiserver.",
 		Fix: []string{
-			"Find the process or pod, and move it to another port:",
+			"Find the process, which can be a pod with hostPort or hostNetwork, and move it to another port:",
 			diagnosis.ListListeners,
 		},
 	}
@@ -153,6 +153,7 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 	if n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n) {
 		s.With("pod", "Talos has not created the static pod.")
 		s.FixIfUnexplained = findFailingController
+		s.AddFix("If the controller rejects a setting, correct that setting.")
 	}
 	if d.Nodes.Count(d.Nodes.APIServers.HasFailed) == len(d.Snapshot.Nodes) {
 		s.Needs |= diagnosis.Leases
@@ -170,7 +171,7 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 	}
 	if probe.Status == statusUnauthorized && !pod.Ready {
 		s.AddFix("Without anonymous access to the health endpoints, the kubelet's probes also get HTTP 401, and the kubelet kills the container. " +
-			"Allow that access, or disable the probes.")
+			"Allow that access, or disable the probes, in {apiServerSetting}.")
 	}
 	return s
 }

@@ -137,6 +137,7 @@ func checkCoreServices(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 			s.Evidence += " EPHEMERAL is not mounted."
 		}
 		s.Impact = "Do not reboot another node until the cause is known, because its boot may stop too."
+		s.AddFix("If the log names a setting, correct it in the machine configuration.")
 		return
 	}
 	etcd, kubelet := analysis.Service(n, "etcd"), analysis.Service(n, "kubelet")

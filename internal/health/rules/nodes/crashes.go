@@ -25,7 +25,10 @@ var (
 		Summary:     "{nodes} crashed {timing} the previous boot",
 		Evidence:    "The last boot was {ago} ago. Keep the other nodes up until {nodes} {has|have} been up for {probation}.",
 		BlockReason: "{nodes} crashed {timing} the previous boot and booted {ago} ago; wait until {it has|they have} been up for {probation}",
-		Fix:         []string{"Check the memory, the power supply, the console and the BMC log:", "$ talosctl -n {addresses} memory"},
+		Fix: []string{
+			"Check the free memory, the power supply, the BMC log, and the console for the kernel's last messages:",
+			"$ talosctl -n {addresses} memory",
+		},
 	}
 	crashedAfterBoot = diagnosis.Type{
 		Check: UpID, Severity: diagnosis.Note, MayBlock: diagnosis.OnlyUpgrade, Logs: evidence.Reset,

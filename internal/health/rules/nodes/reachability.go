@@ -103,7 +103,7 @@ var testMTU = []string{
 // droppedHandshakeFix covers firewalls that drop a TLS ClientHello of two packets, which Go sends since version 1.24.
 var droppedHandshakeFix = slices.Concat(testMTU, []string{
 	"If the ping succeeds, a firewall may drop TLS handshakes with a post-quantum key. Retry with GODEBUG=tlsmlkem=0, which also works for kubectl.",
-	"If that fails too, try from another network, and then check the console.",
+	"If that helps, repair the firewall. Otherwise, try from another network, and then check the console.",
 })
 
 // fixByReason holds the steps for the reason why the Talos API request failed.
@@ -248,7 +248,7 @@ func adviseOnOfflineNode(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluste
 	if addresses := d.Nodes.Paths.AlternateAddresses(n); len(addresses) > 0 {
 		s.With("alternate", addresses[0])
 		s.Fix = append([]string{
-			"Discovery also lists {node} at {alternate}. If the node responds there, its address has changed:",
+			"Discovery also lists {node} at {alternate}. If the node responds there, its address has changed, as without a DHCP reservation:",
 			"$ talosctl -n {alternate} version",
 		}, s.Fix...)
 	}

@@ -83,7 +83,7 @@ var (
 		Evidence: "{lost} of {tried} connections were lost.",
 		Loss:     "Clients of {vip} fail intermittently.",
 		Fix: []string{
-			"Check each firewall and each bond or trunk member on the path to the VIP owner.",
+			"Check each firewall, including the hypervisor's, and each bond or trunk member on the path to the VIP owner.",
 			"To rule out a local network problem, run this on another machine:",
 			"$ vipctl doctor",
 		},
