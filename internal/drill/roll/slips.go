@@ -23,8 +23,8 @@ func (r *Roll) leavesNodeDown() bool {
 	return r.runsTalosctl("shutdown") || (r.runsTalosctl("reset") && !returnsFromReset)
 }
 
-// Warnings returns the likely mistakes in the command, and the warnings of can-i for the nodes that Plan selected.
-func (r *Roll) Warnings(now chaos.State) (warnings []string) {
+// describeSlips returns the likely mistakes in the command.
+func (r *Roll) describeSlips() (warnings []string) {
 	if r.isUpgrade() && len(r.upgradeImages()) == 0 {
 		warnings = append(warnings, "without --image, talosctl installs its own Talos version, which may be older, and no system extensions")
 	}
@@ -41,6 +41,19 @@ func (r *Roll) Warnings(now chaos.State) (warnings []string) {
 	if !mayReboot && r.runsTalosctl(`\S*staged`) {
 		warnings = append(warnings, "a staged configuration cannot be verified until the node reboots")
 	}
+	if r.runsTalosctl(`(\S+=)?try`) {
+		warnings = append(warnings, "with --mode try, Talos reverts the change after its timeout")
+	}
+	hasFixedFile := r.runsTalosctl(`(-f|--file)[= ][^\s{$]+`) && !r.runsTalosctl(`-p|--config-patch\S*`)
+	if len(r.Left) > 1 && r.runsTalosctl("apply-config") && hasFixedFile {
+		warnings = append(warnings, "every node gets the same configuration, including any hostname and addresses in that file")
+	}
+	return warnings
+}
+
+// Warnings returns the likely mistakes in the command, and the warnings of can-i for the nodes that Plan selected.
+func (r *Roll) Warnings(now chaos.State) []string {
+	warnings := r.describeSlips()
 	policy := newState(now).policy
 	for _, node := range r.Left {
 		warnings = text.AppendUnique(warnings, policy.Warnings(r.action(), node)...)
