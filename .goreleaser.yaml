@@ -157,6 +157,7 @@ release:
     owner: *owner
     name: '{{ envOrDefault "GITHUB_REPOSITORY" "local/vipctl" | base }}'
   prerelease: auto
+  replace_existing_artifacts: true # lets the workflow run again after a later step has failed
   extra_files:
     - glob: agent.yaml
     - glob: dist/krew/vip.yaml
