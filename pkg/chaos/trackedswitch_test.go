@@ -106,7 +106,7 @@ type scenario struct {
 }
 
 func newScenario(seed uint64) *scenario {
-	draw := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // seeded, so that a run is reproducible
+	draw := rand.New(rand.NewPCG(seed, 0)) // seeded, so that a run is reproducible
 	p := &scenario{machine: machine{random: draw, cutDelay: time.Duration(draw.IntN(121)) * time.Second}}
 	if draw.IntN(2) == 0 {
 		p.machine.cutDelay = time.Duration(draw.IntN(3)) * time.Second

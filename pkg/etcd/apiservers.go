@@ -62,7 +62,7 @@ func endpointSlicePort(stored []byte) uint16 {
 	endpointSlice, _ := protowire.ConsumeBytes(findProtoField(slice, raw, protowire.BytesType))
 	endpointPort, _ := protowire.ConsumeBytes(findProtoField(endpointSlice, ports, protowire.BytesType))
 	number, _ := protowire.ConsumeVarint(findProtoField(endpointPort, port, protowire.VarintType))
-	return uint16(number) //nolint:gosec // a port
+	return uint16(number) // a port
 }
 
 // findProtoField returns the encoded value of the first matching field in a Protobuf message, or nil.

@@ -36,7 +36,7 @@ func FromFiles(dir string) (*tls.Config, error) {
 			return nil, err
 		}
 	}
-	ca, err := os.ReadFile(caFile) //nolint:gosec // the user names the directory
+	ca, err := os.ReadFile(caFile) // the user names the directory
 	if err != nil {
 		return nil, err
 	}

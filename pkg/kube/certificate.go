@@ -37,7 +37,7 @@ func (c *Client) Certificate(ctx context.Context, at netip.AddrPort) (cluster.Ce
 		certRequested bool
 	)
 	conn, err := (&tls.Dialer{Config: &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // the certificate is inspected, not trusted
+		InsecureSkipVerify: true, // the certificate is inspected, not trusted
 		MinVersion:         tls.VersionTLS12,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			certificate = state.PeerCertificates[0]

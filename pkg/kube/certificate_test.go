@@ -165,7 +165,7 @@ func TestClassifyError(t *testing.T) {
 	defer cancel()
 	at := netip.MustParseAddrPort("10.5.0.2:6443")
 	for _, tt := range []struct {
-		ctx    context.Context //nolint:containedctx // each test case has its own context
+		ctx    context.Context // each test case has its own context
 		err    error
 		reason cluster.Reason
 		detail string

@@ -144,7 +144,7 @@ func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, nam
 func (c *Config) probe(ctx context.Context, at netip.AddrPort, name string, server *probeResult) error {
 	var credentials *Config
 	config := &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // the certificate is inspected, not trusted
+		InsecureSkipVerify: true, // the certificate is inspected, not trusted
 		MinVersion:         tls.VersionTLS12,
 		ServerName:         name, // SNI is omitted for an IP address
 		VerifyConnection: func(state tls.ConnectionState) error {

@@ -68,7 +68,7 @@ func (c *Client) HasKubeconfig() bool {
 func (c *Client) ProbeTLS() (config *tls.Config, authenticated bool) {
 	cfg := c.config()
 	config = &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // probes inspect the certificate of any server
+		InsecureSkipVerify: true, // probes inspect the certificate of any server
 		Certificates:       cfg.certificates,
 		MinVersion:         tls.VersionTLS12,
 	}

@@ -108,7 +108,7 @@ func (c *Client) verifyContext(ctx context.Context, nodes []netip.Addr) (cfg *Co
 		return cfg, false, false
 	}
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: c.timeout}, Config: &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // verifyServer checks the certificate
+		InsecureSkipVerify: true, // verifyServer checks the certificate
 		VerifyConnection:   cfg.verifyServer,
 	}}
 	for _, node := range nodes {

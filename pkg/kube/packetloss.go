@@ -29,7 +29,7 @@ const (
 
 // dialFromSourcePortRange connects from a random source port in the given part of the ephemeral range.
 func dialFromSourcePortRange(ctx context.Context, at netip.AddrPort, part int) (net.Conn, error) {
-	port := firstPort + part*portsPerRange + rand.IntN(portsPerRange) //nolint:gosec // any port will do
+	port := firstPort + part*portsPerRange + rand.IntN(portsPerRange) // any port will do
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: port}}
 	return dialer.DialContext(ctx, "tcp", at.String())
 }
@@ -123,7 +123,7 @@ func fetchCertificate(ctx context.Context, at netip.AddrPort, part int) (receive
 	}
 	defer conn.Close()
 	_ = tls.Client(conn, &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // only the certificate's size matters
+		InsecureSkipVerify: true, // only the certificate's size matters
 		MinVersion:         tls.VersionTLS12,
 		VerifyConnection:   func(tls.ConnectionState) error { received = true; return nil },
 	}).HandshakeContext(ctx) // the server may reject a client without a certificate

@@ -168,7 +168,7 @@ func (c *Client) isInMaintenanceMode(ctx context.Context, addr string) bool {
 	defer raw.Close()
 	certRequested := false
 	handshake := tls.Client(raw, &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // only checks for a certificate request, and sends no data
+		InsecureSkipVerify: true, // only checks for a certificate request, and sends no data
 		MinVersion:         tls.VersionTLS12,
 		NextProtos:         []string{"h2"},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {

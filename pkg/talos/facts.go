@@ -177,7 +177,7 @@ func readPeerConnections(ctx context.Context, c *connection) ([]cluster.Connecti
 
 func addrPort(ip string, port uint32) netip.AddrPort {
 	addr, _ := netip.ParseAddr(ip)
-	return netip.AddrPortFrom(addr.Unmap(), uint16(port)) //nolint:gosec // a port
+	return netip.AddrPortFrom(addr.Unmap(), uint16(port)) // a port
 }
 
 // readClusterEndpoint reads the cluster endpoint, which is the first KubePrism endpoint (Talos v1.14.0
@@ -292,7 +292,7 @@ func readBootTimeAndUptime(ctx context.Context, c *connection) (cluster.Kernel, 
 	if seconds == 0 || cpus == 0 || stat.GetBootTime() == 0 {
 		return cluster.Kernel{}, errEmpty
 	}
-	return cluster.Kernel{BootedAt: time.Unix(int64(stat.GetBootTime()), 0).UTC(), Uptime: seconds / float64(cpus)}, nil //nolint:gosec // a time
+	return cluster.Kernel{BootedAt: time.Unix(int64(stat.GetBootTime()), 0).UTC(), Uptime: seconds / float64(cpus)}, nil // a time
 }
 
 func readServices(ctx context.Context, c *connection) ([]cluster.Service, error) {

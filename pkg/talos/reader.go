@@ -87,7 +87,7 @@ func (c *Client) ReadInTurn(ctx context.Context, route Route, want Facts, rest <
 
 // reader runs the queries to one node and accumulates their results.
 type reader struct {
-	ctx         context.Context //nolint:containedctx // carries the node to forward to
+	ctx         context.Context // carries the node to forward to
 	conn        *connection
 	deferred    []query // the queries that have not been started yet
 	pending     map[Step]int

@@ -34,7 +34,7 @@ func TestRandomFaults(t *testing.T) {
 	t.Parallel()
 	const rounds = 12
 	t.Logf("-seed %d reproduces these faults", *seed)
-	random := rand.New(rand.NewPCG(*seed, 0)) //nolint:gosec // only to choose
+	random := rand.New(rand.NewPCG(*seed, 0)) // only to choose
 	lab, dir := e2etest.NewLab(t, "--lease-ttl", "2s"), e2etest.TalosctlDir(t)
 	detectable := slices.DeleteFunc(slices.Concat(faultCases, intermittentFaults), func(x faultCase) bool {
 		isReboot := x.trigger == "reboot" || slices.Contains([]string{"wrong-link", "maintenance"}, strings.Fields(x.fault)[0])

@@ -26,7 +26,7 @@ func spawn(ctx context.Context, r PowerRestorer, secrets []string) (stdin io.Wri
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(self) //nolint:noctx // the child outlives this process
+	cmd := exec.Command(self) // the child outlives this process
 	cmd.Args = []string{os.Args[0], CommandName}
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")

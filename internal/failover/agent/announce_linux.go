@@ -62,7 +62,7 @@ func sendUDPOnMatchingInterfaces(fits func(own []netip.Prefix) bool, from, to ne
 			})
 			return errors.Join(err, controlErr)
 		}}
-		conn, dialErr := d.Dial("udp4", netip.AddrPortFrom(to, discardPort).String()) //nolint:noctx // it does not wait
+		conn, dialErr := d.Dial("udp4", netip.AddrPortFrom(to, discardPort).String()) // it does not wait
 		if dialErr == nil {
 			_, dialErr = conn.Write([]byte{0})
 			_ = conn.Close()

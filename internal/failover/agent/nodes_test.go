@@ -101,7 +101,7 @@ func TestProbeNodeWithHungAPIServer(t *testing.T) {
 	t.Parallel()
 	web := httptest.NewTLSServer(nil) // only its certificate is used
 	defer web.Close()
-	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: web.TLS.Certificates}))) //nolint:gosec // on loopback
+	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: web.TLS.Certificates}))) // on loopback
 	pb.RegisterKVServer(server, &emptyEtcd{})
 	member, hanging := listen(t), listen(t)
 	go func() { _ = server.Serve(member) }()
@@ -109,7 +109,7 @@ func TestProbeNodeWithHungAPIServer(t *testing.T) {
 
 	a := newLeaderAgent(t)
 	n := a.nodes[1]
-	a.tls = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // on loopback
+	a.tls = &tls.Config{InsecureSkipVerify: true} // on loopback
 	n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.tls, func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", member.Addr().String())
 	})

@@ -98,7 +98,7 @@ func IsLeaseGrantedBy(member uint64, lease string) bool {
 // 256 requests look like one millisecond.
 func EtcdUptimeFromLease(lease string, at time.Time) time.Duration {
 	const others = 64 - 40
-	since := at.UnixMilli() - int64(leaseID(lease)>>8) //nolint:gosec // 56 bits
+	since := at.UnixMilli() - int64(leaseID(lease)>>8) // 56 bits
 	return time.Duration(since<<others>>others) * time.Millisecond
 }
 

@@ -25,7 +25,7 @@ type Samples struct {
 // MaxElections returns an upper bound for the number of leader elections between the samples. Each election
 // starts a new term.
 func (s Samples) MaxElections() int {
-	return int(s.TermAfter - min(s.TermBefore, s.TermAfter)) //nolint:gosec // the number of elections is small
+	return int(s.TermAfter - min(s.TermBefore, s.TermAfter)) // the number of elections is small
 }
 
 // earlierEtcdStatus returns the earlier sample of the node's etcd status, if the node was queried twice.

@@ -348,7 +348,7 @@ func TestTwoFaultsAreBothReported(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	rng := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // fixed seed for reproducibility
+	rng := rand.New(rand.NewPCG(3, 4)) // fixed seed for reproducibility
 	for range faultPairIterations {
 		for _, one := range injectedFaults {
 			for _, other := range injectedFaults {

@@ -58,7 +58,7 @@ var clients = map[[2]bool]*http.Client{
 	{true, false}:  {CheckRedirect: checkRedirect, Transport: &http.Transport{}},
 	{true, true}: {
 		CheckRedirect: checkRedirect,
-		Transport:     &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, //nolint:gosec // as the URL asks
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, // as the URL asks
 	},
 }
 

@@ -50,14 +50,14 @@ func TestRunsOfAnotherUser(t *testing.T) {
 				open = append(open, dir)
 			}
 			for _, dir := range open {
-				if err := os.Chmod(dir, 0o755); err != nil { //nolint:gosec // other users must be able to traverse the path to the restricted directory
+				if err := os.Chmod(dir, 0o755); err != nil { // other users must be able to traverse the path to the restricted directory
 					t.Fatal(err)
 				}
 			}
 			if err := os.Chmod(restricted, 0); err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(func() { _ = os.Chmod(restricted, 0o700) }) //nolint:gosec // a directory
+			t.Cleanup(func() { _ = os.Chmod(restricted, 0o700) }) // a directory
 			t.Setenv("VIPCTL_CONFIG", "")
 			dropPrivileges(t)
 			hint := strings.NewReplacer("DIR", state, "RUN", run.ID).Replace(tt.recover)

@@ -15,7 +15,7 @@ import (
 )
 
 func TestParseUntil(t *testing.T) {
-	now := time.Date(2026, 5, 1, 23, 30, 0, 0, time.Local) //nolint:gosmopolitan // users specify local time
+	now := time.Date(2026, 5, 1, 23, 30, 0, 0, time.Local) // users specify local time
 	past := now.Add(-time.Minute)
 	for value, want := range map[string]time.Time{
 		"":                        {},

@@ -120,11 +120,11 @@ func Serve(ctx context.Context, cfg Config, rec truth.Recorder, ready func()) er
 // when the member started.
 func skewedLeaseIDOption(offset time.Duration, started <-chan uint64) grpc.ServerOption {
 	ids := sync.OnceValue(func() *idutil.Generator {
-		return idutil.NewGenerator(uint16(<-started), time.Now().Add(offset)) //nolint:gosec // as in etcd
+		return idutil.NewGenerator(uint16(<-started), time.Now().Add(offset)) // as in etcd
 	})
 	return grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		if grant, ok := req.(*pb.LeaseGrantRequest); ok && grant.ID == 0 {
-			grant.ID = int64(ids().Next() & math.MaxInt64) //nolint:gosec // as in etcd
+			grant.ID = int64(ids().Next() & math.MaxInt64) // as in etcd
 		}
 		return handler(ctx, req)
 	})

@@ -52,7 +52,7 @@ func (s *machineService) Processes(context.Context, *emptypb.Empty) (*machine.Pr
 			name = args[2]
 		}
 		list = append(list, &machine.ProcessInfo{
-			Pid: int32(stat.PID), Ppid: int32(stat.PPID), State: stat.State, Threads: int32(stat.NumThreads), CpuTime: stat.CPUTime(), //nolint:gosec // the kernel's limit is lower
+			Pid: int32(stat.PID), Ppid: int32(stat.PPID), State: stat.State, Threads: int32(stat.NumThreads), CpuTime: stat.CPUTime(), // the kernel's limit is lower
 			VirtualMemory: uint64(stat.VirtualMemory()), ResidentMemory: uint64(stat.ResidentMemory()), Command: name, Args: strings.Join(args, " "),
 		})
 	}
