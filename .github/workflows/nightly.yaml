@@ -46,6 +46,9 @@ jobs:
         run: |
           go test -tags integration -count=1 -v -parallel 2 -timeout 170m ./tests/invariants \
             -run '^TestSafetyInvariants$/^seed$' -first-seed "$((GITHUB_RUN_NUMBER * 1000))" -histories 400
+      - name: Run the property tests with a new seed
+        if: ${{ !cancelled() }}
+        run: RAPID_SEED=$GITHUB_RUN_ID go test -count=1 ./pkg/chaos ./pkg/checks ./pkg/vip
       - name: Diagnose random faults
         if: ${{ !cancelled() }}
         env:

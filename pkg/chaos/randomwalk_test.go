@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/vipctl/vipctl/internal/testutil/property"
 )
 
 // In any random scenario, a drill makes only valid phase transitions, undoes its fault, and never reports an
 // unhealthy cluster as recovered. rapid prints the seed of a failure.
 func TestDrillRandomWalk(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		w := drawScenario(rt)
 		cancelAt, abandonAt := betweenPolls(drawTime(rt, "cancelAt", 40)), betweenPolls(drawTime(rt, "abandonAt", 60))
 		dry := rapid.IntRange(0, 9).Draw(rt, "dry") == 0

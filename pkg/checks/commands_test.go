@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/vipctl/vipctl/internal/testutil/property"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 )
 
@@ -47,7 +48,7 @@ func TestAllCommandsReportSameCause(t *testing.T) {
 // In clusters with several faults, every problem that a command reports must also be one of the doctor's
 // problems.
 func TestCommandsReportOnlyDoctorProblems(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		nodes := rapid.IntRange(2, 5).Draw(t, "nodes")
 		var changes []snap.Change
 		for range rapid.IntRange(1, 3).Draw(t, "faults") {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/testutil/golden"
+	"github.com/vipctl/vipctl/internal/testutil/property"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -1008,7 +1009,7 @@ func TestInOrder(t *testing.T) {
 // In any cluster, a drill is allowed only if can-i returns yes.
 func TestDrillRequiresCanIYes(t *testing.T) {
 	drills := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := snap.Healthy(rapid.IntRange(1, 5).Draw(t, "nodes"))
 		for range rapid.IntRange(0, 3).Draw(t, "faults") {
 			fault := rapid.SampledFrom(sortedFaults()).Draw(t, "fault")
@@ -1041,7 +1042,7 @@ func TestDrillRequiresCanIYes(t *testing.T) {
 
 // The doctor, etcd and can-i commands must name the same nodes as unsafe to reboot.
 func TestCommandsAgreeOnSafeReboots(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := snap.Healthy(rapid.IntRange(3, 5).Draw(t, "nodes"))
 		for range rapid.IntRange(0, 3).Draw(t, "faults") {
 			fault := rapid.SampledFrom(sortedFaults()).Draw(t, "fault")

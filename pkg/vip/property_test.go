@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/vipctl/vipctl/internal/testutil/property"
 )
 
 // anyWitnesses are the address observations of three nodes, and a few observations from other sources.
@@ -49,7 +51,7 @@ func nodesWithAddress(witnesses []Witness) (names []string) {
 }
 
 func TestVerdictMatchesNodeAddresses(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
 		got, withAddress := Evaluate(witnesses), nodesWithAddress(witnesses)
 		for _, name := range withAddress {
@@ -70,7 +72,7 @@ func TestVerdictMatchesNodeAddresses(t *testing.T) {
 
 // A node that stops responding neither makes another node the owner nor makes the VIP unowned.
 func TestInconclusiveObservationsProveNothing(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
 		before := Evaluate(witnesses)
 		i := rapid.IntRange(0, 2).Draw(t, "node")
@@ -83,7 +85,7 @@ func TestInconclusiveObservationsProveNothing(t *testing.T) {
 }
 
 func TestObservationOrderDoesNotMatter(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		witnesses := anyWitnesses.Draw(t, "witnesses")
 		got := Evaluate(witnesses)
 		again := Evaluate(rapid.Permutation(witnesses).Draw(t, "in another order"))
