@@ -38,7 +38,6 @@ func TestRead(t *testing.T) {
 	if data, err := Read(pipe, 1<<20); string(data) != "late" || err != nil {
 		t.Errorf("Read of a pipe with a late writer = %q, %v", data, err)
 	}
-	pipeTimeout = time.Millisecond
 	for _, tt := range []struct{ path, want, err string }{
 		{path("file", "text"), "text", ""},
 		{path("full", strings.Repeat("x", 1<<20)), strings.Repeat("x", 1<<20), ""},
@@ -46,7 +45,6 @@ func TestRead(t *testing.T) {
 		{fmt.Sprintf("/dev/fd/%d", out.Fd()), "url\n", ""},
 		{os.DevNull, "", ""},
 		{"/dev/zero", "", "1 MiB"},
-		{pipe, "", "no process"},
 		{dir, "", "is a directory"},
 		{filepath.Join(dir, "none"), "", "no such file"},
 	} {
@@ -54,5 +52,10 @@ func TestRead(t *testing.T) {
 		if tt.err == "" && (err != nil || string(data) != tt.want) || tt.err != "" && (err == nil || !strings.Contains(err.Error(), tt.err)) {
 			t.Errorf("%s: %d bytes, %v; want %d and %q", tt.path, len(data), err, len(tt.want), tt.err)
 		}
+	}
+
+	pipeTimeout = time.Millisecond // only for the case that can never succeed
+	if _, err := Read(pipe, 1<<20); err == nil || !strings.Contains(err.Error(), "no process") {
+		t.Errorf("Read of a pipe without a writer = %v; want a timeout", err)
 	}
 }
