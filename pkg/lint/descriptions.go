@@ -43,8 +43,9 @@ var descriptions = map[string]string{
 		"An unknown document kind is an error if its name and keys resemble a known kind, and otherwise a note. " +
 		"A missing patch is a note if `.gitignore` lists it, or if an adjacent " +
 		"script or task file mentions it. lint warns about a variable that the `talenv` files define only with " +
-		"other capitalization. A missing patch directory is one error, or a warning if the patches are next " +
-		"to another copy of the same file. talhelper silently ignores unknown keys, so lint reports them, as " +
+		"other capitalization. A missing patch directory produces one error for all its patches. " +
+		"If another file for the same cluster, such as a second `talconfig.yaml`, finds the patches, lint only warns. " +
+		"talhelper silently ignores unknown keys, so lint reports them, as " +
 		"errors if they affect the VIP.",
 
 	"release": "The target Talos release must support every document and key. Talos also rejects a legacy key " +
@@ -146,8 +147,8 @@ var descriptions = map[string]string{
 		"the `controlplane` type.",
 
 	"machines-apart": "Machines must not share an IP address, MAC address or hostname. A selector with another machine's " +
-		"MAC address matches no interface, so the VIP is never configured. Only interfaces with a VIP or " +
-		"gateway are compared.",
+		"MAC address matches no interface, so the VIP is never configured. An IP address is compared if its " +
+		"interface has a VIP or gateway, or if the other addresses in its subnet are unique.",
 
 	"tokens-alike": "Workers must have the same tokens as the control plane, or they cannot join. Each run of `talosctl " +
 		"gen config` generates new tokens.",

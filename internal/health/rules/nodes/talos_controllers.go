@@ -31,7 +31,7 @@ var ControllersCheck = diagnosis.Check{
 			"keeps running on the earlier result until it reboots. The check reads `talosctl logs controller-runtime`.",
 		"The check fails and blocks reboots if the next boot needs the controller, as it does for the kubelet, etcd, static pods, " +
 			"secrets and the network. It only warns about other controllers, and about network errors that do not prevent a boot: a " +
-			"duplicate route, a rejected Ethernet setting, or a single error with which the node has already booted.",
+			"duplicate route, a rejected Ethernet setting, or a controller's only error, if it began during a boot that succeeded.",
 		"Failures during a normal start are ignored. After you correct a setting, the problem remains until Talos retries the " +
 			"controller, which takes up to 90s.",
 	},
