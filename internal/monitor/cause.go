@@ -123,6 +123,14 @@ func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:
 		return ShutDown, o.Name + " was shut down or is rebooting"
 	case !o.Reachable:
 		return Silent, o.Name + " became unreachable"
+	default:
+		return determineCauseOnRunningOwner(moved, o)
+	}
+}
+
+// determineCauseOnRunningOwner is DetermineCause for an owner that is reachable and has not rebooted.
+func determineCauseOnRunningOwner(moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one case for each cause
+	switch {
 	case o.WasUnreachable && !o.ReachedByPeers && (!o.ReleasedVIP || o.ConfirmedDown || o.SessionLost):
 		return CutOff, o.Name + " was temporarily unreachable from this host"
 	case o.WasUnreachable && o.ReachedByPeers && !moved:
