@@ -192,7 +192,7 @@ func (d *session) recordOutcome(ctx context.Context, out chaos.Outcome, caveats 
 	caveats = append(caveats, d.env.CheckAgents(ctx, out, func(message string) { d.progress.print(time.Now(), message) })...)
 	d.doc.Add(out)
 	if out.FaultAt > 0 {
-		d.doc.Drills[len(d.doc.Drills)-1].Caveats = append(caveats, d.env.DescribeUnmeasured(d.initial.Snapshot)...)
+		d.doc.Drills[len(d.doc.Drills)-1].Caveats = slices.Concat(caveats, d.env.DescribeUnmeasured(d.initial.Snapshot))
 	}
 }
 
