@@ -29,6 +29,7 @@ import (
 //   - 1ee4703b: log digests in the snapshot, and an idle watch in a run
 //   - d4a542c1: versions and overrides in a roll, which was killed after cp-1
 //   - ea91978e: schematics and a quoted log line in the snapshot, and an attempt in a roll that was killed while cp-3 rebooted
+//   - e9ebaf6a: a failing controller in the snapshot, and the downtime in a run
 const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.
@@ -93,6 +94,23 @@ func TestReleasedIdleWatch(t *testing.T) {
 		out, errs, code := vipctl(t, "runs "+command+" 01MAYK4YD7CGRBZERDWCS2VT9R")
 		if code != 0 || !strings.Contains(out+errs, want) {
 			t.Errorf("vipctl runs %s = %d\n%s\n%s\nwant 0 and %q", command, code, out, errs, want)
+		}
+	}
+}
+
+func TestReleasedDowntimeAndFailingController(t *testing.T) {
+	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+	xdg.StateHome = t.TempDir()
+	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+"e9ebaf6a/runs")); err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]string{
+		"runs show last":    "8s ±1.1s",
+		"runs analyze last": "match the report",
+		"doctor --from " + releases + "e9ebaf6a/snapshots/doctor.json": "k8s.KubeletSpecController",
+	} {
+		if out, errs, _ := vipctl(t, line); !strings.Contains(out, want) {
+			t.Errorf("vipctl %s\n%s\n%s\nwant %q", line, out, errs, want)
 		}
 	}
 }
