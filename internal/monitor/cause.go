@@ -129,7 +129,7 @@ func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:
 }
 
 // determineCauseOnRunningOwner is DetermineCause for an owner that is reachable and has not rebooted.
-func determineCauseOnRunningOwner(moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one case for each cause
+func determineCauseOnRunningOwner(moved bool, o Owner) (Cause, string) {
 	switch {
 	case o.WasUnreachable && !o.ReachedByPeers && (!o.ReleasedVIP || o.ConfirmedDown || o.SessionLost):
 		return CutOff, o.Name + " was temporarily unreachable from this host"
