@@ -43,7 +43,7 @@ var allDrillSeries = []drillSeries{
 // drillResult is the part of a drill's JSON report that the table shows.
 type drillResult struct {
 	Predicted struct{ LowerSeconds, UpperSeconds float64 }
-	Outage    *measuredOutage
+	Downtime  *measuredOutage
 	Probes    []struct {
 		Name   string
 		Outage *measuredOutage
@@ -57,8 +57,12 @@ func benchDrills(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("bench drills", flag.ContinueOnError)
 	rounds := flags.Int("rounds", 10, "number of drills per row; at most 3 if the etcd role is irrelevant")
 	mode := flags.String("mode", "", "drill mode to measure (default: all)")
+	by := flags.String("by", "talos", "component that moves the VIP after a crash: talos, agents or monitor")
 	if err := flags.Parse(args); err != nil {
 		return err
+	}
+	if !slices.Contains([]string{"talos", "agents", "monitor"}, *by) {
+		return errors.New("-by must be talos, agents or monitor")
 	}
 	selected := slices.DeleteFunc(slices.Clone(allDrillSeries), func(s drillSeries) bool { return *mode != "" && *mode != s.mode })
 	if *rounds < 1 || len(selected) == 0 {
@@ -76,8 +80,19 @@ func benchDrills(ctx context.Context, args []string, out io.Writer) error {
 	fmt.Fprintf(out, "%s\n\n", readMachineInfo())
 	fmt.Fprintln(out, "| Mode | Owner's etcd role | Expected | Median | Min, max (s) | Busy connection stall (median) |")
 	fmt.Fprintln(out, "|---|---|---|---|---|---|")
+	var spec lab.Spec
+	if *by == "agents" {
+		spec.Agent = vipctl
+	}
 	for _, series := range selected {
-		err := withLab(ctx, vipctl, dir, lab.Spec{}, func(l *failover.Lab) error {
+		err := withLab(ctx, vipctl, dir, spec, func(l *failover.Lab) error {
+			if *by == "monitor" {
+				stop, err := l.StartMonitor(ctx, series.mode+"-"+series.leader)
+				if err != nil {
+					return err
+				}
+				defer stop()
+			}
 			drills, err := series.run(ctx, l, *rounds)
 			if err == nil {
 				fmt.Fprintln(out, series.renderRow(drills))
@@ -134,11 +149,11 @@ func (s drillSeries) run(ctx context.Context, l *failover.Lab, rounds int) ([]dr
 
 // renderRow summarizes the drills of a series as a row of the Markdown table.
 func (s drillSeries) renderRow(drills []drillResult) string {
-	var outages, stalls []downtime
+	var downtimes, stalls []downtime
 	lower, upper := math.Inf(1), 0.0
 	for _, d := range drills {
 		lower, upper = min(lower, d.Predicted.LowerSeconds), max(upper, d.Predicted.UpperSeconds)
-		outages = append(outages, downtimeOf(d.Outage))
+		downtimes = append(downtimes, downtimeOf(d.Downtime))
 		for _, p := range d.Probes {
 			if p.Name == "reused" && p.Outage != nil && p.Outage.Seconds != nil {
 				stalls = append(stalls, downtimeOf(p.Outage))
@@ -147,8 +162,8 @@ func (s drillSeries) renderRow(drills []drillResult) string {
 	}
 	roles := map[string]string{"owner": "leads", "other": "follows", "": "either"}
 	return fmt.Sprintf("| %s | %s | %s | %s | %s, %s | %s |",
-		s.mode, roles[s.leader], formatExpected(lower, upper), formatMedian(outages),
-		slices.MinFunc(outages, compareDowntimes), slices.MaxFunc(outages, compareDowntimes), formatMedian(stalls))
+		s.mode, roles[s.leader], formatExpected(lower, upper), formatMedian(downtimes),
+		slices.MinFunc(downtimes, compareDowntimes), slices.MaxFunc(downtimes, compareDowntimes), formatMedian(stalls))
 }
 
 func formatExpected(lower, upper float64) string {
@@ -161,14 +176,14 @@ func formatExpected(lower, upper float64) string {
 	return fmt.Sprintf("%.0f-%.0fs", lower, upper)
 }
 
-// downtime is the duration of an outage, or its upper bound if no probe failed.
+// downtime is the duration of an outage, or its upper bound if no probe failed or a part was not observed.
 type downtime struct {
 	seconds      float64
 	isUpperBound bool
 }
 
 func downtimeOf(o *measuredOutage) downtime {
-	if *o.Seconds == 0 {
+	if o.Seconds == nil || *o.Seconds == 0 {
 		return downtime{seconds: *o.UpperSeconds, isUpperBound: true}
 	}
 	return downtime{seconds: *o.Seconds}
