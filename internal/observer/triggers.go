@@ -37,10 +37,10 @@ func shouldRetryConnections(d *diagnosis.Diagnosis) bool {
 		return server.Lost > 0 && (server.Lost < server.Tried || v.SoleOwner() != "")
 	}
 	isRepeated := func(n *cluster.Node) bool { return n.Tries != nil }
-	if d.Snapshot.Forwarded || d.Nodes.Count(isRepeated) > 0 {
+	if d.Snapshot.Forwarded || d.Nodes.Any(isRepeated) {
 		return false
 	}
-	return d.Nodes.Count(isSuspect) > 0 || slices.ContainsFunc(d.VIPs, losesConnections)
+	return d.Nodes.Any(isSuspect) || slices.ContainsFunc(d.VIPs, losesConnections)
 }
 
 // recentMoveWindow is the maximum age of a VIP move that triggers a query for earlier moves.

@@ -123,7 +123,7 @@ func appendFastFailoverLine(a *Assessment, lines []Line, results []Result) []Lin
 
 // Agents returns the nodes with a working agent, or nil if the agent state is unknown for every node.
 func (a *Assessment) Agents() []string {
-	if a.diagnosis.Nodes.Count(func(n *cluster.Node) bool { return n.Agent.Known() }) == 0 {
+	if !a.diagnosis.Nodes.Any(func(n *cluster.Node) bool { return n.Agent.Known() }) {
 		return nil
 	}
 	return append([]string{}, a.diagnosis.Nodes.NamesMatching(analysis.HasWorkingAgent)...)
@@ -228,7 +228,7 @@ func isInconclusive(a *Assessment, category Category) bool {
 	case VIPs:
 		return slices.ContainsFunc(d.VIPs, func(v analysis.VIP) bool { return d.Nodes.APIServers.IsOwnerEtcdFailing(&v) })
 	case Kubernetes:
-		return d.Nodes.Count(a.isServerEtcdFailing) > 0
+		return d.Nodes.Any(a.isServerEtcdFailing)
 	case Etcd:
 		if len(d.Etcd.Members) == 0 {
 			return d.Nodes.WasEtcdQueried()

@@ -31,5 +31,5 @@ func isVIPReachable(v *cluster.VIP) bool {
 // isAPIServerFiltered reports whether a firewall drops or rejects this host's connections to the node's kube-apiserver.
 func isAPIServerFiltered(n cluster.Node) bool {
 	isRejected := n.StaticPod.Value.Ready && n.APIServer.Value.Reason == cluster.Refused
-	return isRejected || analysis.IsPortBlocked(n.APIServer, n.Reachable.Known())
+	return isRejected || analysis.IsAPIServerBlocked(&n)
 }

@@ -84,12 +84,12 @@ func (a *APIServers) evaluate(n *cluster.Node) ServerState {
 // definition. Without a kubelet, a pod keeps running after its definition was removed.
 func isDownBehindFirewall(n *cluster.Node, probe cluster.APIServer) bool {
 	isUndefined := n.APIServerPort.Reason == cluster.Absent && n.StaticPod.Reason == cluster.Absent && IsKubeletHealthy(n)
-	return IsPortBlocked(n.APIServer, n.Reachable.Known()) && (probe.Reason == cluster.Refused || isUndefined)
+	return IsAPIServerBlocked(n) && (probe.Reason == cluster.Refused || isUndefined)
 }
 
 // hasProbeFailed reports whether a kube-apiserver was probed directly and did not respond.
 func hasProbeFailed(n *cluster.Node) bool {
-	wasProbed := KubeAPILayerReached(n.APIServer) != NotQueried && n.Via == "" && !IsPortBlocked(n.APIServer, n.Reachable.Known())
+	wasProbed := KubeAPILayerReached(n.APIServer) != NotQueried && n.Via == "" && !IsAPIServerBlocked(n)
 	return wasProbed && !n.APIServer.Value.Answered && !n.APIServer.Value.HandshakeOnly()
 }
 
@@ -105,8 +105,8 @@ func (a *APIServers) evaluateUnresponsive(n *cluster.Node) ServerState {
 		return ServerDown
 	}
 	// If another kube-apiserver is already unready, all of them may be restarting, and the ready status is stale.
-	mayAllRestart := KubeAPILayerReached(n.APIServer) == HostReached && a.cluster.Count(IsAPIServerPodUnready) > 0
-	if mayAllRestart || a.cluster.Count(func(other *cluster.Node) bool { return other.APIServer.Value.Answered }) > 0 {
+	mayAllRestart := KubeAPILayerReached(n.APIServer) == HostReached && a.cluster.Any(IsAPIServerPodUnready)
+	if mayAllRestart || a.cluster.Any(func(other *cluster.Node) bool { return other.APIServer.Value.Answered }) {
 		return ServerDown
 	}
 	return ServerHidden

@@ -42,10 +42,13 @@ func IsPortBlocked(server cluster.Fact[cluster.APIServer], talosResponds bool) b
 	return talosResponds && KubeAPILayerReached(server) == NoResponse
 }
 
+// IsAPIServerBlocked is IsPortBlocked for the node's own address.
+func IsAPIServerBlocked(n *cluster.Node) bool { return IsPortBlocked(n.APIServer, TalosAPIResponds(n)) }
+
 // Probe returns the response of the node's kube-apiserver. If the port is blocked at the node's own address, Probe returns
 // the response at a VIP that the node owns and at which a certificate names the node.
 func (a *APIServers) Probe(n *cluster.Node) cluster.APIServer {
-	if !IsPortBlocked(n.APIServer, n.Reachable.Known()) {
+	if !IsAPIServerBlocked(n) {
 		return n.APIServer.Value
 	}
 	for _, v := range a.cluster.VIPs {
@@ -61,7 +64,7 @@ func (a *APIServers) Probe(n *cluster.Node) cluster.APIServer {
 // another node's kube-apiserver is reachable.
 func (a *APIServers) IsBlockedByFirewall(n *cluster.Node) bool {
 	isReached := func(other *cluster.Node) bool { return KubeAPILayerReached(other.APIServer) >= CertificateReceived }
-	return IsPortBlocked(n.APIServer, n.Reachable.Known()) && n.Via == "" && a.cluster.Count(isReached) > 0
+	return IsAPIServerBlocked(n) && n.Via == "" && a.cluster.Any(isReached)
 }
 
 // LacksPod reports whether the node's kubelet is running but has not started the kube-apiserver pod, or has given up on

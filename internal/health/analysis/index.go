@@ -139,6 +139,9 @@ func (s *Nodes) FilterByNames(names []string) (nodes []*cluster.Node) {
 // Each returns the nodes of the snapshot. The caller must not modify the list.
 func (s *Nodes) Each() []*cluster.Node { return slices.Clip(s.nodes) }
 
+// Any reports whether a node matches the predicate.
+func (s *Nodes) Any(is func(*cluster.Node) bool) bool { return slices.ContainsFunc(s.nodes, is) }
+
 // filter returns the nodes that match the predicate.
 func (s *Nodes) filter(is func(*cluster.Node) bool) (nodes []*cluster.Node) {
 	for _, n := range s.nodes {

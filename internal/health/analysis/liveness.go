@@ -85,7 +85,7 @@ func (l *Liveness) IsClusterUnreachable() bool {
 	isReached := func(n *cluster.Node) bool {
 		return (TalosAPILayerReached(n) != NoResponse && TalosAPILayerReached(n) != PortOpen) || l.IsRunningButUnreachable(n)
 	}
-	return len(l.etcd.nodes) > 1 && !slices.ContainsFunc(l.etcd.nodes, isReached)
+	return len(l.etcd.nodes) > 1 && !l.etcd.Any(isReached)
 }
 
 // PossibleOwners returns the nodes that may still own an unreachable VIP: they appear to be running, but are

@@ -151,7 +151,7 @@ func observeOwnerByCertificate(s *cluster.Snapshot, v *cluster.VIP) []vip.Witnes
 		return nil
 	case served.Fingerprint != "":
 		w = identifyHost(s, v, w, served.Fingerprint, func(n *cluster.Node) string {
-			if IsPortBlocked(n.APIServer, n.Reachable.Known()) && isOnlyNamed(n) { // the node's own certificate is unavailable
+			if IsAPIServerBlocked(n) && isOnlyNamed(n) { // the node's own certificate is unavailable
 				return served.Fingerprint
 			}
 			return n.APIServer.Value.Certificate.Fingerprint

@@ -37,8 +37,9 @@ func newPeerConnections(etcd *Etcd) *PeerConnections {
 // reportsConnections excludes a stopped etcd, which has no connections to any node.
 func reportsConnections(n *cluster.Node) bool { return n.Peers.Known() && !IsEtcdStopped(n) }
 
-func (pc *PeerConnections) connectionsOf(n, other *cluster.Node, is func(cluster.Connection) bool) []cluster.Connection {
-	return pc.etcd.index.connectionsOf(n, other, is)
+// hasConnection reports whether n lists a connection with other that matches the predicate.
+func (pc *PeerConnections) hasConnection(n, other *cluster.Node, is func(cluster.Connection) bool) bool {
+	return len(pc.etcd.index.connectionsOf(n, other, is)) > 0
 }
 
 // PeerPort is the port of etcd peer connections.
@@ -56,10 +57,10 @@ func (pc *PeerConnections) ArePeersConnectedTo(n *cluster.Node) quorum.VoteResul
 			continue
 		}
 		status := other.LatestEtcd().Value
-		switch isOpen := pc.etcd.hasLeader && len(pc.connectionsOf(other, n, isAlive)) > 0; {
-		case len(pc.connectionsOf(other, n, isOpening))+len(pc.connectionsOf(other, n, isStalled)) > 0: // other open connections may be stale
+		switch isOpen := pc.etcd.hasLeader && pc.hasConnection(other, n, isAlive); {
+		case pc.hasConnection(other, n, isOpening) || pc.hasConnection(other, n, isStalled): // other open connections may be stale
 			attemptsFail = true
-		case isOpen && len(pc.connectionsOf(other, n, isAcknowledged)) == 0:
+		case isOpen && !pc.hasConnection(other, n, isAcknowledged):
 			mayReach = true
 		case isOpen && status.Leader == status.MemberID:
 			return quorum.Won
@@ -122,7 +123,7 @@ func (pc *PeerConnections) hasOnlyStaleConnections(a, b *Member) bool {
 
 // canAnyNodeReportConnections reports whether the Talos release of any node can report connections.
 func (pc *PeerConnections) canAnyNodeReportConnections() bool {
-	return slices.ContainsFunc(pc.etcd.nodes, func(n *cluster.Node) bool { return n.Peers.Known() || IsRequestFailure(n.Peers) })
+	return pc.etcd.Any(func(n *cluster.Node) bool { return n.Peers.Known() || IsRequestFailure(n.Peers) })
 }
 
 // MayBePartitioned reports whether a second snapshot is required to tell if all members reach each other.
@@ -187,8 +188,8 @@ func (pc *PeerConnections) isBlockedByFirewall(from, to *Member) bool {
 func (pc *PeerConnections) acknowledgesLeader(n *cluster.Node) bool {
 	isLate := func(c cluster.Connection) bool { return c.State != cluster.TCPEstablished || c.Retransmits > 0 }
 	leader := pc.etcd.Leader
-	return leader != nil && leader.Node != nil && len(pc.connectionsOf(leader.Node, n, isAcknowledged)) > 0 &&
-		len(pc.connectionsOf(leader.Node, n, isLate)) == 0
+	return leader != nil && leader.Node != nil && pc.hasConnection(leader.Node, n, isAcknowledged) &&
+		!pc.hasConnection(leader.Node, n, isLate)
 }
 
 // hasClosedPeerConnections reports whether the node's etcd has closed peer connections, which only a running process does.
@@ -197,7 +198,7 @@ func (pc *PeerConnections) hasClosedPeerConnections(n *cluster.Node) bool {
 		return c.State == cluster.TCPLastAck || c.State == cluster.TCPCloseWait
 	}
 	return slices.ContainsFunc(pc.etcd.index.nodesReportingConnectionTo(n),
-		func(other *cluster.Node) bool { return len(pc.connectionsOf(other, n, isEnded)) > 0 })
+		func(other *cluster.Node) bool { return pc.hasConnection(other, n, isEnded) })
 }
 
 // StalledPeers returns the nodes whose peer connections with the given node have had several retransmissions.
@@ -206,12 +207,12 @@ func (pc *PeerConnections) StalledPeers(n *cluster.Node) []string {
 	waitsLong := func(c cluster.Connection) bool {
 		return c.Timer == cluster.TimerRetransmit && c.Retransmits >= manyRetransmits
 	}
-	hasStalled := func(other *cluster.Node) bool { return len(pc.connectionsOf(other, n, waitsLong)) > 0 }
+	hasStalled := func(other *cluster.Node) bool { return pc.hasConnection(other, n, waitsLong) }
 	if !slices.ContainsFunc(n.Peers.Value, waitsLong) && !slices.ContainsFunc(pc.etcd.index.nodesReportingConnectionTo(n), hasStalled) {
 		return nil
 	}
 	return pc.etcd.NamesMatching(func(other *cluster.Node) bool {
-		return other != n && !IsUnreachable(other) && len(pc.connectionsOf(other, n, waitsLong))+len(pc.connectionsOf(n, other, waitsLong)) > 0
+		return other != n && !IsUnreachable(other) && (pc.hasConnection(other, n, waitsLong) || pc.hasConnection(n, other, waitsLong))
 	})
 }
 
@@ -235,7 +236,7 @@ func (pc *PeerConnections) PeersAwaitingAcksOnlyFrom(n *cluster.Node) (names []s
 			continue
 		}
 		for _, third := range pc.etcd.nodes {
-			if isWaiting := len(pc.connectionsOf(other, third, waits)) > 0; third != other && isWaiting != (third == n) {
+			if isWaiting := pc.hasConnection(other, third, waits); third != other && isWaiting != (third == n) {
 				return nil
 			}
 		}
@@ -297,7 +298,7 @@ func (pc *PeerConnections) unreachablePeerAddresses(n *cluster.Node) (addrs []ne
 			isDialed[owner] = true
 		}
 	}
-	return addrs, slices.ContainsFunc(pc.etcd.nodes, func(other *cluster.Node) bool {
+	return addrs, pc.etcd.Any(func(other *cluster.Node) bool {
 		return other != n && other.Reachable.Known() && !isDialed[other]
 	})
 }
@@ -383,7 +384,7 @@ func (pc *PeerConnections) UnreachableAddresses() (moved, lost []string) {
 }
 
 func (pc *PeerConnections) findUnreachableAddresses() (moved, lost []string) {
-	if slices.ContainsFunc(pc.etcd.nodes, func(n *cluster.Node) bool { return !n.Addresses.Known() }) {
+	if pc.etcd.Any(func(n *cluster.Node) bool { return !n.Addresses.Known() }) {
 		return nil, nil // any address may belong to that node
 	}
 	for _, n := range pc.etcd.nodes {
@@ -404,6 +405,6 @@ func (pc *PeerConnections) findUnreachableAddresses() (moved, lost []string) {
 func (pc *PeerConnections) mayFollowLeader(n *cluster.Node) bool {
 	hangs := func(c cluster.Connection) bool { return isOpening(c) || isStalled(c) }
 	return IsUnreachable(n) && slices.ContainsFunc(pc.etcd.index.nodesReportingConnectionTo(n), func(other *cluster.Node) bool {
-		return len(pc.connectionsOf(other, n, isIdle)) > 0 && len(pc.connectionsOf(other, n, hangs)) == 0
+		return pc.hasConnection(other, n, isIdle) && !pc.hasConnection(other, n, hangs)
 	})
 }

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -50,7 +49,7 @@ var settings = map[string]setting{
 // os:reader role cannot read which one the node uses.
 func (s setting) location(d *Diagnosis) string {
 	supportsDocument := func(n *cluster.Node) bool { return analysis.RunsTalosMinorAtLeast(n, s.since) }
-	if slices.ContainsFunc(d.Nodes.Each(), supportsDocument) {
+	if d.Nodes.Any(supportsDocument) {
 		return fmt.Sprintf("%s (or %s)", s.path, s.document)
 	}
 	return s.path

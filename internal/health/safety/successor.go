@@ -104,7 +104,7 @@ func (p *Policy) isAPIDown() (certainly, possibly bool) {
 	responds := func(n *cluster.Node) bool {
 		return analysis.KubeAPILayerReached(n.APIServer) >= analysis.CertificateReceived || p.nodes.APIServers.IsServing(n)
 	}
-	return p.nodes.Count(refuses) == len(p.snapshot.Nodes), p.nodes.Count(responds) == 0
+	return p.nodes.Count(refuses) == len(p.snapshot.Nodes), !p.nodes.Any(responds)
 }
 
 // checkFailoverSuccessor blocks a failover unless every node that could be elected was seen serving. If the VIP is

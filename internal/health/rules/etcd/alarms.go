@@ -71,7 +71,7 @@ const (
 
 func requireAlarms(d *diagnosis.Diagnosis) diagnosis.Outcome {
 	switch {
-	case d.Nodes.Count(analysis.ReportsAlarms) > 0:
+	case d.Nodes.Any(analysis.ReportsAlarms):
 		return diagnosis.Met
 	case !d.Nodes.WasEtcdQueried():
 		return diagnosis.Skipped(notCollected)
@@ -140,7 +140,7 @@ func adviseOnCorruption(s *diagnosis.Symptom, alarm cluster.Alarm, m *analysis.M
 // adviseOnFullDatabase adds the steps that free space in the databases and disarm the alarm.
 func adviseOnFullDatabase(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 	defragment := []string{defragmentInTurn, "$ talosctl -n {every} etcd defrag", "Then disarm the alarm:", disarmAlarm}
-	if d.Nodes.Count(analysis.IsNearQuotaAfterDefrag) == 0 {
+	if !d.Nodes.Any(analysis.IsNearQuotaAfterDefrag) {
 		s.AddFix(defragment...)
 		return
 	}

@@ -56,7 +56,7 @@ var (
 // on any node.
 func checkInvalidArguments(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	hasExited := func(n *cluster.Node) bool { return analysis.IsEtcdStopped(n) && len(d.Nodes.RejectedEtcdArgs(n)) > 0 }
-	hasAnyExited := d.Nodes.Count(hasExited) > 0
+	hasAnyExited := d.Nodes.Any(hasExited)
 	for _, n := range d.Nodes.Each() {
 		invalid := d.Nodes.RejectedEtcdArgs(n)
 		if len(invalid) == 0 {

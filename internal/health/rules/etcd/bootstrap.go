@@ -63,13 +63,13 @@ func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	// While Talos retries the pull of the etcd image, the service has the same state as one that is waiting to be bootstrapped.
 	hasPullFailed := d.Logs().Select(evidence.EtcdImage, nil) != nil ||
-		d.Nodes.Count(func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.NoImage }) > 0
+		d.Nodes.Any(func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.NoImage })
 	bootstrap := bootstrapFix
 	if !analysis.HasAllControlPlaneNodes(d.Snapshot) {
 		bootstrap = slices.Concat([]string{otherNodesWarning}, bootstrapFix)
 	}
 	switch {
-	case d.Nodes.Count(func(n *cluster.Node) bool { return hasJustBegunPreparing(d, n) }) > 0:
+	case d.Nodes.Any(func(n *cluster.Node) bool { return hasJustBegunPreparing(d, n) }):
 		found.Add(&notStarted)
 	case hasPullFailed:
 		s := found.Add(&notStarted)

@@ -166,7 +166,7 @@ func (e *episode) findQuorumLossEvent(d *diagnosis.Diagnosis, booted []string) *
 	hadLeader := func(n *cluster.Node) bool {
 		return !slices.Contains(booted, n.Name) && !slices.Contains(leaderless, n.Name)
 	}
-	if len(booted) == 0 || len(leaderless) == 0 || d.Nodes.Count(hadLeader) > 0 {
+	if len(booted) == 0 || len(leaderless) == 0 || d.Nodes.Any(hadLeader) {
 		return nil
 	}
 	return &e.events[slices.IndexFunc(e.events, isLeaderless)]

@@ -233,7 +233,7 @@ func reportLostQuorum(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		}
 	}
 	switch {
-	case d.Nodes.Count(func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.UnknownAuthority }) > 0:
+	case d.Nodes.Any(func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.UnknownAuthority }):
 		s.AddFix(useSameSecrets)
 	case len(recoverable) > 0:
 		s.AddFix("Bring etcd back up on {recoverable}.")
@@ -278,5 +278,5 @@ func mayRegainQuorum(d *diagnosis.Diagnosis) bool {
 		return d.Etcd.Liveness.IsRunningButUnreachable(n) || (analysis.IsUnreachable(n) && analysis.TalosAPILayerReached(n) > analysis.NoResponse)
 	}
 	missing := d.Nodes.FilterByNames(d.Etcd.Quorum.MissingNodes())
-	return d.Etcd.Quorum.Shortfall() == 0 || d.Nodes.Count(mayRunEtcd) > 0 || slices.ContainsFunc(missing, d.Nodes.Boots.IsInTransition)
+	return d.Etcd.Quorum.Shortfall() == 0 || d.Nodes.Any(mayRunEtcd) || slices.ContainsFunc(missing, d.Nodes.Boots.IsInTransition)
 }

@@ -109,7 +109,7 @@ func checkSlowDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		return
 	}
 	s := found.Add(&slowDisk, slow...)
-	s.IsLatent = d.Nodes.Count(isSlowNow) == 0
+	s.IsLatent = !d.Nodes.Any(isSlowNow)
 	for _, n := range d.Nodes.FilterByNames(slow) {
 		if !hasSlowSyncs(n) {
 			continue
@@ -251,7 +251,7 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 	case service.State == cluster.ServiceRunning:
 	case s.Cause == analysis.DataCorrupt, s.Cause == analysis.RemovedMemberData:
 		s.AddRejoin(remedy.ConfirmedBySnapshot())
-	case mayBeCausedByUpgrade && d.Nodes.Count(isOlderAndRunning) > 0:
+	case mayBeCausedByUpgrade && d.Nodes.Any(isOlderAndRunning):
 		s.AddDisruptiveSteps(remedy.OnlyIf("etcd has not run on %s since the upgrade", n.Name),
 			"Do not upgrade any other node. Roll this node back to its previous Talos release, which reboots the node:", "$ talosctl -n {address} rollback")
 	case s.AddRebootIfItHelps():

@@ -129,7 +129,7 @@ func Diagnose(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) 
 		}
 		return s
 	default:
-		if state != analysis.ServerServing || !analysis.IsPortBlocked(n.APIServer, n.Reachable.Known()) {
+		if state != analysis.ServerServing || !analysis.IsAPIServerBlocked(n) {
 			return nil
 		}
 		s := found.Add(&portUnreachable, n.Name).With("evidence", "the kube-apiserver pod is ready, so a firewall or VPN blocks the port")

@@ -68,7 +68,7 @@ const certificateMargin = 7 * 24 * time.Hour
 
 func servingCertificate(n *cluster.Node) cluster.Fact[cluster.APIServer] {
 	switch {
-	case analysis.IsPortBlocked(n.APIServer, n.Reachable.Known()):
+	case analysis.IsAPIServerBlocked(n):
 		return cluster.Fact[cluster.APIServer]{Reason: cluster.Unsupported, Detail: "the kube-apiserver port is unreachable from this machine"}
 	case n.APIServer.Known() && n.APIServer.Value.Certificate.Fingerprint == "":
 		return cluster.Fact[cluster.APIServer]{Reason: cluster.Absent, Detail: "the kube-apiserver presented no certificate"}

@@ -50,7 +50,7 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		isRepeated := pod.Restarts >= analysis.CrashLoopRestarts && d.Nodes.Clocks.Since(n, pod.Ended.At) < time.Hour
 		return pod.Ended.Reason == cluster.ContainerOOMKilled && (!pod.Ready || isRepeated)
 	}
-	isAnyDown := d.Nodes.Count(func(n *cluster.Node) bool { return isOOMKilled(n) && d.Nodes.APIServers.HasFailed(n) }) > 0
+	isAnyDown := d.Nodes.Any(func(n *cluster.Node) bool { return isOOMKilled(n) && d.Nodes.APIServers.HasFailed(n) })
 	for _, n := range d.Nodes.Each() {
 		pod := n.StaticPod.Value
 		exitedAgo := d.Nodes.Clocks.Since(n, pod.Ended.At)

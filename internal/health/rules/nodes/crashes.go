@@ -158,7 +158,7 @@ func repeatedCrashOf(d *diagnosis.Diagnosis, n *cluster.Node) (timing string, pr
 	restartsLess := func(other *cluster.Node) bool {
 		return other.StaticPod.Value.Restarts+analysis.CrashLoopRestarts < restarts
 	}
-	if uptime < evidence.RecentPeriod && ago < 2*uptime && d.Nodes.Count(restartsLess) > 0 {
+	if uptime < evidence.RecentPeriod && ago < 2*uptime && d.Nodes.Any(restartsLess) {
 		return text.ApproximateDuration(uptime) + " after", 2 * uptime
 	}
 	return "", 0

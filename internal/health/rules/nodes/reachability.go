@@ -192,7 +192,7 @@ func reportRunningNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 		service = "kube-apiserver"
 	}
 	switch {
-	case reason == cluster.WrongCertificate && d.Nodes.Count(analysis.TalosAPIResponds) == 0:
+	case reason == cluster.WrongCertificate && !d.Nodes.Any(analysis.TalosAPIResponds):
 		reportRejectedTalosconfig(d, found, n)
 	case reached == analysis.NoResponse:
 		found.Add(&talosPortBlocked, n.Name).With("service", service)
@@ -218,7 +218,7 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 		if member != nil {
 			s.AddMemberRemoval(member, remedy.OnlyIf("%s rejoins under a new hostname", n.Name))
 		}
-		if d.Nodes.Count(analysis.TalosAPIResponds) == 0 {
+		if !d.Nodes.Any(analysis.TalosAPIResponds) {
 			s.AddFix("Then run vipctl doctor again, because etcd may need to be bootstrapped or restored.")
 		}
 		return

@@ -153,7 +153,7 @@ func classifyReadiness(d *diagnosis.Diagnosis, n *cluster.Node) *diagnosis.Type 
 	case kubeletJustStarted, d.Etcd.IsServiceHealthStale(n):
 		return &notReadyInTalos
 	// If no node has a Node object, it is more likely that Talos cannot read them.
-	case onlyAwaitsKubernetes && n.KubernetesReady.Reason == cluster.Absent && d.Nodes.Count(isRegistered) > 0:
+	case onlyAwaitsKubernetes && n.KubernetesReady.Reason == cluster.Absent && d.Nodes.Any(isRegistered):
 		return &notRegistered
 	case hasFailedPod, !n.KubernetesReady.Value:
 		return &notReady

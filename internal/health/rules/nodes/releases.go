@@ -101,7 +101,7 @@ func recognizedRelease(n *cluster.Node) cluster.Fact[cluster.Version] {
 // node, but runs an older release.
 func checkVersions(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	versions := d.Nodes.FormatGroupedBy(func(n *cluster.Node) string { return n.Version.Value.Tag })
-	if len(versions) < 2 || d.Nodes.Count(func(n *cluster.Node) bool { return n.Stage.Value.Stage == cluster.StageUpgrading }) > 0 {
+	if len(versions) < 2 || d.Nodes.Any(func(n *cluster.Node) bool { return n.Stage.Value.Stage == cluster.StageUpgrading }) {
 		return
 	}
 	obstacle, mustWait := findUpgradeObstacle(d, found), isDegraded(found)
@@ -157,7 +157,7 @@ func checkReleaseBugs(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			continue
 		}
 		s.Fix = waitWithUpgrade
-		if killsAPIServer && d.Nodes.Count(isUnstable) > 0 { // the bug may be the cause
+		if killsAPIServer && d.Nodes.Any(isUnstable) { // the bug may be the cause
 			continue
 		}
 		s.Severity, s.Evidence = diagnosis.Note, ""
@@ -181,7 +181,7 @@ func isDegraded(found *diagnosis.Report) bool {
 // upgraded node, any broken component counts, because the upgrade could break that component on every node.
 func findUpgradeObstacle(d *diagnosis.Diagnosis, found *diagnosis.Report) *diagnosis.Symptom {
 	isUpgraded := func(n *cluster.Node) bool {
-		return d.Nodes.Count(func(other *cluster.Node) bool { return analysis.RunsNewerTalos(n, other) }) > 0
+		return d.Nodes.Any(func(other *cluster.Node) bool { return analysis.RunsNewerTalos(n, other) })
 	}
 	return analysis.FindFirst(found.Symptoms, func(s *diagnosis.Symptom) bool {
 		essential := diagnosis.AllOfNode | diagnosis.AllOfCluster

@@ -139,7 +139,7 @@ func checkEndpoints(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, endpoint := range d.Snapshot.Endpoints {
 		t := &endpointIsNotNode
 		isForwardedTo := func(n *cluster.Node) bool { return n.Via != "" && slices.Contains(endpoint.Addresses, n.Addr) }
-		if strings.HasSuffix(endpoint.Name, ":6443") && d.Nodes.Count(isForwardedTo) > 0 {
+		if strings.HasSuffix(endpoint.Name, ":6443") && d.Nodes.Any(isForwardedTo) {
 			endpoint.Error = "port 6443 is that of the kube-apiserver, and the Talos API listens on port 50000"
 		}
 		if slices.ContainsFunc(d.Snapshot.VIPs, func(v cluster.VIP) bool { return slices.Contains(endpoint.Addresses, v.Addr) }) {

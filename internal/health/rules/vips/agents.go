@@ -73,7 +73,7 @@ func requireAgents(d *diagnosis.Diagnosis) diagnosis.Outcome {
 	switch {
 	case len(queried) == 0:
 		return diagnosis.Skipped("the agent status is unknown")
-	case d.Nodes.Count(analysis.HasAgent) == 0:
+	case !d.Nodes.Any(analysis.HasAgent):
 		return diagnosis.Skipped("no agent is running on " + text.List(queried))
 	case len(starting) > 0:
 		return diagnosis.Skipped(text.List(starting) + " booted recently, so the agent may still be starting")
@@ -85,7 +85,7 @@ func requireAgents(d *diagnosis.Diagnosis) diagnosis.Outcome {
 // checkAgents reports nodes whose agent is missing or not working. A cluster without any agent does
 // not use fast failover, which is not a problem.
 func checkAgents(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	if len(d.VIPs) == 0 || d.Nodes.Count(analysis.HasAgent) == 0 {
+	if len(d.VIPs) == 0 || !d.Nodes.Any(analysis.HasAgent) {
 		return
 	}
 	for _, n := range d.Nodes.Each() {

@@ -172,7 +172,7 @@ func describeForeignServer(d *diagnosis.Diagnosis, server cluster.APIServer, end
 		fingerprint := n.APIServer.Value.Certificate.Fingerprint
 		return fingerprint == "" || fingerprint == certificate.Fingerprint
 	}
-	if d.Nodes.Count(mayBeServer) > 0 {
+	if d.Nodes.Any(mayBeServer) {
 		return ""
 	}
 	identity := "its kube-apiserver certificate belongs to another cluster or a former node"

@@ -137,7 +137,7 @@ func checkKubeconfigServer(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	if len(endpoint.Addresses) > 0 && len(server.Addresses) > 0 && !slices.ContainsFunc(server.Addresses, isKnown) {
 		// A server that presents the certificate of one of the kube-apiservers is a load balancer in front of them.
 		presented := server.Certificate.Fingerprint
-		isLoadBalancer := presented != "" && d.Nodes.Count(func(n *cluster.Node) bool { return n.APIServer.Value.Certificate.Fingerprint == presented }) > 0
+		isLoadBalancer := presented != "" && d.Nodes.Any(func(n *cluster.Node) bool { return n.APIServer.Value.Certificate.Fingerprint == presented })
 		if !isLoadBalancer || !checkCertificateName(d, found, server, server.ServerName) {
 			addBypass("an unknown host").Severity = diagnosis.Note
 		}
@@ -177,5 +177,5 @@ func bypassesVIPs(d *diagnosis.Diagnosis, endpoint cluster.Endpoint) bool {
 // mayBeClusterAddress reports whether an address is a VIP or may belong to a control plane node.
 func mayBeClusterAddress(d *diagnosis.Diagnosis, addr netip.Addr) bool {
 	mayHaveAddress := func(n *cluster.Node) bool { return !n.Addresses.Known() || analysis.HasAddress(n, addr) }
-	return d.Snapshot.VIP(addr) != nil || d.Nodes.Count(mayHaveAddress) > 0
+	return d.Snapshot.VIP(addr) != nil || d.Nodes.Any(mayHaveAddress)
 }

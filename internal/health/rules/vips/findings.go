@@ -72,7 +72,7 @@ func addOwnerFindings(d *diagnosis.Diagnosis, v *analysis.VIP, facts *cluster.VI
 func willRelease(d *diagnosis.Diagnosis, v *analysis.VIP) bool {
 	isDown := func(n *cluster.Node) bool { return n.Stage.Value.Stage != cluster.StageRunning }
 	listsMembers := func(n *cluster.Node) bool { return len(n.Members.Value) > 0 }
-	quorumWasSeen := d.Nodes.Count(isDown) == 0 && d.Nodes.Count(listsMembers) > 0
+	quorumWasSeen := !d.Nodes.Any(isDown) && d.Nodes.Any(listsMembers)
 	return v.SoleOwner() != "" && !quorumWasSeen && d.Etcd.Quorum.CurrentStatus() == quorum.Lost
 }
 

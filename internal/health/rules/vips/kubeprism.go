@@ -27,14 +27,14 @@ func checkKubePrism(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	if len(d.VIPs) == 0 {
 		return
 	}
-	isEnabledAnywhere := d.Nodes.Count(func(n *cluster.Node) bool { return n.KubePrism.Value }) > 0
+	isEnabledAnywhere := d.Nodes.Any(func(n *cluster.Node) bool { return n.KubePrism.Value })
 	for _, n := range d.Nodes.Each() {
 		isUpstream := func(other *cluster.Node) bool {
 			return other != n && slices.Contains(n.PrismServers.Value, other.Addr.String())
 		}
 		switch isEnabled, isKnown := n.KubePrism.Get(); {
 		case isEnabled:
-			if n.PrismServers.Known() && len(d.Snapshot.Nodes) > 1 && !slices.ContainsFunc(d.Nodes.Each(), isUpstream) {
+			if n.PrismServers.Known() && len(d.Snapshot.Nodes) > 1 && !d.Nodes.Any(isUpstream) {
 				found.Add(&kubePrismWithoutPeers, n.Name)
 			}
 		case isKnown:

@@ -217,7 +217,7 @@ const (
 func checkFlapping(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	isOldOrPlanned := func(at time.Time) bool {
 		isPlanned := func(n *cluster.Node) bool { return analysis.IsNearPlannedRestart(n, at) }
-		return d.Snapshot.TakenAt.Sub(at) > flappingWindow || d.Nodes.Count(isPlanned) > 0
+		return d.Snapshot.TakenAt.Sub(at) > flappingWindow || d.Nodes.Any(isPlanned)
 	}
 	for i, v := range d.Snapshot.VIPs {
 		if moves := len(slices.DeleteFunc(slices.Clone(v.Moved), isOldOrPlanned)); moves >= minFlappingMoves {

@@ -180,7 +180,7 @@ func reportUnreachableVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 	}
 	server := facts.APIServer.Value
 	s := found.Add(&unreachable, possibleOwners(v)...).On(v.Addr).With("error", cmp.Or(server.Error, "no response"))
-	if d.Etcd.Liveness.IsClusterUnreachable() || d.Nodes.Count(func(n *cluster.Node) bool { return mayBeBlockedOnlyFromHere(d, n) }) > 0 {
+	if d.Etcd.Liveness.IsClusterUnreachable() || d.Nodes.Any(func(n *cluster.Node) bool { return mayBeBlockedOnlyFromHere(d, n) }) {
 		s.Severity = diagnosis.Unknown
 	}
 	if owner == nil { // the symptom of a VIP without an owner describes the outage
@@ -246,7 +246,7 @@ func mayBeBlockedOnlyFromHere(d *diagnosis.Diagnosis, n *cluster.Node) bool {
 	if state == analysis.ServerHidden {
 		return analysis.KubeAPILayerReached(n.APIServer) != analysis.HostReached
 	}
-	return analysis.IsPortBlocked(n.APIServer, analysis.TalosAPIResponds(n)) && state != analysis.ServerPortFiltered
+	return analysis.IsAPIServerBlocked(n) && state != analysis.ServerPortFiltered
 }
 
 // checkResponders checks that the certificate served on each VIP belongs to the VIP owner.
