@@ -132,7 +132,7 @@ func (r *run) withdrawRequest() {
 // recordManualFault records what the operator did, and reports whether the target went down.
 func (r *run) recordManualFault(requestedAt time.Duration, isShuttingDown bool) bool {
 	r.out.Phase, r.out.FaultAt = Injected, requestedAt
-	others := slices.DeleteFunc(r.poweredOffNodes(), func(node string) bool { return node == r.target.Name })
+	others := text.Without(r.poweredOffNodes(), r.target.Name)
 	last, isTargetOff := r.lastResponse(r.target.Name)
 	if len(others) > 0 && !isTargetOff {
 		r.withdrawRequest()

@@ -42,7 +42,7 @@ func (o Observation) latestOwner() string {
 	var owners []string
 	for _, m := range o.Moments() {
 		if m.What == AddressAdded || m.What == AddressGone {
-			owners = slices.DeleteFunc(owners, func(n string) bool { return n == m.Node })
+			owners = text.Without(owners, m.Node)
 		}
 		if m.What == AddressAdded {
 			owners = append(owners, m.Node)

@@ -318,7 +318,7 @@ func describeMissingLogs(nodes []string) string {
 }
 
 func joinReasons(parts ...string) string {
-	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; ")
+	return strings.Join(text.Without(parts, ""), "; ")
 }
 
 // shortestFailover and longestFailover bound the failover time after a crash. The minimum is the rest of the

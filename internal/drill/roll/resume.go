@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -73,7 +74,7 @@ func (s *step) completeInterrupted(n *cluster.Node) {
 	}
 	s.showStage(strings.Join(slices.Concat([]string{s.node.Name + " is done."}, s.describeUnverified(n), s.describeSideEffects(n)), " "))
 	s.recordVersions(s.node, n)
-	s.Left = slices.DeleteFunc(s.Left, func(name string) bool { return name == s.node.Name })
+	s.Left = text.Without(s.Left, s.node.Name)
 	s.Done, s.Attempt, s.Current = append(s.Done, s.node.Name), nil, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -225,7 +226,7 @@ func MemberListDifferences(s *cluster.Snapshot) []Difference {
 		if slices.Equal(all, by[t]) {
 			continue
 		}
-		missing := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(by[t], name) })
+		missing := text.Without(all, by[t]...)
 		if len(missing) > 0 {
 			found = append(found, Difference{labels[t.id], t.id, t.what, by[t], missing})
 		}

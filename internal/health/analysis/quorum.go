@@ -103,7 +103,7 @@ func (q *Quorum) ToleratesLossOf(n *cluster.Node) quorum.VoteResult {
 // NodesNeededWithout returns the nodes that etcd would need for quorum if the named nodes went down.
 func (q *Quorum) NodesNeededWithout(names ...string) []string {
 	return q.etcd.NamesMatching(func(n *cluster.Node) bool {
-		others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == n.Name })
+		others := text.Without(names, n.Name)
 		return len(others) > 0 && q.SurvivesWithout(append(others, n.Name)...) != quorum.Won
 	})
 }

@@ -50,7 +50,7 @@ func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
 // checkMoveWithMultipleOwners is checkMove for a node that shares a VIP with other nodes. The node that was not elected must go down
 // first: if Talos elects that node next, it does not announce an address that it already has.
 func (p *Policy) checkMoveWithMultipleOwners(v *analysis.VIP, node string) (*Move, []Blocker) {
-	others := slices.DeleteFunc(slices.Clone(v.Owners), func(other string) bool { return other == node })
+	others := text.Without(v.Owners, node)
 	moved := &Move{VIP: v.Addr, To: others}
 	wrong := vips.WrongOwners(p.diagnosis, v)
 	if len(wrong) == len(v.Owners) {

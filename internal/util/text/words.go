@@ -29,6 +29,11 @@ func AppendUnique(words []string, more ...string) []string {
 	return words
 }
 
+// Without returns a copy of words that omits the excluded words.
+func Without(words []string, excluded ...string) []string {
+	return slices.DeleteFunc(slices.Clone(words), func(word string) bool { return slices.Contains(excluded, word) })
+}
+
 // SetOf returns a set that contains the words.
 func SetOf(words []string) map[string]bool {
 	set := make(map[string]bool, len(words))

@@ -133,7 +133,7 @@ func NeededDespiteInstability(d *diagnosis.Diagnosis, n *cluster.Node) []string 
 		_, etcdExitsAgain := d.Nodes.LastEtcdExit(n)
 		return timing != "" || etcdExitsAgain
 	})
-	return slices.DeleteFunc(d.Etcd.Quorum.NodesNeededWithout(unstable...), func(name string) bool { return name == n.Name })
+	return text.Without(d.Etcd.Quorum.NodesNeededWithout(unstable...), n.Name)
 }
 
 // previousUptime estimates how long a node ran before its last boot, from its previous kube-apiserver container.

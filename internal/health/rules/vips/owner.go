@@ -146,7 +146,7 @@ func possibleOwners(v *analysis.VIP) []string {
 	if len(v.Owners) > 0 {
 		return v.SoleOwnerAsList()
 	}
-	return slices.DeleteFunc(slices.Clone(v.Silent), func(name string) bool { return name == analysis.Others })
+	return text.Without(v.Silent, analysis.Others)
 }
 
 func reportMultipleOwners(d *diagnosis.Diagnosis, found *diagnosis.Report, v *analysis.VIP) *diagnosis.Symptom {
