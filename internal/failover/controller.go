@@ -522,9 +522,3 @@ func noActionWithReasonIfUnhealthy(isHealthy bool, format string, args ...any) D
 	}
 	return noAction(format, args...)
 }
-
-// FindLeftoverKey returns an election key that predates the last restart of its node's etcd member, or nil if
-// there is none.
-func FindLeftoverKey(queue []cluster.Candidate, at time.Time) *cluster.Candidate {
-	return analysis.FindLeftoverKey(queue, at)
-}

@@ -126,10 +126,7 @@ func (in *lintInput) markSeen(path string) bool {
 }
 
 func (in *lintInput) warnSkipped(path string, err error) {
-	if of, ok := errors.AsType[*fs.PathError](err); ok {
-		err = of.Err
-	}
-	in.streams.Errorf("warning: skipped %s: %s", path, err)
+	in.streams.Errorf("warning: skipped %s: %s", path, userfile.StripPath(err))
 }
 
 // readRegularFile is like readFile but refuses pipes and devices, which could block forever. It is for the files that

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
-	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -148,7 +148,7 @@ func liveCandidates(views []cluster.ElectionView, at time.Time) []cluster.Candid
 		}
 	}
 	queue := slices.Clone(newest.Candidates)
-	for old := failover.FindLeftoverKey(queue, at); old != nil; old = failover.FindLeftoverKey(queue, at) {
+	for old := analysis.FindLeftoverKey(queue, at); old != nil; old = analysis.FindLeftoverKey(queue, at) {
 		queue = slices.DeleteFunc(queue, func(c cluster.Candidate) bool { return c.Lease == old.Lease })
 	}
 	return queue
@@ -272,7 +272,7 @@ func (m *Move) revokeLeases(ctx context.Context, conn *etcd.Conn) error {
 		if err != nil {
 			return err
 		}
-		old := failover.FindLeftoverKey(queue, time.Now())
+		old := analysis.FindLeftoverKey(queue, time.Now())
 		switch {
 		case old == nil && (len(queue) == 0 || !slices.Contains(m.leases, queue[0].Lease)):
 			return nil

@@ -90,7 +90,7 @@ func checkTalosControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 
 // controllerFaults splits a list such as "2 errors occurred: * a * b", and removes the numbers that vary between attempts.
 func controllerFaults(f cluster.ControllerFailure) (faults []string) {
-	for message := range strings.SplitSeq(strings.Join(strings.Fields(f.Error), " "), " * ") {
+	for message := range strings.SplitSeq(text.OneLine(f.Error), " * ") {
 		if !strings.HasSuffix(message, " occurred:") {
 			faults = append(faults, f.Controller+": "+number().ReplaceAllString(message, "$1"))
 		}
