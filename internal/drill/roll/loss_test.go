@@ -26,7 +26,10 @@ func TestRollNoticesWhatANodeLost(t *testing.T) {
 			command: upgradeWithoutImage, effect: rebootsInto(noSchematic),
 			want: stopped, wantActed: "cp-2", wantErr: "extensions", wantCaveat: reinstallWarning,
 		},
-		"script":                {command: "./upgrade {}", effect: downgrade, want: stopped, wantActed: "cp-2", wantErr: "downgraded"},
+		"script": {command: "./upgrade {}", effect: downgrade, want: stopped, wantActed: "cp-2", wantErr: "downgraded"},
+		"script with a later version": {
+			command: "./upgrade {} v1.12.60", effect: downgrade, want: stopped, wantActed: "cp-2", wantErr: "downgraded",
+		},
 		"rollback":              {command: "talosctl -n {} rollback", effect: downgrade, want: pass, wantActed: allNodes, wantCaveat: "downgraded"},
 		"named image":           {command: upgrade + ":v1.12.6", effect: downgrade, want: pass, wantActed: allNodes, wantCaveat: "downgraded"},
 		"script with a version": {command: "./upgrade {} v1.12.6", effect: downgrade, want: pass, wantActed: allNodes, wantCaveat: "downgraded"},

@@ -14,7 +14,7 @@ const KubernetesUpgradeHint = "upgrade-k8s updates every node itself, so run it 
 
 // runsTalosctl reports whether the command, which may be a shell script, passes arguments that match a pattern to talosctl.
 func (r *Roll) runsTalosctl(arguments string) bool {
-	return regexp.MustCompile(`\btalosctl\b[^;&|\n]*\s(` + arguments + `)([\s;&|]|$)`).MatchString(scriptOf(r.Command))
+	return regexp.MustCompile(`\btalosctl\b[^;&|\n]*\s(` + arguments + `)([\s;&|)]|$)`).MatchString(scriptOf(r.Command))
 }
 
 // leavesNodeDown reports whether the command powers a node off, or wipes its configuration.

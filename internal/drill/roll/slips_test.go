@@ -22,6 +22,7 @@ func TestPlanWarnsOfSlips(t *testing.T) {
 		patch + " --mode try":                      "reverts",
 		"talosctl -n {} apply-config -f cp-1.yaml": "same configuration",
 		"talosctl -n {} apply-config -f {}.yaml":   "",
+		"(talosctl -n {} shutdown)":                "does not return",
 		"talosctl -n {} shutdown":                  "does not return",
 		"talosctl -n {} reset --reboot":            "does not return",
 		"talosctl -n {} reset --reboot --system-labels-to-wipe STATE,EPHEMERAL": "does not return",
