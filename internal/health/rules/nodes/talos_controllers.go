@@ -20,7 +20,7 @@ var ControllersCheck = diagnosis.Check{
 	ID:       ControllersID,
 	Category: diagnosis.CategoryNodes,
 	Title:    "no Talos controller keeps failing",
-	Impact:   "Talos cannot apply the settings that this controller manages.",
+	Impact:   "While a controller fails, Talos cannot apply that controller's settings.",
 	Requires: []diagnosis.Requirement{
 		diagnosis.OptionalFact("controller log", func(n *cluster.Node) cluster.Fact[[]cluster.ControllerFailure] { return n.FailingControllers }),
 		diagnosis.OptionalFact("services", func(n *cluster.Node) cluster.Fact[[]cluster.Service] { return n.Services }),
