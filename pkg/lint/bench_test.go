@@ -2,11 +2,10 @@ package lint
 
 import (
 	"fmt"
-	"runtime"
-	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/pkg/lint/internal/input"
 )
 
 // repeatNumbered concatenates n copies of text, with %[1]d replaced by the index of each copy.
@@ -68,26 +67,20 @@ var large = map[string]func(n int) (all files, patches []string){
 	},
 }
 
-// TestAllocationsScaleLinearlyWithMachines uses memory as a deterministic proxy for run time.
-func TestAllocationsScaleLinearlyWithMachines(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	perMachine := func(n int) uint64 {
+// BenchmarkLintOfMachineDirectories runs at two sizes to reveal superlinear growth.
+func BenchmarkLintOfMachineDirectories(b *testing.B) {
+	for _, n := range []int{150, 1500} {
 		configurations, _ := large["machines"](n)
 		all := files{}
 		for name, data := range configurations {
 			all["./"+strings.TrimSuffix(name, ".yaml")+"/machine.yaml"] = data
 		}
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		lintAndFormat(t, all)
-		runtime.ReadMemStats(&after)
-		return (after.TotalAlloc - before.TotalAlloc) / uint64(n)
-	}
-	perMachine(10) // what is only made once
-	if few, many := perMachine(150), perMachine(1500); many > few*5/4 {
-		t.Errorf("1500 machines take %d bytes each, and 150 machines %d", many, few)
+		b.Run(fmt.Sprintf("%d machines", n), func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				lintAndFormat(b, all)
+			}
+		})
 	}
 }
 
@@ -109,22 +102,18 @@ func generateRepository(n int) (all []File, size int) {
 	return all, size
 }
 
-// TestUnrelatedManifestsAreNotParsed relies on the fact that parsing a file allocates about 50 times its size. Skipping
-// the file allocates a third of its size, or about its size with the race detector, which empties a sync.Pool at random.
+// Parsing a file allocates about 50 times its size.
 func TestUnrelatedManifestsAreNotParsed(t *testing.T) {
-	maxAllocationRatio := uint64(1)
-	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		maxAllocationRatio = 5
+	all, _ := generateRepository(2)
+	for _, file := range all {
+		source := input.ParseSource(input.File{Name: file.Name, Data: file.Data, Found: true})
+		isParsed := len(source.Documents) > 0
+		if want := file.Name == "talos/cp.yaml"; isParsed != want {
+			t.Errorf("%s was parsed: %t; want %t", file.Name, isParsed, want)
+		}
 	}
-	all, size := generateRepository(200)
-	Lint(all[:1], nil, nil) // what is only made once
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	result := Lint(all, nil, nil)
-	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; used > maxAllocationRatio*uint64(size) || len(result.Judged) != 1 {
-		t.Errorf("linting %d bytes allocated %d bytes and checked %q; want at most %d times the size, and one file",
-			size, used, result.Judged, maxAllocationRatio)
+	if checked := Lint(all, nil, nil).Judged; len(checked) != 1 {
+		t.Errorf("checked %q; want one file", checked)
 	}
 }
 

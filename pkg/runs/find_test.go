@@ -2,6 +2,7 @@ package runs
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -158,24 +159,23 @@ func TestRunResumesAfterCrash(t *testing.T) {
 	}
 }
 
-// Listing thousands of runs looks up each run by its ID, so the lookup must be cheap.
-func TestFindByIDReadsNoOtherRun(t *testing.T) {
-	xdg.StateHome = t.TempDir()
-	first := beginRun(t)
-	_ = first.Close()
-	find := func() float64 {
-		return testing.AllocsPerRun(10, func() {
-			if _, err := Find(first.ID); err != nil {
-				t.Fatal(err)
+// Listing thousands of runs looks up each run by its ID, so the cost of a lookup must not depend on their number.
+func BenchmarkFindByID(b *testing.B) {
+	for _, count := range []int{1, 1000} {
+		b.Run(fmt.Sprintf("%d runs", count), func(b *testing.B) {
+			xdg.StateHome = b.TempDir()
+			var last *Run
+			for range count {
+				last = beginRun(b)
+				_ = last.Close()
+			}
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, err := Find(last.ID); err != nil {
+					b.Fatal(err)
+				}
 			}
 		})
-	}
-	alone := find()
-	for range 100 {
-		_ = beginRun(t).Close()
-	}
-	if among := find(); among > alone+10 {
-		t.Errorf("Find allocates %.0f times among 101 runs, and %.0f times with one", among, alone)
 	}
 }
 

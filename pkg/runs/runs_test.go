@@ -14,7 +14,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-func beginRun(t *testing.T) *Run {
+func beginRun(t testing.TB) *Run {
 	t.Helper()
 	r, err := Begin()
 	if err != nil {

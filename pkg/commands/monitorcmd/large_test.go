@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"testing"
 	"time"
@@ -27,18 +26,19 @@ func writeOutages(t *testing.T, dir string, count int, spacing time.Duration) []
 }
 
 func TestRecorderDoesNotHoldTheJournalInMemory(t *testing.T) {
-	heapMiB := func() int {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return int(stats.HeapAlloc >> 20)
-	}
+	const outages = 20_000
 	h, dir := newHarness(t), t.TempDir()
-	writeOutages(t, dir, 50_000, 2*time.Minute)
-	before := heapMiB()
+	writeOutages(t, dir, outages, 2*time.Minute)
 	rec := mustOpenRecorder(t, h, dir)
 	defer rec.close()
-	if used := heapMiB() - before; used > 6 {
-		t.Errorf("the recorder uses %d MiB; want at most 6", used)
+	if held := len(rec.digest.Events) + len(rec.journal.Queued()); held > outages/2 {
+		t.Errorf("the recorder holds %d of %d events; want only the recent events", held, outages)
+	}
+	summaries, _ := rec.summarize(time.Now())
+	if len(summaries) != 1 {
+		t.Fatalf("the recorder summarizes %d VIPs; want 1", len(summaries))
+	}
+	if listed := len(summaries[0].Total.Outages); listed != 1 {
+		t.Errorf("the summary lists %d outages; want only the longest", listed)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -356,14 +355,18 @@ func TestOversizeResponsesNeedLittleMemory(t *testing.T) {
 	var faults Faults
 	faults.SetOversizeResponses(true)
 	c := faults.wrapCodec(proxy.Codec())
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
 	data, err := c.Marshal(proxy.NewFrame([]byte("answer")))
-	runtime.ReadMemStats(&after)
 	if err != nil || data.Len() < 40<<20 {
 		t.Fatalf("Marshal = %d bytes, %v; want at least 40 MiB", data.Len(), err)
 	}
-	if cost := after.TotalAlloc - before.TotalAlloc; cost > 1<<20 {
+	cost, counted := 0, map[*byte]bool{}
+	for _, buffer := range data {
+		if chunk := buffer.ReadOnlyData(); !counted[&chunk[0]] {
+			counted[&chunk[0]] = true
+			cost += len(chunk)
+		}
+	}
+	if cost > 1<<20 {
 		t.Errorf("an answer of %d bytes takes %d bytes of memory; want at most 1 MiB", data.Len(), cost)
 	}
 }
