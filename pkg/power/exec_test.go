@@ -2,12 +2,13 @@ package power
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/deadline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -25,7 +26,7 @@ status) echo "The power is: $(cat "$dir/state" | tr a-z A-Z)" ;;
 broken) echo "first"; echo "the outlet is locked: $input" >&2; echo "the outlet is locked" >&2; exit 3 ;;
 silent) ;;
 complain) echo "Error, status 401."; exit 1 ;;
-hang) exec sleep 60 ;;
+hang) touch "$dir/hanging"; exec sleep 60 ;;
 esac
 `
 
@@ -109,14 +110,12 @@ func TestExecErrors(t *testing.T) {
 }
 
 func TestExecTimesOut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a timeout")
-	}
-	s, _ := newScriptSettings(t)
+	s, dir := newScriptSettings(t)
 	s.OffCommand = []string{s.OffCommand[0], "hang"}
-	sw := open(t, s)
-	sw.(*device).timeout = time.Second
-	checkSetFails(t, sw, false, true, context.DeadlineExceeded.Error(), "")
+	err := open(t, s).Set(deadline.WhenFileExists(t, filepath.Join(dir, "hanging")), false)
+	if failure, ok := errors.AsType[*Error](err); !ok || !failure.Unsure || !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("Set(false) = %#v; want a timeout of a request that may have taken effect", err)
+	}
 }
 
 func TestTakesFailureForOff(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -21,7 +22,6 @@ type pve struct {
 	status     int    // the HTTP status for start and stop; 0 means success
 	exitStatus string // the exit status of start and stop tasks; "" means OK
 	ha         bool   // the machine is a resource of the HA manager
-	onPost     func() // is called at each start and stop; may be nil
 
 	mu             sync.Mutex // guards the following fields
 	on             bool
@@ -60,9 +60,6 @@ func (p *pve) start(t *testing.T) Settings {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			w.Header().Set("Content-Type", "application/json")
-			if r.Method == http.MethodPost && p.onPost != nil {
-				p.onPost()
-			}
 			if r.Method == http.MethodPost && p.status != 0 {
 				w.WriteHeader(p.status)
 				_, _ = w.Write([]byte(`{"data":null}`))
@@ -122,33 +119,30 @@ func (p *pve) start(t *testing.T) Settings {
 const requiredPrivileges = `"VM.Audit":1,"VM.PowerMgmt":0`
 
 func TestProxmoxPowerCycle(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for Proxmox tasks")
-	}
 	s := (&pve{on: true, privileges: requiredPrivileges}).start(t)
-	checkPowerCycle(t, open(t, s), cluster.Machine{UUID: "4c4c4544-0042-3510-8053-b7c04f4e4732", Serial: "B5S4G72", Name: "cp-1"})
+	synctest.Test(t, func(t *testing.T) {
+		checkPowerCycle(t, open(t, s), cluster.Machine{UUID: "4c4c4544-0042-3510-8053-b7c04f4e4732", Serial: "B5S4G72", Name: "cp-1"})
+	})
 }
 
 // The HA manager processes a stop request only after a delay, and an earlier start request is lost.
 func TestProxmoxUnderHA(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	t.Parallel()
 	for _, interrupted := range []bool{false, true} {
-		ctx, interrupt := context.WithCancel(t.Context())
-		defer interrupt()
 		p := &pve{on: true, privileges: requiredPrivileges, ha: true, requestedState: "started", state: "started"}
-		if interrupted {
-			p.onPost = func() { time.AfterFunc(100*time.Millisecond, interrupt) }
-		}
 		sw := open(t, p.start(t))
-		if err := sw.Set(ctx, false); err != nil {
-			t.Fatal(err)
-		}
-		if err := sw.Set(t.Context(), true); err != nil {
-			t.Fatal(err)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			ctx, interrupt := context.WithCancel(t.Context())
+			defer interrupt()
+			if interrupted {
+				time.AfterFunc(proxmoxPollInterval/2, interrupt) // while Set waits for the stop task
+			}
+			if err := sw.Set(ctx, false); err != nil {
+				t.Fatal(err)
+			}
+			if err := sw.Set(t.Context(), true); err != nil {
+				t.Fatal(err)
+			}
+		})
 		for range 10 { // rounds of the HA manager
 			_, _ = sw.Read(t.Context())
 		}

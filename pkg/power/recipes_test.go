@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"go.yaml.in/yaml/v4"
 
@@ -164,10 +165,6 @@ func TestRecipeForTuringPi(t *testing.T) {
 // The fake PiKVM behaves like kvmd (kvmd/apps/kvmd/api/redfish, kvmd/htserver.py). It redirects paths with a
 // trailing slash, and is busy while it holds the power button.
 func TestRecipeForPiKVM(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	t.Parallel()
 	for port, ids := range map[string][]string{"": {"0"}, "SwitchPort0": {"SwitchPort0", "SwitchPort1"}} {
 		b := newBMC(ids...)
 		srv := b.start(t)
@@ -196,7 +193,7 @@ func TestRecipeForPiKVM(t *testing.T) {
 		})
 		s := loadRecipe(t, "PiKVM", "cp-1", "https://pikvm.example", srv.URL, "username: admin", "username: "+user, "pikvm.pem", writeCAFile(t, srv))
 		s.SystemID = port
-		checkPowerCycle(t, open(t, s), bmcMachine)
+		synctest.Test(t, func(t *testing.T) { checkPowerCycle(t, open(t, s), bmcMachine) })
 		if got, want := b.resets(), []string{ids[0] + " ForceOff", ids[0] + " On"}; !slices.Equal(got, want) {
 			t.Errorf("port %q: PiKVM was sent %q; want %q", port, got, want)
 		}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -73,22 +74,26 @@ func TestRedfishFallsBackToSessionLogin(t *testing.T) {
 }
 
 func TestRedfishRetriesWhenBusy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	t.Parallel()
 	b := newBMC("1")
 	b.unavailable, b.busy = 1, 1
-	if err := open(t, settings(t, b.start(t))).Set(t.Context(), false); err != nil {
-		t.Errorf("Set(false) on an initially busy BMC = %v; want nil", err)
-	}
+	sw := open(t, settings(t, b.start(t)))
+	synctest.Test(t, func(t *testing.T) {
+		if err := sw.Set(t.Context(), false); err != nil {
+			t.Errorf("Set(false) on an initially busy BMC = %v; want nil", err)
+		}
+	})
 	if got, want := b.resets(), []string{"1 ForceOff", "1 ForceOff"}; !slices.Equal(got, want) {
 		t.Errorf("the BMC was sent %q; want %q", got, want)
 	}
+}
+
+func TestRedfishReportsThatItStaysBusy(t *testing.T) {
+	b := newBMC("1")
 	b.busy = 1000
 	sw := open(t, settings(t, b.start(t)))
-	sw.(*device).timeout = 2 * time.Second
-	checkSetFails(t, sw, true, false, "HTTP 400 Bad Request: iLO.2.14.InvalidOperationForSystemState", "")
+	synctest.Test(t, func(t *testing.T) {
+		checkSetFails(t, sw, false, false, "HTTP 400 Bad Request: iLO.2.14.InvalidOperationForSystemState", "")
+	})
 }
 
 // A machine that is neither on nor off makes Read fail, but Set still works.

@@ -32,8 +32,10 @@ func TestCalibrationIgnoresStalledAttempt(t *testing.T) {
 		}
 		return readMonotonicClock()
 	})
+	before := clock.Now()
 	reading := readMonotonicClock()
-	if off := (offset(clock, reading) - clock.Now()).Abs(); off > stall/4 {
-		t.Errorf("the anchors are %v apart after a stall of %v; want the stall to be ignored", off, stall)
+	after := clock.Now()
+	if got := offset(clock, reading); got < before-stall/4 || got > after+stall/4 {
+		t.Errorf("after a stall of %v, offset(reading) = %v; want between %v and %v", stall, got, before, after)
 	}
 }

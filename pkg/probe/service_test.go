@@ -24,6 +24,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/deadline"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -217,10 +218,6 @@ func TestHTTPSFailures(t *testing.T) {
 		_, _ = c.Write([]byte("220 mail.example.org ESMTP\r\n"))
 		t.Cleanup(func() { _ = c.Close() })
 	})
-	release := make(chan struct{})
-	cert := newCertificate(t)
-	hangs := startAPIServer(t, cert, func(http.ResponseWriter, *http.Request) { <-release })
-	t.Cleanup(func() { close(release) }) // runs before the server's cleanup, which waits for the handler
 
 	for _, tt := range []struct {
 		name    string
@@ -230,14 +227,12 @@ func TestHTTPSFailures(t *testing.T) {
 	}{
 		{name: "closed port", addr: closedPort(t), timeout: 5 * time.Second, want: outage.Refused},
 		{name: "no response to the handshake", addr: unresponsive, timeout: 100 * ms, want: outage.Timeout},
-		{name: "no response to the request", addr: hangs, timeout: 500 * ms, want: outage.Timeout},
 		{name: "connection closed", addr: closes, timeout: 5 * time.Second, want: outage.Reset},
 		{name: "connection reset", addr: resets, timeout: 5 * time.Second, want: outage.Reset},
 		{name: "not a TLS server", addr: plain, timeout: 5 * time.Second, want: outage.Failed},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			by := map[bool]string{true: "cp-1"}[tt.addr == hangs] // the only server that presents a certificate
-			checkProbe(t, HTTPS{Addr: tt.addr, Hosts: hostsWith(cert)}, tt.timeout, tt.want, by)
+			checkProbe(t, HTTPS{Addr: tt.addr, Hosts: &Hosts{}}, tt.timeout, tt.want, "")
 		})
 	}
 }
@@ -297,31 +292,31 @@ func TestRunMeasuresARealOutage(t *testing.T) {
 		defer close(finished)
 		Run(ctx, clock, pacer, HTTPS{Addr: netip.MustParseAddrPort(addr), Hosts: hosts}, recorder.Add)
 	}()
-	wait := func(good int, since time.Duration) {
-		for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(5 * ms) {
+	wait := func(want outage.Result, count int, since time.Duration) {
+		for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * ms) {
 			seen := slices.DeleteFunc(recorder.Samples(0), func(s outage.Sample) bool {
-				return s.Sent < since || s.Suspect || s.Result != outage.OK
+				return s.Sent < since || s.Suspect || s.Result != want
 			})
-			if len(seen) >= good {
+			if len(seen) >= count {
 				return
 			}
-			if time.Now().After(deadline) {
-				t.Fatalf("timed out waiting for %d successful samples", good)
+			if time.Now().After(end) {
+				t.Fatalf("timed out waiting for %d samples with the result %q", count, want)
 			}
 		}
 	}
-	wait(10, 0)
+	wait(outage.OK, 10, 0)
 	fault := clock.Now()
 	_ = l.Close()
 	downBy := clock.Now()
-	time.Sleep(300 * ms) // the outage itself
+	wait(outage.Refused, 30, downBy)
 	upFrom := clock.Now()
 	if l, err = net.Listen("tcp", addr); err != nil {
 		t.Skipf("another process took the port: %v", err)
 	}
 	upBy := clock.Now()
 	serve(l)
-	wait(20, upBy)
+	wait(outage.OK, 20, upBy)
 	cancel()
 	<-finished
 
@@ -343,7 +338,6 @@ func TestRunMeasuresARealOutage(t *testing.T) {
 func TestAPIRequiresHTTPResponse(t *testing.T) {
 	cert, client := newCertificate(t), &tls.Config{Certificates: []tls.Certificate{newCertificate(t)}}
 	sum := fmt.Sprintf("%x", sha256.Sum256(cert.Leaf.Raw))
-	unresponsive := listen(t, func(c net.Conn) { t.Cleanup(func() { _ = c.Close() }) })
 	for _, tt := range []struct {
 		name string
 		API
@@ -380,21 +374,6 @@ func TestAPIRequiresHTTPResponse(t *testing.T) {
 			by:      sum,
 		},
 		{
-			name:    "no response to the handshake",
-			API:     API{Addr: unresponsive},
-			timeout: 100 * time.Millisecond,
-			want:    outage.Silent,
-		},
-		{
-			name: "no response to the request",
-			API: API{
-				Addr: startAPIServer(t, cert, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }),
-			},
-			timeout: time.Second,
-			want:    outage.Silent,
-			by:      sum,
-		},
-		{
 			name:    "connection closed",
 			API:     API{Addr: listen(t, func(c net.Conn) { _ = c.Close() })},
 			timeout: 5 * time.Second,
@@ -403,5 +382,38 @@ func TestAPIRequiresHTTPResponse(t *testing.T) {
 		{name: "closed port", API: API{Addr: closedPort(t)}, timeout: 5 * time.Second, want: outage.Refused},
 	} {
 		t.Run(tt.name, func(t *testing.T) { checkProbe(t, tt.API, tt.timeout, tt.want, tt.by) })
+	}
+}
+
+func TestAPITimesOutDuringHandshake(t *testing.T) {
+	ctx, expire := deadline.Manual(t)
+	addr := listen(t, func(c net.Conn) {
+		defer func() { _ = c.Close() }()
+		_, _ = c.Read(make([]byte, 1))
+		expire()
+		_, _ = io.Copy(io.Discard, c)
+	})
+	if got, by := (API{Addr: addr}).Probe(ctx); got != outage.Silent || by != "" {
+		t.Errorf("Probe = %v, %q; want %v and no certificate", got, by, outage.Silent)
+	}
+}
+
+func TestServerIsIdentifiedIfRequestTimesOut(t *testing.T) {
+	cert := newCertificate(t)
+	startHungServer := func() (context.Context, netip.AddrPort) {
+		ctx, expire := deadline.Manual(t)
+		return ctx, startAPIServer(t, cert, func(_ http.ResponseWriter, r *http.Request) {
+			expire()
+			<-r.Context().Done()
+		})
+	}
+	ctx, addr := startHungServer()
+	if got, by := (HTTPS{Addr: addr, Hosts: hostsWith(cert)}).Probe(ctx); got != outage.Timeout || by != "cp-1" {
+		t.Errorf("HTTPS.Probe = %v, %q; want %v, cp-1", got, by, outage.Timeout)
+	}
+	ctx, addr = startHungServer()
+	fingerprint := fmt.Sprintf("%x", sha256.Sum256(cert.Leaf.Raw))
+	if got, by := (API{Addr: addr}).Probe(ctx); got != outage.Silent || by != fingerprint {
+		t.Errorf("API.Probe = %v, %q; want %v, %q", got, by, outage.Silent, fingerprint)
 	}
 }

@@ -14,9 +14,8 @@ import (
 // Heartbeat is a URL that is requested periodically while the monitor is healthy. The receiving service
 // raises an alert when the requests stop.
 type Heartbeat struct {
-	url      *url.URL
-	interval time.Duration
-	secrets  *strings.Replacer
+	url     *url.URL
+	secrets *strings.Replacer
 }
 
 const (
@@ -33,12 +32,12 @@ func ParseHeartbeat(raw string) (*Heartbeat, error) {
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 		return nil, usererr.WithHint(errors.New("invalid HTTP or HTTPS URL"), "use a URL such as https://hc-ping.com/UUID")
 	}
-	return &Heartbeat{u, heartbeatInterval, newSecretMasker(u, true)}, nil
+	return &Heartbeat{url: u, secrets: newSecretMasker(u, true)}, nil
 }
 
 // Run requests the URL periodically while isHealthy returns true, until ctx is canceled.
 func (h *Heartbeat) Run(ctx context.Context, isHealthy func() bool, warn func(format string, args ...any)) {
-	ticker := time.NewTicker(h.interval / 30) // a short tick, so that the first heartbeat is sent promptly
+	ticker := time.NewTicker(heartbeatInterval / 30) // a short tick, so that the first heartbeat is sent promptly
 	defer ticker.Stop()
 	for next, failed := time.Now(), false; ; {
 		select {
@@ -53,9 +52,9 @@ func (h *Heartbeat) Run(ctx context.Context, isHealthy func() bool, warn func(fo
 		began := time.Now()
 		failure := post(requestCtx, request{method: http.MethodGet, url: h.url.String()})
 		cancel()
-		next = began.Add(h.interval)
+		next = began.Add(heartbeatInterval)
 		if failure != nil {
-			next = began.Add(max(h.interval/3, failure.retryAfter))
+			next = began.Add(max(heartbeatInterval/3, failure.retryAfter))
 		}
 		switch {
 		case ctx.Err() != nil:

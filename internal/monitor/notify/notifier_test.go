@@ -478,50 +478,35 @@ func TestMessagesIncludeClusterName(t *testing.T) {
 }
 
 func TestHeartbeat(t *testing.T) {
-	calls, status := make(chan string), atomic.Int32{}
-	status.Store(http.StatusOK)
+	const target = "/api/push/hunter2?status=up"
+	var calls atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		calls <- r.URL.String()
-		w.WriteHeader(int(status.Load()))
+		if r.URL.String() != target {
+			t.Errorf("heartbeat requested %s; want the configured path and query", r.URL)
+		}
+		if calls.Add(1) == 3 {
+			w.WriteHeader(http.StatusNotFound)
+		}
 	}))
 	defer s.Close()
-	h, err := ParseHeartbeat(s.URL + "/api/push/hunter2?status=up")
+	s.Config.SetKeepAlivesEnabled(false) // an open connection would stop the synctest clock
+	h, err := ParseHeartbeat(s.URL + target)
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.interval = 60 * time.Millisecond
-	warnings := make(chan string, 10)
-	var isUnhealthy atomic.Bool
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		h.Run(t.Context(), func() bool { return !isUnhealthy.Load() }, func(format string, args ...any) { warnings <- fmt.Sprintf(format, args...) })
-	}()
-	for range 2 {
-		if got := <-calls; got != "/api/push/hunter2?status=up" {
-			t.Errorf("heartbeat requested %s; want the configured path and query", got)
-		}
-	}
-	status.Store(http.StatusNotFound)
-	for len(warnings) == 0 {
-		<-calls
-	}
-	status.Store(http.StatusOK)
-	for len(warnings) == 1 {
-		<-calls
-	}
-	if got := <-warnings + <-warnings; strings.Contains(got, "hunter2") || !strings.Contains(got, "404 Not Found") || !strings.Contains(got, "again") {
+	const healthyCalls = 5
+	var log strings.Builder
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		isHealthy := func() bool { return calls.Load() < healthyCalls }
+		h.Run(ctx, isHealthy, func(format string, args ...any) { fmt.Fprintf(&log, format, args...) })
+	})
+	if got := log.String(); strings.Contains(got, "hunter2") || !strings.Contains(got, "404 Not Found") || !strings.Contains(got, "again") {
 		t.Errorf("logged %q; want the HTTP status and then the recovery, without the secret", got)
 	}
-	isUnhealthy.Store(true)
-	select {
-	case <-calls: // already in flight
-	case <-time.After(h.interval):
-	}
-	select {
-	case <-calls:
-		t.Error("a heartbeat was sent while the monitor was unhealthy")
-	case <-time.After(3 * h.interval):
+	if got := calls.Load(); got != healthyCalls {
+		t.Errorf("sent %d heartbeats; want %d, and none while the monitor was unhealthy", got, healthyCalls)
 	}
 	for _, raw := range []string{"hunter2", "ftp://hunter2", "https://", "http://hunter2%"} {
 		if _, err := ParseHeartbeat(raw); err == nil || strings.Contains(err.Error(), "hunter2") {

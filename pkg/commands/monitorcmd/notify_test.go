@@ -8,12 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/notify"
+	"github.com/vipctl/vipctl/internal/testutil/deadline"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -36,6 +38,7 @@ func startWebhook(t *testing.T) (url string, messages chan string) {
 		messages <- string(body)
 	}))
 	t.Cleanup(s.Close)
+	s.Config.SetKeepAlivesEnabled(false) // an open connection would stop the synctest clock
 	return "generic+" + s.URL, messages
 }
 
@@ -83,30 +86,30 @@ func TestRecorderNotifies(t *testing.T) {
 
 // A VIP that recovers in time is not reported as down, however long it takes to determine the cause.
 func TestNoAlertWhileCauseIsPending(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for the notification delay")
-	}
 	url, messages := startWebhook(t)
 	services, err := notify.ParseServices(url)
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := newHarness(t)
-	rec, err := openRecorder(h.F, &monitorOptions{State: t.TempDir(), Notify: notifyOptions{After: time.Second, services: services}}, "table", time.Hour)
-	if err != nil {
-		t.Fatal(err)
-	}
-	e := monitor.Event{ID: "1", Type: monitor.Down, VIP: factorytest.TheVIP, StartedAt: new(time.Now())}
-	rec.publish(e)
-	e.Type, e.Seconds, e.LowerSeconds = monitor.Outage, new(0.5), new(0.5)
-	rec.store(e)
-	time.Sleep(1500 * time.Millisecond)
-	if err := rec.close(); err != nil {
-		t.Fatal(err)
-	}
-	if len(messages) > 0 {
-		t.Errorf("the message is %q; want none about an outage of half a second", <-messages)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t)
+		opts := &monitorOptions{State: t.TempDir(), Notify: notifyOptions{After: time.Second, services: services}}
+		rec, err := openRecorder(h.F, opts, "table", time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := monitor.Event{ID: "1", Type: monitor.Down, VIP: factorytest.TheVIP, StartedAt: new(time.Now())}
+		rec.publish(e)
+		e.Type, e.Seconds, e.LowerSeconds = monitor.Outage, new(0.5), new(0.5)
+		rec.store(e)
+		time.Sleep(time.Minute)
+		if err := rec.close(); err != nil {
+			t.Fatal(err)
+		}
+		if len(messages) > 0 {
+			t.Errorf("the message is %q; want none about an outage of half a second", <-messages)
+		}
+	})
 }
 
 func TestNotifyTest(t *testing.T) {
@@ -191,10 +194,12 @@ func TestExecNeedsAShell(t *testing.T) {
 	}
 }
 
+var hookEvent = report.NewMonitorEvent(monitor.Event{Type: monitor.Outage}, false)
+
+// noTimeout is a timeout that a test never reaches.
+const noTimeout = time.Hour
+
 func TestHook(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for hooks to time out")
-	}
 	for command, want := range map[string]string{
 		"grep -q outage":              "",
 		"sleep 3 &":                   "", // a background process may outlive the hook
@@ -202,18 +207,32 @@ func TestHook(t *testing.T) {
 		"exit 3":                      "exit status 3",
 		"echo first; echo last; exit": "",
 		"echo first; echo no; exit 3": "exit status 3: no",
-		"yes 0123456789":              "timed out after 2s: ",
-		"echo trying; sleep 20; true": "timed out after 2s: trying",
+		"printf %0100000d 1; exit 3":  "exit status 3: 000",
 	} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
 			got := ""
-			if err := runHook(t.Context(), command, 2*time.Second, report.NewMonitorEvent(monitor.Event{Type: monitor.Outage}, false)); err != nil {
+			if err := runHook(t.Context(), command, noTimeout, hookEvent); err != nil {
 				got = err.Error()
 			}
 			if !strings.HasPrefix(got, want) || (want == "") != (got == "") || len(got) > 300 {
 				t.Errorf("%d bytes, %.100q; want %q", len(got), got, want)
 			}
 		})
+	}
+}
+
+func TestEndlessHookIsStopped(t *testing.T) {
+	if err := runHook(t.Context(), "yes", 50*time.Millisecond, hookEvent); err == nil {
+		t.Error("runHook succeeded; want a timeout")
+	}
+}
+
+func TestHookTimeoutIncludesOutput(t *testing.T) {
+	printed := filepath.Join(t.TempDir(), "printed")
+	ctx := deadline.WhenFileExists(t, printed)
+	err := runHook(ctx, fmt.Sprintf("echo trying; touch %q; sleep 600; true", printed), noTimeout, hookEvent)
+	if want := "timed out after 1h: trying"; fmt.Sprint(err) != want {
+		t.Errorf("runHook = %v; want %q", err, want)
 	}
 }
