@@ -24,6 +24,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
@@ -112,7 +113,7 @@ clusters: [{name: c, cluster: {server: "`+server.URL+`", insecure-skip-tls-verif
 	if err != nil {
 		t.Fatal(err)
 	}
-	snapshot := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Addr: at.Addr(), Cluster: cluster.Got("cluster of " + t.Name())}}}
+	snapshot := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Addr: at.Addr(), Cluster: cluster.Got(snap.UniqueClusterID(t))}}}
 	client.Source(false)(t.Context(), cluster.Subject{Addr: at.Addr(), Port: at.Port()})(snapshot) // the client also records the port
 	return New(&observer.Observer{Kube: client, Talosconfig: &talos.Config{}, Settings: &config.Config{}}, nil), s, snapshot
 }
@@ -155,7 +156,7 @@ func TestDrillThatLostItsLease(t *testing.T) {
 func TestDryRunChangesNoLock(t *testing.T) {
 	const deadHolder, sameNameHolder = "root@runner (PID 1, ABC)", "root@runner (PID 1, DEF)"
 	d, server, snapshot := newLockTestEnv(t)
-	file := filepath.Join("/tmp", "vipctl-cluster_of_"+t.Name()+".lock")
+	file := filepath.Join("/tmp", "vipctl-"+snap.UniqueClusterID(t)+".lock")
 	if err := os.WriteFile(file, []byte(deadHolder), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -187,7 +188,7 @@ func TestRunning(t *testing.T) {
 	if err := clusterlock.CheckNoDrillRunning(t.Context(), d.Observer.Kube, snapshot); err == nil || !strings.Contains(err.Error(), "bob@desk (PID 7)") {
 		t.Errorf("bob holds the Lease: %v; want an error that names the holder", err)
 	}
-	lock := filepath.Join("/tmp", "vipctl-cluster_of_"+t.Name()+".lock")
+	lock := filepath.Join("/tmp", "vipctl-"+snap.UniqueClusterID(t)+".lock")
 	if err := os.Mkdir(lock, 0o700); err != nil {
 		t.Fatal(err)
 	}

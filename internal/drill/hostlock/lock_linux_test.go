@@ -1,6 +1,7 @@
 package hostlock
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -11,7 +12,7 @@ import (
 
 // Root can read every file, so a test that runs as root switches to the user nobody.
 func TestLockOfAnotherUser(t *testing.T) {
-	const cluster = "test-of-another-user"
+	cluster := fmt.Sprint(t.Name(), os.Getpid())
 	path := filepath.Join(lockDir(), "vipctl-"+cluster+".lock")
 	if err := os.WriteFile(path, nil, 0); err != nil {
 		t.Fatal(err)
@@ -34,7 +35,7 @@ func TestLockOfAnotherUser(t *testing.T) {
 
 // A killed process releases its lock, but leaves the lock file behind.
 func TestLockReportsDeadHolder(t *testing.T) {
-	const cluster = "test-of-one-who-died"
+	cluster := fmt.Sprint(t.Name(), os.Getpid())
 	path := filepath.Join(lockDir(), "vipctl-"+cluster+".lock")
 	if err := os.WriteFile(path, []byte("anna@desk (PID 7)"), 0o644); err != nil {
 		t.Fatal(err)

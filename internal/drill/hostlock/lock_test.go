@@ -14,6 +14,7 @@ func TestLockIsExclusive(t *testing.T) {
 	if testing.Short() {
 		t.Skip("makes 64,000 attempts to acquire the lock")
 	}
+	name := fmt.Sprint(t.Name(), os.Getpid())
 	var (
 		holders atomic.Int32
 		all     sync.WaitGroup
@@ -21,7 +22,7 @@ func TestLockIsExclusive(t *testing.T) {
 	for range 32 {
 		all.Go(func() {
 			for range 2000 {
-				lock, err := Acquire("", "test-of-many")
+				lock, err := Acquire("", name)
 				if err != nil {
 					continue
 				}

@@ -56,7 +56,7 @@ func awaitPendingCut(ctx context.Context, logf Logf, run *runs.Run, u runstate.U
 			if runstate.IsUndone(run) { // the run's power restorer has already undone the fault
 				cancel()
 			}
-			time.Sleep(time.Second)
+			_ = pause.For(waiting, time.Second)
 		}
 	}()
 	err = controller.Settle(waiting, func() { logf("Powering on %s", u.Target) })

@@ -22,6 +22,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -44,7 +45,7 @@ func newCommandRoll(t *testing.T, script string) (o *Roll, run *runs.Run, snapsh
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = run.Close() })
-	cp1 := cluster.Node{Name: "cp-1", Cluster: cluster.Got("cluster of " + t.Name())}
+	cp1 := cluster.Node{Name: "cp-1", Cluster: cluster.Got(snap.UniqueClusterID(t))}
 	snapshot = &cluster.Snapshot{Nodes: []cluster.Node{cp1}}
 	o = &Roll{Progress: runstate.Progress{Cluster: runstate.ClusterID(snapshot), Current: &cp1, Command: []string{"sh", "-c", script}}}
 	return o, run, snapshot
@@ -85,7 +86,7 @@ func TestCommandUsesSelectedDirectoryAndContext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lock, err := hostlock.Acquire("test", t.Name())
+	lock, err := hostlock.Acquire("test", snap.UniqueClusterID(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +225,7 @@ func TestCommandThatCannotStartIsRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lock, err := hostlock.Acquire("test", t.Name())
+	lock, err := hostlock.Acquire("test", snap.UniqueClusterID(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -256,7 +257,7 @@ func TestSuspendedCommandMakesNoProgress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lock, err := hostlock.Acquire("test", t.Name())
+	lock, err := hostlock.Acquire("test", snap.UniqueClusterID(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 var notFaults = strings.Fields(`
 	AccessedThroughProxy AddEstablishedConnection AddLogGroups BootedAfterShutdown DropClosingConnections EnableNDISCNotify
 	IPv6VIP Load MoveVIP NewLogGroup OwnershipFactsOnly PeersConnectedTo Reconnected ReduceToEtcdCommandFacts
-	ReduceToOwnerCommandFacts SetDiscoveredNodeCount SetTalosReleaseOnMetal SetUptimeOnAll TwoVIPs`)
+	ReduceToOwnerCommandFacts SetDiscoveredNodeCount SetTalosReleaseOnMetal SetUptimeOnAll TwoVIPs UniqueClusterID`)
 
 func TestEveryFaultOfSnapIsCrossed(t *testing.T) {
 	parse := func(name string) *ast.File {

@@ -515,3 +515,9 @@ func RaiseAlarm(member, name string) Change {
 		})
 	})
 }
+
+// UniqueClusterID returns a cluster ID for a test that acquires a host lock. All users of a machine share those locks,
+// so a fixed ID would collide with a concurrent run of the same test.
+func UniqueClusterID(t testing.TB) string {
+	return fmt.Sprintf("%s-%d", t.Name(), os.Getpid())
+}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/adrg/xdg"
@@ -162,44 +163,46 @@ func TestUnrecoveredDrillIsReportedOnce(t *testing.T) {
 // If an agent runs on every node, failover-test predicts a fast failover and finds the move in the log of the
 // agent that acted.
 func TestDrillWithAgents(t *testing.T) {
-	h := newHarness(t)
-	for _, n := range h.SetUpCluster() {
-		n.SetContainers("kube-system/vipctl-agent-1:vipctl-agent:01")
-		n.SetLog("kube-system/vipctl-agent-1:vipctl-agent:01", "")
-		if n.Name == "cp-3" {
-			n.SetLog("kube-system/vipctl-agent-1:vipctl-agent:01", agentlog.Move{
-				At:     time.Now(),
-				VIP:    netip.MustParseAddr(factorytest.TheVIP),
-				From:   "cp-1",
-				To:     "cp-2",
-				Gone:   357 * time.Millisecond,
-				Reason: "cp-1 was dead or cut off",
-			}.String()+"\n")
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t)
+		for _, n := range h.SetUpCluster() {
+			n.SetContainers("kube-system/vipctl-agent-1:vipctl-agent:01")
+			n.SetLog("kube-system/vipctl-agent-1:vipctl-agent:01", "")
+			if n.Name == "cp-3" {
+				n.SetLog("kube-system/vipctl-agent-1:vipctl-agent:01", agentlog.Move{
+					At:     time.Now(),
+					VIP:    netip.MustParseAddr(factorytest.TheVIP),
+					From:   "cp-1",
+					To:     "cp-2",
+					Gone:   357 * time.Millisecond,
+					Reason: "cp-1 was dead or cut off",
+				}.String()+"\n")
+			}
 		}
-	}
-	h.F.Flags.Timeout = 5 * time.Second
-	w, err := newEnv(h.F)
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.VIP, w.Observer.Facts = netip.MustParseAddr(factorytest.TheVIP), talos.Agents
-	assessment, err := w.Observer.Collect(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := chaos.State{Snapshot: assessment.Snapshot, Owner: "cp-1", Leader: "cp-2", Timing: assessment.TimingOf(w.VIP)}
-	hard, _ := chaos.ModeNamed("hard")
-	if downtime := checks.NewPrediction(chaos.Predict(chaos.Drill{Mode: hard}, first)); downtime.UpperSeconds != 1 {
-		t.Errorf("predicted downtime of a power cut = %+v; want an upper bound of 1s", downtime)
-	}
-	outcome := chaos.Outcome{FaultAt: 1, Owner: "cp-1", NewOwner: "cp-2"}
-	want := &chaos.AgentMove{Node: "cp-3", Gone: 357 * time.Millisecond, Reason: "cp-1 was dead or cut off"}
-	if diff := cmp.Diff(want, w.FindAgentMove(t.Context(), first.Snapshot, outcome)); diff != "" {
-		t.Errorf("FindAgentMove() (-want +got):\n%s", diff)
-	}
-	if got := w.FindAgentMove(t.Context(), first.Snapshot, chaos.Outcome{FaultAt: 1, Owner: "cp-2", NewOwner: "cp-1"}); got != nil {
-		t.Errorf("an unrelated failover is attributed to %+v; want no agent", got)
-	}
+		h.F.Flags.Timeout = 5 * time.Second
+		w, err := newEnv(h.F)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.VIP, w.Observer.Facts = netip.MustParseAddr(factorytest.TheVIP), talos.Agents
+		assessment, err := w.Observer.Collect(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := chaos.State{Snapshot: assessment.Snapshot, Owner: "cp-1", Leader: "cp-2", Timing: assessment.TimingOf(w.VIP)}
+		hard, _ := chaos.ModeNamed("hard")
+		if downtime := checks.NewPrediction(chaos.Predict(chaos.Drill{Mode: hard}, first)); downtime.UpperSeconds != 1 {
+			t.Errorf("predicted downtime of a power cut = %+v; want an upper bound of 1s", downtime)
+		}
+		outcome := chaos.Outcome{FaultAt: 1, Owner: "cp-1", NewOwner: "cp-2"}
+		want := &chaos.AgentMove{Node: "cp-3", Gone: 357 * time.Millisecond, Reason: "cp-1 was dead or cut off"}
+		if diff := cmp.Diff(want, w.FindAgentMove(t.Context(), first.Snapshot, outcome)); diff != "" {
+			t.Errorf("FindAgentMove() (-want +got):\n%s", diff)
+		}
+		if got := w.FindAgentMove(t.Context(), first.Snapshot, chaos.Outcome{FaultAt: 1, Owner: "cp-2", NewOwner: "cp-1"}); got != nil {
+			t.Errorf("an unrelated failover is attributed to %+v; want no agent", got)
+		}
+	})
 }
 
 func TestCooldownIsReportedInAPipe(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/adrg/xdg"
@@ -20,6 +21,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/drill/restorer"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/power"
@@ -131,54 +133,58 @@ func TestPowerCycleInADirectory(t *testing.T) {
 
 // A power strip reports no machine identity.
 func TestPowerTest(t *testing.T) {
-	for _, tt := range []struct {
-		line, extraKeys string
-		code            cli.ExitCode
-		out             string
-	}{
-		{line: "test cp-1", code: 7, out: "UNKNOWN: "},
-		{line: "test cp-1", extraKeys: ", verified: true", code: 0, out: "PASS: "},
-		{
-			line:      "test cp-1 -o json",
-			extraKeys: ", verified: true",
-			code:      0,
-			out:       `"uuid": "4c4c4544-0042-3510-8053-b7c04f4e4732"`,
-		},
-		{line: "test cp-2", code: 3, out: "FAIL: "},
-	} {
-		config, requests := setUpPowerStrip(t, tt.extraKeys)
-		h := newHarness(t)
-		system := hardware.NewSystemInformation(hardware.SystemInformationID)
-		system.TypedSpec().UUID = "4c4c4544-0042-3510-8053-b7c04f4e4732"
-		h.SetUpCluster()[0].PutResources(system)
-		t.Setenv("VIPCTL_CONFIG", config)
-		if code := h.Run(append([]string{"power"}, strings.Fields(tt.line)...)...); code != tt.code || !strings.Contains(h.Out.String(), tt.out) {
-			t.Errorf("vipctl power %s = %d\n%s\n%s\nwant %d and %q", tt.line, code, h.Out, h.Err, tt.code, tt.out)
+	synctest.Test(t, func(t *testing.T) {
+		for _, tt := range []struct {
+			line, extraKeys string
+			code            cli.ExitCode
+			out             string
+		}{
+			{line: "test cp-1", code: 7, out: "UNKNOWN: "},
+			{line: "test cp-1", extraKeys: ", verified: true", code: 0, out: "PASS: "},
+			{
+				line:      "test cp-1 -o json",
+				extraKeys: ", verified: true",
+				code:      0,
+				out:       `"uuid": "4c4c4544-0042-3510-8053-b7c04f4e4732"`,
+			},
+			{line: "test cp-2", code: 3, out: "FAIL: "},
+		} {
+			config, requests := setUpPowerStrip(t, tt.extraKeys)
+			h := newHarness(t)
+			system := hardware.NewSystemInformation(hardware.SystemInformationID)
+			system.TypedSpec().UUID = "4c4c4544-0042-3510-8053-b7c04f4e4732"
+			h.SetUpCluster()[0].PutResources(system)
+			t.Setenv("VIPCTL_CONFIG", config)
+			if code := h.Run(append([]string{"power"}, strings.Fields(tt.line)...)...); code != tt.code || !strings.Contains(h.Out.String(), tt.out) {
+				t.Errorf("vipctl power %s = %d\n%s\n%s\nwant %d and %q", tt.line, code, h.Out, h.Err, tt.code, tt.out)
+			}
+			if got := requests(); got != "" {
+				t.Errorf("vipctl power %s requested %q; want no request", tt.line, got)
+			}
 		}
-		if got := requests(); got != "" {
-			t.Errorf("vipctl power %s requested %q; want no request", tt.line, got)
-		}
-	}
+	})
 }
 
 // If every failure were read as "off", a drill would conclude that an unreachable power strip has cut power.
 func TestPowerTestRejectsUnreliableStatusCommand(t *testing.T) {
-	config, _ := setUpPowerStrip(t, ", verified: true")
-	text, err := os.ReadFile(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text = []byte(strings.Replace(string(text), "[./strip, status, cp-1]", "[sh, -c, uname >/dev/null && echo on || echo off]", 1))
-	if err := os.WriteFile(config, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	h := newHarness(t)
-	h.SetUpCluster()
-	t.Setenv("VIPCTL_CONFIG", config)
-	code, want := h.Run("power", "test", "cp-1"), "FAIL: "+powerctl.UnreliableStatus
-	if code != cli.ExitProblemFound || !strings.Contains(h.Out.String(), want) {
-		t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitProblemFound, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		config, _ := setUpPowerStrip(t, ", verified: true")
+		text, err := os.ReadFile(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = []byte(strings.Replace(string(text), "[./strip, status, cp-1]", "[sh, -c, uname >/dev/null && echo on || echo off]", 1))
+		if err := os.WriteFile(config, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		h := newHarness(t)
+		h.SetUpCluster()
+		t.Setenv("VIPCTL_CONFIG", config)
+		code, want := h.Run("power", "test", "cp-1"), "FAIL: "+powerctl.UnreliableStatus
+		if code != cli.ExitProblemFound || !strings.Contains(h.Out.String(), want) {
+			t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitProblemFound, want)
+		}
+	})
 }
 
 // A BMC may not report the power state. It can still control power, but a drill cannot rely on it.
@@ -196,12 +202,14 @@ func TestPowerTestWithoutPowerState(t *testing.T) {
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h := newHarness(t)
-	h.SetUpCluster()
-	t.Setenv("VIPCTL_CONFIG", config)
-	if code, want := h.Run("power", "test", "cp-1"), "FAIL: "; code != cli.ExitProblemFound || !strings.Contains(h.Out.String(), want) {
-		t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitProblemFound, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t)
+		h.SetUpCluster()
+		t.Setenv("VIPCTL_CONFIG", config)
+		if code, want := h.Run("power", "test", "cp-1"), "FAIL: "; code != cli.ExitProblemFound || !strings.Contains(h.Out.String(), want) {
+			t.Errorf("vipctl power test = %d\n%s\n%s\nwant %d and %q", code, h.Out, h.Err, cli.ExitProblemFound, want)
+		}
+	})
 }
 
 // While a drill, roll or power restorer is running, one node is down or about to be. A power cut would take
@@ -212,7 +220,7 @@ func TestPowerCutDuringADrill(t *testing.T) {
 	xdg.Reload()
 	h := newHarness(t)
 	id := clusterres.NewInfo()
-	id.TypedSpec().ClusterID = "cluster of " + t.Name()
+	id.TypedSpec().ClusterID = snap.UniqueClusterID(t)
 	h.SetUpCluster()[0].PutResources(id)
 	for _, tt := range []struct {
 		line, lock    string // another process holds the restorer lock of this node, or the cluster lock if lock is ""
@@ -255,90 +263,92 @@ type stubController struct {
 func (s stubController) Read(context.Context) (power.State, error) { return s.State, nil }
 
 func TestCheckPowerCut(t *testing.T) {
-	const own, other = "4c4c4544-0042-3510-8053-b7c04f4e4731", "4c4c4544-0042-3510-8053-b7c04f4e4732"
-	h := newHarness(t)
-	h.F.Flags.Timeout = 5 * time.Second
-	for i, node := range h.SetUpCluster()[:2] {
-		system := hardware.NewSystemInformation(hardware.SystemInformationID)
-		system.TypedSpec().UUID = []string{own, other}[i]
-		node.PutResources(system)
-	}
-	for _, tt := range []struct {
-		name, node    string
-		state         power.State
-		restoresPower bool
-		wantRefusal   string
-		wantWarning   string
-	}{
-		{
-			name:          "the controller belongs to the node",
-			node:          "cp-1",
-			state:         power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: own}},
-			restoresPower: true,
-		},
-		{
-			name:          "the controller belongs to another node",
-			node:          "cp-1",
-			state:         power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}},
-			restoresPower: true,
-			wantRefusal:   "cp-2",
-		},
-		{
-			name: "the controller belongs to a machine outside the cluster",
-			node: "cp-1",
-			state: power.State{
-				On:      true,
-				CanOn:   true,
-				CanOff:  true,
-				Machine: cluster.Machine{UUID: own[:35] + "9"},
+	synctest.Test(t, func(t *testing.T) {
+		const own, other = "4c4c4544-0042-3510-8053-b7c04f4e4731", "4c4c4544-0042-3510-8053-b7c04f4e4732"
+		h := newHarness(t)
+		h.F.Flags.Timeout = 5 * time.Second
+		for i, node := range h.SetUpCluster()[:2] {
+			system := hardware.NewSystemInformation(hardware.SystemInformationID)
+			system.TypedSpec().UUID = []string{own, other}[i]
+			node.PutResources(system)
+		}
+		for _, tt := range []struct {
+			name, node    string
+			state         power.State
+			restoresPower bool
+			wantRefusal   string
+			wantWarning   string
+		}{
+			{
+				name:          "the controller belongs to the node",
+				node:          "cp-1",
+				state:         power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: own}},
+				restoresPower: true,
 			},
-			wantRefusal: "different machine",
-		},
-		{
-			name:          "the controller reports no machine identity",
-			node:          "cp-1",
-			state:         power.State{On: true, CanOn: true, CanOff: true},
-			restoresPower: true,
-			wantWarning:   "warning: ",
-		},
-		{
-			name:        "the controller belongs to another node, and the target is not found",
-			node:        "cp-9",
-			state:       power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}},
-			wantRefusal: "cp-2",
-		},
-		{
-			name:        "the target is not found, so nothing was checked",
-			node:        "cp-9",
-			state:       power.State{On: true, CanOff: true},
-			wantWarning: "warning: quorum: ",
-		},
-		{
-			name:          "the controller cannot power on",
-			node:          "cp-1",
-			state:         power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}},
-			restoresPower: true,
-			wantRefusal:   "power-on",
-		},
-		{
-			name:  "the controller cannot power on, and the node is to stay off",
-			node:  "cp-1",
-			state: power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}},
-		},
-	} {
-		before := len(h.Err.String())
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		controller := &powerController{stubController{State: tt.state}, tt.node, &config.Power{}, &config.Config{}}
-		cut := &powerCut{Factory: h.F, controller: controller, restores: tt.restoresPower}
-		err := cut.checkAndConfirm(ctx, "", true)
-		cancel()
-		if got := errorText(err); !strings.Contains(got, tt.wantRefusal) || (tt.wantRefusal == "" && got != "") {
-			t.Errorf("%s: error = %q; want %q", tt.name, got, tt.wantRefusal)
+			{
+				name:          "the controller belongs to another node",
+				node:          "cp-1",
+				state:         power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}},
+				restoresPower: true,
+				wantRefusal:   "cp-2",
+			},
+			{
+				name: "the controller belongs to a machine outside the cluster",
+				node: "cp-1",
+				state: power.State{
+					On:      true,
+					CanOn:   true,
+					CanOff:  true,
+					Machine: cluster.Machine{UUID: own[:35] + "9"},
+				},
+				wantRefusal: "different machine",
+			},
+			{
+				name:          "the controller reports no machine identity",
+				node:          "cp-1",
+				state:         power.State{On: true, CanOn: true, CanOff: true},
+				restoresPower: true,
+				wantWarning:   "warning: ",
+			},
+			{
+				name:        "the controller belongs to another node, and the target is not found",
+				node:        "cp-9",
+				state:       power.State{On: true, CanOn: true, CanOff: true, Machine: cluster.Machine{UUID: other}},
+				wantRefusal: "cp-2",
+			},
+			{
+				name:        "the target is not found, so nothing was checked",
+				node:        "cp-9",
+				state:       power.State{On: true, CanOff: true},
+				wantWarning: "warning: quorum: ",
+			},
+			{
+				name:          "the controller cannot power on",
+				node:          "cp-1",
+				state:         power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}},
+				restoresPower: true,
+				wantRefusal:   "power-on",
+			},
+			{
+				name:  "the controller cannot power on, and the node is to stay off",
+				node:  "cp-1",
+				state: power.State{On: true, CanOff: true, Machine: cluster.Machine{UUID: own}},
+			},
+		} {
+			before := len(h.Err.String())
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			controller := &powerController{stubController{State: tt.state}, tt.node, &config.Power{}, &config.Config{}}
+			cut := &powerCut{Factory: h.F, controller: controller, restores: tt.restoresPower}
+			err := cut.checkAndConfirm(ctx, "", true)
+			cancel()
+			if got := errorText(err); !strings.Contains(got, tt.wantRefusal) || (tt.wantRefusal == "" && got != "") {
+				t.Errorf("%s: error = %q; want %q", tt.name, got, tt.wantRefusal)
+			}
+			if stderr := h.Err.String()[before:]; !strings.Contains(stderr, tt.wantWarning) {
+				t.Errorf("%s: stderr = %q; want %q", tt.name, stderr, tt.wantWarning)
+			}
 		}
-		if stderr := h.Err.String()[before:]; !strings.Contains(stderr, tt.wantWarning) {
-			t.Errorf("%s: stderr = %q; want %q", tt.name, stderr, tt.wantWarning)
-		}
-	}
+	})
 }
 
 func errorText(err error) string {

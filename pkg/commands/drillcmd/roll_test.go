@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/adrg/xdg"
@@ -66,19 +67,21 @@ func healthyCluster(t *testing.T) (now chaos.State) {
 
 // A drill measures one VIP. A roll disrupts every node anyway, so it measures all VIPs.
 func TestRollOfTwoVIPs(t *testing.T) {
-	const other = "10.5.0.51"
-	h := newHarness(t)
-	h.F.Flags.Timeout = 5 * time.Second
-	for _, node := range h.SetUpCluster() {
-		node.ConfigureVIPs(factorytest.TheVIP, other)
-	}
-	if _, err := connectEnv(t.Context(), h.F, false); cli.CodeOf(err) != cli.ExitUsage || !strings.Contains(usererr.HintOf(err), "--vip") {
-		t.Errorf("a drill on two VIPs: %v; want a usage error that suggests --vip", err)
-	}
-	w, err := connectEnv(t.Context(), h.F, true)
-	if err != nil || w.VIP.String() != factorytest.TheVIP || len(w.OtherVIPs) != 1 || w.OtherVIPs[0].String() != other {
-		t.Fatalf("a roll of two VIPs: %v, %+v; want both measured", err, w)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const other = "10.5.0.51"
+		h := newHarness(t)
+		h.F.Flags.Timeout = 5 * time.Second
+		for _, node := range h.SetUpCluster() {
+			node.ConfigureVIPs(factorytest.TheVIP, other)
+		}
+		if _, err := connectEnv(t.Context(), h.F, false); cli.CodeOf(err) != cli.ExitUsage || !strings.Contains(usererr.HintOf(err), "--vip") {
+			t.Errorf("a drill on two VIPs: %v; want a usage error that suggests --vip", err)
+		}
+		w, err := connectEnv(t.Context(), h.F, true)
+		if err != nil || w.VIP.String() != factorytest.TheVIP || len(w.OtherVIPs) != 1 || w.OtherVIPs[0].String() != other {
+			t.Fatalf("a roll of two VIPs: %v, %+v; want both measured", err, w)
+		}
+	})
 }
 
 // TestAcceptedBlockers overrides a different blocker for each of two nodes in a roll.
@@ -104,59 +107,61 @@ func TestAcceptedBlockers(t *testing.T) {
 
 // TestReleasedRoll resumes a roll recorded by each earlier release.
 func TestReleasedRoll(t *testing.T) {
-	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
-	for release, tt := range map[string]struct {
-		clusterID, current, attempt string
-		versions                    []runstate.NodeVersions
-		overrides                   runstate.Overrides
-	}{
-		"c835e09":  {clusterID: "7DhBFuRijSMmpj5X6YHaqdQ3GyjgNqwX0f84lsQ2Qjw=", current: "cp-2"},
-		"9004fa46": {clusterID: "3gGXERa9mVJ2kra6cPgxl1KZ3P1GHraYd0aE9byXaMs=", current: "cp-2"},
-		"ea91978e": {
-			clusterID: "mBqNS6eQaKKTxzV2sO8Ax4IWOQSTr5-LVKIbiCOWeMo=", current: "cp-3", attempt: "cp-3",
-			versions: []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.1"}},
-		},
-		"d4a542c1": {
-			clusterID: "smmQThCHiLEsHQ8rIuwIdUTDVVLblQcg5x1qozcyJDU=",
-			versions:  []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.2"}},
-			overrides: runstate.Overrides{
-				IDs: []string{"apiserver-ready", "successor"},
-				Scope: checks.Scope{
-					{ID: "apiserver-ready", Node: "cp-1", Certain: true},
-					{ID: "successor", Node: "cp-1", Certain: true},
+	synctest.Test(t, func(t *testing.T) {
+		defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+		for release, tt := range map[string]struct {
+			clusterID, current, attempt string
+			versions                    []runstate.NodeVersions
+			overrides                   runstate.Overrides
+		}{
+			"c835e09":  {clusterID: "7DhBFuRijSMmpj5X6YHaqdQ3GyjgNqwX0f84lsQ2Qjw=", current: "cp-2"},
+			"9004fa46": {clusterID: "3gGXERa9mVJ2kra6cPgxl1KZ3P1GHraYd0aE9byXaMs=", current: "cp-2"},
+			"ea91978e": {
+				clusterID: "mBqNS6eQaKKTxzV2sO8Ax4IWOQSTr5-LVKIbiCOWeMo=", current: "cp-3", attempt: "cp-3",
+				versions: []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.1"}},
+			},
+			"d4a542c1": {
+				clusterID: "smmQThCHiLEsHQ8rIuwIdUTDVVLblQcg5x1qozcyJDU=",
+				versions:  []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.2"}},
+				overrides: runstate.Overrides{
+					IDs: []string{"apiserver-ready", "successor"},
+					Scope: checks.Scope{
+						{ID: "apiserver-ready", Node: "cp-1", Certain: true},
+						{ID: "successor", Node: "cp-1", Certain: true},
+					},
 				},
 			},
-		},
-	} {
-		xdg.StateHome = t.TempDir()
-		if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS("../testdata/releases/"+release+"/roll")); err != nil {
-			t.Fatal(err)
+		} {
+			xdg.StateHome = t.TempDir()
+			if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS("../testdata/releases/"+release+"/roll")); err != nil {
+				t.Fatal(err)
+			}
+			h, clusterInfo := newHarness(t), clusterres.NewInfo()
+			clusterInfo.TypedSpec().ClusterID = tt.clusterID
+			for _, n := range h.SetUpCluster() {
+				n.PutResources(clusterInfo)
+			}
+			h.F.Flags.Timeout = time.Second
+			o := &rollOptions{Roll: roll.Roll{Options: drillenv.Options{Continue: true, DryRun: true}}}
+			_, err := o.loadProgress(t.Context(), h.F)
+			if err != nil {
+				t.Errorf("%s: loadProgress() = %v", release, err)
+			}
+			if !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(slices.Sorted(slices.Values(o.Left)), []string{"cp-2", "cp-3"}) || o.Left[0] != cmp.Or(tt.current, "cp-2") {
+				t.Errorf("%s: done %v, left %v; want cp-1 done, and cp-2 and cp-3 left", release, o.Done, o.Left)
+			}
+			if current := cmp.Or(o.Current, &cluster.Node{}).Name; current != tt.current {
+				t.Errorf("%s: Current = %q; want %q", release, current, tt.current)
+			}
+			if tt.attempt != "" && (o.Attempt == nil || o.Attempt.Node.Name != tt.attempt) {
+				t.Errorf("%s: Attempt = %+v; want one for %s", release, o.Attempt, tt.attempt)
+			}
+			if !slices.Equal(o.Versions, tt.versions) {
+				t.Errorf("%s: Versions = %+v; want %+v", release, o.Versions, tt.versions)
+			}
+			if !reflect.DeepEqual(o.Overrides, tt.overrides) {
+				t.Errorf("%s: Overrides = %+v; want %+v", release, o.Overrides, tt.overrides)
+			}
 		}
-		h, clusterInfo := newHarness(t), clusterres.NewInfo()
-		clusterInfo.TypedSpec().ClusterID = tt.clusterID
-		for _, n := range h.SetUpCluster() {
-			n.PutResources(clusterInfo)
-		}
-		h.F.Flags.Timeout = time.Second
-		o := &rollOptions{Roll: roll.Roll{Options: drillenv.Options{Continue: true, DryRun: true}}}
-		_, err := o.loadProgress(t.Context(), h.F)
-		if err != nil {
-			t.Errorf("%s: loadProgress() = %v", release, err)
-		}
-		if !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(slices.Sorted(slices.Values(o.Left)), []string{"cp-2", "cp-3"}) || o.Left[0] != cmp.Or(tt.current, "cp-2") {
-			t.Errorf("%s: done %v, left %v; want cp-1 done, and cp-2 and cp-3 left", release, o.Done, o.Left)
-		}
-		if current := cmp.Or(o.Current, &cluster.Node{}).Name; current != tt.current {
-			t.Errorf("%s: Current = %q; want %q", release, current, tt.current)
-		}
-		if tt.attempt != "" && (o.Attempt == nil || o.Attempt.Node.Name != tt.attempt) {
-			t.Errorf("%s: Attempt = %+v; want one for %s", release, o.Attempt, tt.attempt)
-		}
-		if !slices.Equal(o.Versions, tt.versions) {
-			t.Errorf("%s: Versions = %+v; want %+v", release, o.Versions, tt.versions)
-		}
-		if !reflect.DeepEqual(o.Overrides, tt.overrides) {
-			t.Errorf("%s: Overrides = %+v; want %+v", release, o.Overrides, tt.overrides)
-		}
-	}
+	})
 }

@@ -8,7 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/adrg/xdg"
@@ -20,6 +22,8 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/recovery"
 	"github.com/vipctl/vipctl/internal/drill/restorer"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/testutil/deadline"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -114,100 +118,73 @@ func TestRecoverLastSkipsRefusals(t *testing.T) {
 
 // The command of a killed roll may still be running, so its run must not be dismissed.
 func TestRecoverWhileDrillIsRunning(t *testing.T) {
-	run, u, _ := beginPowerCycle(t, "cp-1")
-	const name = "cluster of a drill under way"
-	u.Mode, u.Power, u.Before = "graceful", nil, &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Cluster: cluster.Got(name)}}}
-	lock, err := hostlock.Acquire("ann@desk (PID 7)", name)
-	if err := errors.Join(err, run.KeepUndo(u)); err != nil {
-		t.Fatal(err)
-	}
-	defer lock.Release()
-	h := newHarness(t)
-	h.SetUpCluster()
-	if code := h.Run("recover"); code != cli.ExitRefused || strings.Contains(h.Err.String(), "--forget") {
-		t.Errorf("vipctl recover = %d\n%s\nwant it refused, without advice to forget the run", code, h.Err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		run, u, _ := beginPowerCycle(t, "cp-1")
+		name := snap.UniqueClusterID(t)
+		u.Mode, u.Power, u.Before = "graceful", nil, &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Cluster: cluster.Got(name)}}}
+		lock, err := hostlock.Acquire("ann@desk (PID 7)", name)
+		if err := errors.Join(err, run.KeepUndo(u)); err != nil {
+			t.Fatal(err)
+		}
+		defer lock.Release()
+		h := newHarness(t)
+		h.SetUpCluster()
+		if code := h.Run("recover"); code != cli.ExitRefused || strings.Contains(h.Err.String(), "--forget") {
+			t.Errorf("vipctl recover = %d\n%s\nwant it refused, without advice to forget the run", code, h.Err)
+		}
+	})
 }
 
 func TestRecoverAPowerCycle(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a power restorer or a deadline")
-	}
-	for node, want := range map[string]struct {
-		code     cli.ExitCode
-		text     string
-		requests string
-		wait     string // a successful recovery returns before this timeout
-	}{
-		"cp-2": {code: 0, text: "cp-2", requests: "on cp-2", wait: "1m"},
-		"cp-3": {code: cli.ExitNotRecovered, text: "error: cp-3 ", wait: "2s"}, // its power controller is broken
-	} {
-		_, _, requests := beginPowerCycle(t, node)
-		h := newHarness(t)
-		if code := h.Run("recover", "--wait", want.wait); code != want.code || !strings.Contains(h.Err.String(), want.text) || requests() != want.requests {
-			t.Errorf("vipctl recover = %d\n%s\nrequests: %q; want %d, %q and %q", code, h.Err, requests(), want.code, want.text, want.requests)
+	synctest.Test(t, func(t *testing.T) {
+		for node, want := range map[string]struct {
+			code     cli.ExitCode
+			text     string
+			requests string
+			wait     string // a successful recovery returns before this timeout
+		}{
+			"cp-2": {code: 0, text: "cp-2", requests: "on cp-2", wait: "1m"},
+			"cp-3": {code: cli.ExitNotRecovered, text: "error: cp-3 ", wait: "2s"}, // its power controller is broken
+		} {
+			_, _, requests := beginPowerCycle(t, node)
+			h := newHarness(t)
+			if code := h.Run("recover", "--wait", want.wait); code != want.code || !strings.Contains(h.Err.String(), want.text) || requests() != want.requests {
+				t.Errorf("vipctl recover = %d\n%s\nrequests: %q; want %d, %q and %q", code, h.Err, requests(), want.code, want.text, want.requests)
+			}
 		}
-	}
+	})
 }
 
 // With two nodes off at once, etcd would lose quorum.
 func TestDrillWaitsForPendingPowerCut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a power restorer or a deadline")
-	}
-	for node, want := range map[string]struct {
-		left     time.Duration // time until the deadline of the pending power cut
-		code     cli.ExitCode
-		requests string
-	}{
-		"cp-1": {left: 3 * time.Second, code: 0},
-		"cp-2": {left: time.Minute, code: cli.ExitRefused, requests: "on cp-2"},
-	} {
-		run, u, requests := beginPowerCycle(t, node)
-		u.CutRequested = u.CutRequested.Add(want.left - chaos.CutLimit)
-		if err := run.KeepUndo(u); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for node, want := range map[string]struct {
+			left     time.Duration // time until the deadline of the pending power cut
+			code     cli.ExitCode
+			requests string
+		}{
+			"cp-1": {left: 3 * time.Second, code: 0},
+			"cp-2": {left: time.Minute, code: cli.ExitRefused, requests: "on cp-2"},
+		} {
+			run, u, requests := beginPowerCycle(t, node)
+			u.CutRequested = u.CutRequested.Add(want.left - chaos.CutLimit)
+			if err := run.KeepUndo(u); err != nil {
+				t.Fatal(err)
+			}
+			var stderr strings.Builder
+			err := recovery.AwaitPendingCuts(t.Context(), (&cli.Streams{Err: &stderr}).Errorf, &cluster.Snapshot{})
+			if cli.CodeOf(err) != want.code || requests() != want.requests || !strings.Contains(stderr.String(), node) {
+				t.Errorf("AwaitPendingCuts = %v, stderr %q, requests %q; want exit code %d and %q", err, stderr.String(), requests(), want.code, want.requests)
+			}
+			if left := runs.All(); len(left) > 0 {
+				t.Errorf("runs %v remain; want none", left)
+			}
 		}
-		var stderr strings.Builder
-		err := recovery.AwaitPendingCuts(t.Context(), (&cli.Streams{Err: &stderr}).Errorf, &cluster.Snapshot{})
-		if cli.CodeOf(err) != want.code || requests() != want.requests || !strings.Contains(stderr.String(), node) {
-			t.Errorf("AwaitPendingCuts = %v, stderr %q, requests %q; want exit code %d and %q", err, stderr.String(), requests(), want.code, want.requests)
-		}
-		if left := runs.All(); len(left) > 0 {
-			t.Errorf("runs %v remain; want none", left)
-		}
-	}
+	})
 }
 
 // Another user's drill has ended, but its target may still lose power.
 func TestDrillWaitsForRestorersOfOtherUsers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a power restorer or a deadline")
-	}
-	run, u, _ := beginPowerCycle(t, "cp-1")
-	sw, err := u.Power.Switch()
-	if err != nil {
-		t.Fatal(err)
-	}
-	u.Cluster, u.CutRequested = "cluster of "+t.Name(), time.Now().Add(4*time.Second-chaos.CutLimit)
-	end, err := restorer.ArmRecovery(t.Context(), u, run, chaos.NewTrackedSwitch(powerctl.AsChaosSwitch(sw), u.CutRequested), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("XDG_STATE_HOME", t.TempDir())
-	xdg.Reload()
-	end(true)
-	var stderr strings.Builder
-	snapshot := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Cluster: cluster.Got(u.Cluster)}, {Name: "cp-2"}}}
-	if err := recovery.AwaitPendingCuts(t.Context(), (&cli.Streams{Err: &stderr}).Errorf, snapshot); err != nil || clusterlock.HasRestorer(u.Cluster, "cp-1") {
-		t.Errorf("AwaitPendingCuts = %v; want it to wait for the deadline of the pending power cut", err)
-	}
-	if strings.Count(stderr.String(), "cp-1") != 1 {
-		t.Errorf("stderr = %q; want one line about the wait for cp-1", stderr.String())
-	}
-}
-
-func TestPowerOffStaysOff(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for a power restorer or a deadline")
 	}
@@ -216,29 +193,65 @@ func TestPowerOffStaysOff(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fromVipctl, toRestorer := io.Pipe()
-	go func() { _ = restorer.PowerRestorer{Undo: u, RunDir: run.Path}.Run(sw, fromVipctl) }()
-	if _, err := fmt.Fprintln(toRestorer, chaos.MessageCutPending); err != nil {
+	u.Cluster = snap.UniqueClusterID(t)
+	end, err := restorer.ArmRecovery(t.Context(), u, run, chaos.NewTrackedSwitch(powerctl.AsChaosSwitch(sw), u.CutRequested), nil)
+	if err != nil {
 		t.Fatal(err)
 	}
-	for _, step := range []struct{ line, requests string }{
-		{"off cp-1 --yes", "off cp-1"},
-		{"on cp-1", "off cp-1, on cp-1"},
-	} {
-		if code := newHarness(t).Run(append([]string{"power"}, strings.Fields(step.line)...)...); code != 0 {
-			t.Fatalf("vipctl power %s = %d", step.line, code)
-		}
-		time.Sleep(3 * time.Second) // the power restorer polls every second
-		if got := requests(); got != step.requests {
-			t.Errorf("after vipctl power %s, requests = %q; want %q", step.line, got, step.requests)
-		}
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
+	xdg.Reload()
+	end(true)
+	var log strings.Builder
+	cutPowerDuringWait := func(format string, args ...any) {
+		fmt.Fprintf(&log, format, args...)
+		applyDelayedPowerCut(t)
 	}
-	applyDelayedPowerCut(t)
-	await(t, func() error {
-		if got, want := requests(), "off cp-1, on cp-1, on cp-1"; got != want {
-			return fmt.Errorf("requests = %q; want %q", got, want)
+	snapshot := &cluster.Snapshot{Nodes: []cluster.Node{{Name: "cp-1", Cluster: cluster.Got(u.Cluster)}, {Name: "cp-2"}}}
+	if err := recovery.AwaitPendingCuts(t.Context(), cutPowerDuringWait, snapshot); err != nil || clusterlock.HasRestorer(u.Cluster, "cp-1") {
+		t.Errorf("AwaitPendingCuts = %v; want it to wait for the power restorer", err)
+	}
+	if got := requests(); got != "on cp-1" {
+		t.Errorf("requests = %q; want cp-1 powered on before the wait ends", got)
+	}
+	if strings.Count(log.String(), "cp-1") != 1 {
+		t.Errorf("log = %q; want one line about the wait for cp-1", log.String())
+	}
+}
+
+func TestPowerOffStaysOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		run, u, requests := beginPowerCycle(t, "cp-1")
+		sw, err := u.Power.Switch()
+		if err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		fromVipctl, toRestorer := io.Pipe()
+		var running sync.WaitGroup
+		running.Go(func() { _ = restorer.PowerRestorer{Undo: u, RunDir: run.Path}.Run(sw, fromVipctl) })
+		defer running.Wait()
+		defer func() { _ = toRestorer.Close() }()
+		if _, err := fmt.Fprintln(toRestorer, chaos.MessageCutPending); err != nil {
+			t.Fatal(err)
+		}
+		for _, step := range []struct{ line, requests string }{
+			{"off cp-1 --yes", "off cp-1"},
+			{"on cp-1", "off cp-1, on cp-1"},
+		} {
+			if code := newHarness(t).Run(append([]string{"power"}, strings.Fields(step.line)...)...); code != 0 {
+				t.Fatalf("vipctl power %s = %d", step.line, code)
+			}
+			time.Sleep(3 * time.Second) // the power restorer polls every second
+			if got := requests(); got != step.requests {
+				t.Errorf("after vipctl power %s, requests = %q; want %q", step.line, got, step.requests)
+			}
+		}
+		applyDelayedPowerCut(t)
+		await(t, func() error {
+			if got, want := requests(), "off cp-1, on cp-1, on cp-1"; got != want {
+				return fmt.Errorf("requests = %q; want %q", got, want)
+			}
+			return nil
+		})
 	})
 }
 
@@ -262,19 +275,15 @@ func TestInterruptedPowerCycle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config = []byte(strings.Replace(string(config), `[./strip, "off", cp-1]`, `["true"]`, 1)) // the controller accepts the request but does not cut power yet
+	// The controller accepts the request, but does not cut power yet.
+	accepted := filepath.Join(t.TempDir(), "accepted")
+	config = []byte(strings.Replace(string(config), `[./strip, "off", cp-1]`, fmt.Sprintf("[touch, %q]", accepted), 1))
 	if err := os.WriteFile(os.Getenv("VIPCTL_CONFIG"), config, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	h := newHarness(t)
 	ctx, interrupt := context.WithCancel(t.Context())
-	go func() {
-		defer interrupt()
-		for t.Context().Err() == nil && !strings.Contains(h.Err.String(), "Cutting power") {
-			time.Sleep(100 * time.Millisecond)
-		}
-		time.Sleep(time.Second)
-	}()
+	context.AfterFunc(deadline.WhenFileExists(t, accepted), interrupt)
 	code, want := h.RunContext(ctx, "power", "cycle", "cp-1", "-y"), "error: the power cycle was interrupted"
 	if code != cli.ExitInterrupted || !strings.Contains(h.Err.String(), want) || !strings.Contains(h.Err.String(), "pending") {
 		t.Errorf("vipctl power cycle = %d\n%s\nwant %d and %q", code, h.Err, cli.ExitInterrupted, want)
