@@ -183,6 +183,7 @@ var knownErrors = []struct {
 	{"broken pipe", cluster.WrongCertificate, "connection closed (the etcd member rejected the client certificate or is shutting down)"},
 	{"connection reset", cluster.WrongCertificate, "connection closed (the etcd member rejected the client certificate or is shutting down)"},
 	{"connection refused", cluster.Refused, "connection refused (etcd is not running)"},
+	{"i/o timeout", cluster.Silent, "connection timed out"},
 }
 
 // classifyError converts an etcd or connection error to a *cluster.MissingError with a reason and a readable

@@ -356,6 +356,7 @@ func TestMemberErrorReasons(t *testing.T) {
 		{rpctypes.ErrGRPCTimeout, cluster.Silent},
 		{status.FromContextError(context.DeadlineExceeded).Err(), cluster.Silent},
 		{errors.New("dial tcp: connect: connection refused"), cluster.Refused},
+		{errors.New("dial tcp 10.5.0.2:2379: i/o timeout"), cluster.Silent},
 		{errors.New("write: broken pipe"), cluster.WrongCertificate},
 		{errors.New("read: connection reset by peer"), cluster.WrongCertificate},
 		{errors.New("remote error: tls: expired certificate"), cluster.WrongCertificate},
