@@ -363,9 +363,12 @@ func (ctl *Controller) decideForNotServingOwner(s Observation, owner *Node, isDo
 		p.etcdHungAt = s.Now
 	}
 	hasJustRecovered := p.etcdHungAt > 0 && owner.Etcd.IsUp() && s.Now-p.etcdHungAt < apiServerRecoveryTimeout
+	hasResponded := s.Now-max(owner.TCP.LastSuccess, owner.APIServerRefusedAt) <= readyMaxAge
 	switch {
 	case owner.Ready.FailingFor() < notServingThreshold && !ctl.hasAPIServerStopped(s, owner):
 		return noAction("kube-apiserver on %s recently responded on the node's own IP address", owner.Name)
+	case !hasResponded && !owner.TrustLocalProbes: // an overloaded monitor discards its late TCP probes
+		return noAction("%s may only be unreachable from this host", owner.Name)
 	case !p.moves.allowsMove(s, ctl.hasAPIServerStopped(s, owner)):
 		return noAction("the VIP was already moved away from %s in the last 10m", owner.Name)
 	case hasJustRecovered && p.restartedLease != lease:

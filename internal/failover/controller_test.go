@@ -617,6 +617,9 @@ func TestDecideOverTime(t *testing.T) {
 				step.change(&s)
 			}
 			for i := range s.Nodes { // reachable nodes stay reachable
+				if s.Nodes[i].TCP.IsUp() {
+					s.Nodes[i].TCP.LastSuccess = s.Now
+				}
 				if s.Nodes[i].Ready.IsUp() {
 					s.Nodes[i].Ready.LastSuccess = s.Now
 				}
@@ -737,6 +740,7 @@ func TestWaitsForAPIServerAfterEtcdRecovers(t *testing.T) {
 		},
 	} {
 		s.Now, s.Nodes[0].Etcd = now+tt.after, tt.etcd
+		s.Nodes[0].RecordTCPProbe(s.Now, true)
 		s.Nodes[1].Ready, s.Nodes[2].Ready = ProbeHistory{LastSuccess: s.Now}, ProbeHistory{LastSuccess: s.Now}
 		decision := ctl.Decide(s)
 		if got := actionOf(decision); got != tt.want {

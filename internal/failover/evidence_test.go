@@ -171,3 +171,18 @@ func TestRevocationOfAStandbyLeaseSparesTheOwner(t *testing.T) {
 		t.Errorf("LeasesToRevoke = %q; want only %q", got, decision.Lease)
 	}
 }
+
+// An overloaded monitor discards the TCP probes that it noticed too late. Its slower readiness probes still time out.
+func TestOwnerWithoutRecentTCPProbesMayOnlyBeUnreachableFromHere(t *testing.T) {
+	fault := func(s *Observation) {
+		s.Ready, s.Nodes[0].Ready = unready, unready
+		s.Nodes[0].TCP = ProbeHistory{LastSuccess: unready.FailingSince}
+	}
+	move := revoke("cp-1", "a1")
+	runEvidenceCases(t, fault, map[string]evidenceCase{
+		"no TCP probe since the failure began": {want: wait},
+		"etcd is unresponsive too":             {change: func(s *Observation) { s.Nodes[0].Etcd = unready }, want: wait},
+		"a recent TCP probe succeeded":         {change: func(s *Observation) { s.Nodes[0].TCP.LastSuccess = now - readyMaxAge }, want: move},
+		"probes need no confirmation":          {change: func(s *Observation) { s.Nodes[0].TrustLocalProbes = true }, want: move},
+	})
+}

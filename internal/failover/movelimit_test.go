@@ -44,6 +44,7 @@ func simulateMoves(size int, stateOf func(node int, elapsed, ownedFor time.Durat
 				state = stateOf(i, elapsed, ownedFor)
 				ofOwner = state
 			}
+			n.RecordTCPProbe(s.Now, true)
 			n.Ready.Add(s.Now, state == serverReady)
 			if state == serverStopped {
 				n.APIServerRefusedAt = s.Now
