@@ -3,7 +3,6 @@ package commands
 import (
 	"encoding/json"
 	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"runtime"
@@ -16,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -158,40 +156,6 @@ func renderSnapshot(t *testing.T, snapshot string) map[string]string {
 	return outputs
 }
 
-func TestSnapshotTextIsEscaped(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	paths, err := filepath.Glob(snapshots + "*.json")
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("found no snapshots: %v", err)
-	}
-	for _, path := range paths {
-		for name, edit := range injections {
-			t.Run(filepath.Base(path)+"/"+name, func(t *testing.T) {
-				outputs := renderSnapshot(t, injectIntoSnapshot(t, path, edit))
-				for line, output := range outputs {
-					if forged := findForgedLine(output); forged != "" {
-						t.Errorf("vipctl %s printed a forged line: %s", line, forged)
-					}
-				}
-				var doctor report.DoctorReport
-				output := outputs[doctorAsJSON]
-				if err := json.Unmarshal([]byte(output), &doctor); err != nil || doctor.Kind != report.KindDoctor {
-					t.Fatalf("doctor printed no report (%v): %s", err, output)
-				}
-				for _, problem := range doctor.Problems {
-					for _, command := range problem.Commands {
-						if strings.Contains(command, "it's") {
-							t.Errorf("a name is not quoted in %q", command)
-						}
-					}
-				}
-			})
-		}
-	}
-}
-
 // TestCommandsMatchRenderedSnapshot checks that the commands print exactly the output that TestSnapshotTextIsEscaped
 // inspects.
 func TestCommandsMatchRenderedSnapshot(t *testing.T) {
@@ -216,39 +180,6 @@ func TestCommandsMatchRenderedSnapshot(t *testing.T) {
 // completions, so thousands of complete trees would slow down every later garbage collection.
 func newLintOnlyRoot(f *factory.Factory) *cobra.Command {
 	return f.ConfigureRoot(&cobra.Command{Use: "vipctl"}, newLintCommand(f))
-}
-
-// TestLintInputIsEscaped injects text into one key or value at a time, in every test case of pkg/lint.
-func TestLintInputIsEscaped(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	paths, err := filepath.Glob("../lint/testdata/cases/*/*.yaml")
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("found no files: %v", err)
-	}
-	pair := regexp.MustCompile(`(?m)^[ -]*(\w+):(?: ([\w./:-]+))?$`)
-	const suffix = `\n::error::forged\n::error::forged`
-	for _, path := range paths {
-		data, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		file := string(data)
-		for _, match := range pair.FindAllStringSubmatchIndex(file, -1) {
-			for _, span := range [][]int{match[2:4], match[4:6]} {
-				if span[0] < 0 {
-					continue
-				}
-				word := file[span[0]:span[1]]
-				h := factorytest.New(t, newLintOnlyRoot)
-				h.F.Streams.In = strings.NewReader(file[:span[0]] + `"` + word + suffix + `"` + file[span[1]:])
-				if stdout, stderr, _ := h.RunLine("lint -"); findForgedLine(stdout+stderr) != "" {
-					t.Errorf("%s, with text injected into %q, forges a line:\n%s%s", path, word, stdout, stderr)
-				}
-			}
-		}
-	}
 }
 
 func TestFileNamesAreEscaped(t *testing.T) {

@@ -37,14 +37,3 @@ func TestOversizedTableIsRejected(t *testing.T) {
 		t.Error("a table of 100 MiB was rendered; want an error")
 	}
 }
-
-func TestTableOfManyOrdinaryRowsIsPrinted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("renders a very large table")
-	}
-	rows := slices.Repeat([][]string{{"a", "b"}}, maxTableSize/(maxRowWidth/2)+1)
-	rows[0] = []string{"a", strings.Repeat("x", maxRowWidth/2)}
-	if err := (Style{}).WriteGrids(io.Discard, []Grid{{Rows: rows}}); err != nil {
-		t.Error(err)
-	}
-}

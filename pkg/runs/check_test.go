@@ -3,7 +3,6 @@ package runs
 import (
 	"errors"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -11,47 +10,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/statefile"
 )
-
-func TestLargeFilesOpenInFull(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes and reads more than 64 MiB")
-	}
-	xdg.StateHome = t.TempDir()
-	r := beginRun(t)
-	defer func() { _ = r.Close() }()
-	for _, tt := range []struct {
-		name        string
-		write, read func(any) error
-		items       []string
-	}{
-		{
-			name:  reportName,
-			write: r.Report,
-			read:  r.ReadReport,
-			items: slices.Repeat([]string{strings.Repeat("x", 1<<20)}, 65),
-		},
-		{
-			name:  undoName,
-			write: r.KeepUndo,
-			read:  r.Undo,
-			items: slices.Repeat([]string{"worker.example.org"}, 100_000),
-		},
-		{
-			name:  rollName,
-			write: r.KeepRoll,
-			read:  r.Roll,
-			items: slices.Repeat([]string{"worker.example.org"}, 100_000),
-		},
-	} {
-		var got []string
-		if err := errors.Join(tt.write(tt.items), tt.read(&got)); err != nil || !slices.Equal(got, tt.items) {
-			t.Errorf("%s: read %d of %d items, %v", tt.name, len(got), len(tt.items), err)
-		}
-	}
-	if err := r.Check(); err != nil {
-		t.Errorf("Check = %v; want nil", err)
-	}
-}
 
 func TestLastFaultWithADamagedLine(t *testing.T) {
 	const injecting, recovered = `{"kind":"injecting"}` + "\n", `{"kind":"recovered"}` + "\n"

@@ -14,8 +14,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// The slow tier raises the default.
-var seeds = flag.Uint64("seeds", 300, "number of simulations per property")
+// The integration and slow tiers raise the default.
+var seeds = flag.Uint64("seeds", 60, "number of simulations per property")
 
 type random struct{ *rand.Rand }
 

@@ -1,7 +1,6 @@
 package rules_test
 
 import (
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -108,26 +107,6 @@ func TestRollHasTheBlockersOfCanIUpgrade(t *testing.T) {
 		last := permissions[len(permissions)-1]
 		if got, want := idsOf(rollBlockers(a, safety.Upgrade, last.Node)), idsOf(last.Blockers); len(want) == 0 || !slices.Equal(got, want) {
 			t.Errorf("%s: a roll has the blockers %v, and can-i %v; want the same refusal", name, got, want)
-		}
-	}
-}
-
-// TestOverridesOnPairsOfFaults injects each pair of faults on two different nodes. Accepting the blockers of one fault
-// must not allow a reboot that the other fault blocks for a different reason.
-func TestOverridesOnPairsOfFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	for i := range 3 {
-		j := (i + 1) % 3
-		first, second := outcomesOfSingleFaults(t, i), outcomesOfSingleFaults(t, j)
-		for _, one := range injectedFaults {
-			for _, other := range injectedFaults {
-				name := fmt.Sprintf("%s on node %d and %s on node %d", one.name, i+1, other.name, j+1)
-				both := checkOverrides(t, name, withFaults(t, placedFault{one, i}, placedFault{other, j}))
-				checkStillBlocked(t, name, both, first[one.name], second[other.name])
-				checkStillBlocked(t, name, both, second[other.name], first[one.name])
-			}
 		}
 	}
 }

@@ -1,0 +1,5 @@
+//go:build integration && !slow
+
+package verdicts
+
+func init() { *seeds = 300 }
