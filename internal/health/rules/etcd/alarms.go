@@ -22,10 +22,10 @@ var AlarmsCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{requireAlarms},
 	Rules:    []diagnosis.Rule{checkAlarms, checkDatabaseSize, checkPastAlarms},
 	Details: []string{
-		"During an alarm, etcd accepts no writes and grants no leases. The VIP can fail over only to nodes that " +
+		"During an alarm, etcd stores no new data and grants no leases. The VIP can fail over only to nodes that " +
 			"are already in the election. During a CORRUPT alarm, it cannot fail over at all.",
-		"Alarms do not clear automatically. To clear them, run `talosctl etcd alarm disarm`. *Source:* " +
-			"[siderolabs/talos#4888](https://github.com/siderolabs/talos/issues/4888).",
+		"Alarms do not clear automatically. Fix the cause, then run `talosctl -n NODE etcd alarm disarm`. " +
+			"*Source:* [siderolabs/talos#4888](https://github.com/siderolabs/talos/issues/4888).",
 		"Before Talos 1.9.6, and in 1.10.0, the `os:reader` role cannot read alarms or member status. The check is " +
 			"then skipped, and the result of `vipctl can-i` is unknown. Use the `os:operator` role instead. *Source:* " +
 			"[siderolabs/talos#10824](https://github.com/siderolabs/talos/pull/10824).",

@@ -23,8 +23,11 @@ var ArgumentsCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.Fact("etcd configuration", func(n *cluster.Node) cluster.Fact[cluster.EtcdConfig] { return n.EtcdConfig })},
 	Rules:    []diagnosis.Rule{checkInvalidArguments, checkRemovedFlags, checkPendingSettings},
 	Details: []string{
-		"Talos does not validate `cluster.etcd.extraArgs`, and etcd reads the arguments only at its next start.",
-		"An argument is invalid if etcd rejects its value, if etcd has removed the flag, or if Talos manages the flag.",
+		"Talos accepts a machine configuration with invalid `cluster.etcd.extraArgs`. etcd reads the arguments " +
+			"only at its next start, usually at a reboot.",
+		"An argument is invalid if etcd rejects its value, if the flag is unknown to etcd or has been removed, " +
+			"or if Talos sets the flag itself. The check also warns about flags that etcd no longer supports in a " +
+			"later Talos release.",
 	},
 }
 

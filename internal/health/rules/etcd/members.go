@@ -22,8 +22,9 @@ var StaleMembersCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{requireMembers},
 	Rules:    []diagnosis.Rule{checkMembers},
 	Details: []string{
-		"A node that is reinstalled with a different address or name leaves a stale member behind. With three of " +
-			"four members running, etcd cannot tolerate another failure.",
+		"A node that is reinstalled with a different address or name leaves a stale member behind. A three-node " +
+			"cluster then has four members and needs all three running members for quorum, so etcd cannot tolerate " +
+			"another failure.",
 		"*Source:* [siderolabs/talos#9145](https://github.com/siderolabs/talos/issues/9145).",
 	},
 }

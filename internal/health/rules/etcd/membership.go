@@ -29,7 +29,7 @@ var MemberListsCheck = diagnosis.Check{
 	Rules: []diagnosis.Rule{checkNonMembers, checkMemberLists},
 	Details: []string{
 		"Reset a node only if doctor recommends it and the other members have quorum. If etcd has its own " +
-			"partition (Talos v1.14), wipe `ETCD`. *Source:* " +
+			"partition (Talos v1.14), wipe `ETCD` instead of `EPHEMERAL`. *Source:* " +
 			"[siderolabs/talos#9789](https://github.com/siderolabs/talos/issues/9789).",
 	},
 }

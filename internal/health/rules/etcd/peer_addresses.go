@@ -27,9 +27,9 @@ var PeerAddressesCheck = diagnosis.Check{
 	Details: []string{
 		"Reboot a node only when `vipctl can-i reboot NODE` allows it. A member with a wrong peer address can still " +
 			"connect to the other members, but two such members cannot reach each other.",
-		"If a node gets an additional address, for example from a VPN, Talos advertises the lowest address. " +
-			"Set `cluster.etcd.advertisedSubnets` to prevent that. *Source:* " +
-			"[siderolabs/talos#9075](https://github.com/siderolabs/talos/issues/9075).",
+		"By default, Talos advertises a node's lowest IP address for etcd, so an additional address, for example " +
+			"from a VPN, can replace the peer address. Set `cluster.etcd.advertisedSubnets` to the nodes' subnet to " +
+			"prevent that. *Source:* [siderolabs/talos#9075](https://github.com/siderolabs/talos/issues/9075).",
 	},
 }
 

@@ -22,10 +22,12 @@ var PeersCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkPeerConnections, checkDialedAddresses},
 	Details: []string{
-		"The check is skipped if a node does not report its connections.",
-		"Two members that cannot reach each other both report that they are healthy. If the third member then fails, " +
-			"etcd loses quorum and the VIP goes down. *Evidence:* connections to port 2380 (`talosctl -n NODE netstat`) " +
-			"that get no response or keep retransmitting.",
+		"The check is skipped if your role or the Talos version does not allow vipctl to list a node's " +
+			"connections. If a node is unreachable or the request fails, the result is unknown.",
+		"In a three-member cluster, two followers that cannot reach each other both report that they are healthy " +
+			"while they can reach the leader. If the leader then fails, etcd loses quorum and the VIP goes down. " +
+			"*Evidence:* connections to port 2380 (`talosctl -n NODE netstat`) that get no response or keep " +
+			"retransmitting.",
 	},
 }
 

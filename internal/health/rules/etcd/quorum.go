@@ -26,7 +26,9 @@ var OddVotersCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{requireMembers},
 	Rules:    []diagnosis.Rule{checkVoterCount},
 	Details: []string{
-		"Four members tolerate one failure, the same as three. Two members tolerate none. A single-node cluster passes this check.",
+		"Four members tolerate one failure, the same as three. Two members tolerate none. A single-node cluster " +
+			"passes this check. An even number is not reported while etcd has a learner or a stale member, or while " +
+			"a control plane node is not a member, because the number is likely to change.",
 	},
 }
 
@@ -42,10 +44,11 @@ var QuorumCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{requireMembers, requireSeveralVoters},
 	Rules:    []diagnosis.Rule{checkQuorum},
 	Details: []string{
-		"Only members that can reach each other count toward quorum.",
+		"A member counts toward quorum only if it can reach the leader. The check is skipped for a single-node " +
+			"cluster.",
 		"`vipctl etcd --without NODE` shows the effect of losing a node. \"etcd may lose quorum\" means that " +
-			"another member may be unreliable: its node is unreachable, its disk is stalling, it follows a different " +
-			"leader, or it has just lost a leader election.",
+			"vipctl cannot confirm that enough other members can vote. For example, a member may be unreachable, " +
+			"respond slowly, lose packets, follow a different leader, or have just lost the leadership.",
 		"Without quorum, etcd accepts no writes, and no node can join or leave. To recover, follow these steps in order:",
 		"1. Bring back the missing members. Check power, network, locked disks and `talosctl -n NODE logs etcd`. If two of three members\n" +
 			"   are missing, recovering one is enough, unless it was wiped or removed from etcd. Continue only if the members cannot be\n" +

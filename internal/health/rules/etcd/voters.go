@@ -26,9 +26,11 @@ var VotersCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{requireMembers, requireStatus},
 	Rules:    []diagnosis.Rule{checkRaftProgress, checkSlowDisks, checkExits},
 	Details: []string{
-		"If etcd has exited, doctor quotes the error from etcd or Talos and suggests a fix for that error.",
-		"If etcd keeps exiting on a node, keep the other nodes up until it has run for ten minutes. Do not " +
-			"wipe any node while etcd has no quorum. See [etcd-quorum](#etcd-quorum).",
+		"If etcd has exited, doctor quotes the error from etcd or Talos. If doctor recognizes the error, it also " +
+			"suggests a specific fix.",
+		"If etcd keeps exiting on a node, keep the other nodes up until that etcd member has run for ten " +
+			"minutes. While etcd has no quorum, do not wipe any node except as part of the recovery procedure under " +
+			"[etcd-quorum](#etcd-quorum).",
 	},
 }
 

@@ -21,20 +21,25 @@ var APIServerCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.Fact("kube-apiserver pod status", podStatus)},
 	Rules:    []diagnosis.Rule{checkAPIServers, checkRestarts},
 	Details: []string{
-		"Only a 200 from `/readyz` proves readiness. Where Talos disables anonymous authentication, that " +
-			"requires a kubeconfig, which `talosctl kubeconfig` provides. Without one, a " +
-			"kube-apiserver returns 401 whether or not it is ready. Its pod then has no readiness probe either.",
+		"Only HTTP 200 from `/readyz` proves readiness. Where Talos disables anonymous authentication, vipctl " +
+			"needs a kubeconfig to get that response. Run `talosctl kubeconfig` to fetch one. Without credentials, " +
+			"such a kube-apiserver returns 401 whether or not it is ready. Its pod has no readiness probe either, so " +
+			"a ready pod shows only that the container is running.",
 		"| Observation | Result |\n" +
 			"|---|---|\n" +
 			"| `/readyz` returns 200 | pass, summarized as \"ready\" |\n" +
-			"| `/readyz` returns 401, or was not queried, and the pod is ready and at least 25s old | pass, summarized as \"running; readiness not verified\" |\n" +
-			"| The same, but the node's etcd member is stopped, has no leader or times out | unknown, and reported with the etcd problem |\n" +
-			"| `/readyz` returns 403, or the pod is younger or not reported yet, as during startup | not counted as serving by `can-i`, drills and rolls |\n" +
-			"| `/readyz` returns another status, or, without a 200, the kubelet reports that the pod is not ready | fail |",
-		"Talos leaves the VIP on a node whose kube-apiserver is down. `talosctl -n NODE service kubelet " +
-			"restart` moves the VIP, but only if the owner's etcd member has a leader. Otherwise, wait up to a minute " +
-			"for the owner's etcd lease to expire. First fix any other node that is not serving, because it could " +
-			"become the next owner.",
+			"| `/readyz` returns 401, or was not queried, and the pod is ready and at least 25s old | pass, " +
+			"summarized as \"running; readiness not verified\" |\n" +
+			"| The same, but the node's etcd member is stopped, has no leader or times out | unknown, and reported " +
+			"with the etcd problem |\n" +
+			"| `/readyz` returns 403, or it does not return 200 and the pod is less than 25s old or not reported " +
+			"yet, as during startup | not counted as serving by `can-i`, drills and rolls |\n" +
+			"| `/readyz` returns a status other than 200, 401 or 403, or it does not return 200 and the kubelet " +
+			"reports that the pod is not ready | fail |",
+		"Talos leaves the VIP on a node whose kube-apiserver is down. To move the VIP, first fix any other node " +
+			"that is not serving, because it could become the next owner. Then run `talosctl -n NODE service kubelet " +
+			"restart` for the VIP owner. The handover requires that the owner's etcd member has a leader. Otherwise, " +
+			"wait up to a minute for the owner's etcd lease to expire.",
 	},
 }
 

@@ -38,7 +38,9 @@ var CertificateExpiryCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.IsNotProxied, diagnosis.Fact("serving certificate", servingCertificate)},
 	Rules:    []diagnosis.Rule{checkCertificateExpiry},
 	Details: []string{
-		"Talos issues a new serving certificate when the node reboots.",
+		"The check covers the serving certificate of each kube-apiserver. Talos issues a new certificate when " +
+			"the node reboots. A certificate that expires within a week is a warning, and an expired certificate is " +
+			"a failure.",
 	},
 }
 

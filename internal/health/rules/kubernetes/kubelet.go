@@ -25,8 +25,10 @@ var KubeletCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.Fact("kubelet status", kubeletStatus)},
 	Rules:    []diagnosis.Rule{checkKubelets, checkSubnetFilters},
 	Details: []string{
-		"Talos releases the VIP when it stops the kubelet, but a node whose kubelet exits can still own the VIP. " +
-			"A restart is only a warning for the first 20s.",
+		"Talos releases the VIP when it stops the kubelet, but a node whose kubelet crashes can still own the " +
+			"VIP.",
+		"For the first 20s of a kubelet restart, the check only warns, unless the kubelet crashed or reports a " +
+			"known error.",
 	},
 }
 
@@ -45,7 +47,8 @@ var NodeIPCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkNodeIPs},
 	Details: []string{
-		"To exclude the VIP, add `!VIP/32` to the kubelet's `nodeIP.validSubnets`.",
+		"To exclude the VIP, add `!VIP/32` to the kubelet's `nodeIP.validSubnets`. For an IPv6 VIP, add " +
+			"`!VIP/128`.",
 	},
 }
 

@@ -25,8 +25,10 @@ var LeasesCheck = diagnosis.Check{
 	Details: []string{
 		"kube-controller-manager and kube-scheduler work only while their leaders renew a Lease in `kube-system`. Their pods stay " +
 			"ready without a leader, for example if an admission webhook rejects every write.",
-		"The check fails 30s after a Lease has expired on the nodes' clocks, or 90s after if a node is down or starting. It never " +
-			"blocks a reboot. It is skipped without a kubeconfig that can `get` the Leases.",
+		"The check fails 30s after a Lease has expired on the nodes' clocks, or 90s after if a node is down or " +
+			"starting. Until then, an expired Lease makes vipctl skip the check, because an election may be in " +
+			"progress. The check is also skipped without a kubeconfig that can `get` the Leases. A failure of this " +
+			"check does not make `vipctl can-i reboot` return no.",
 	},
 }
 

@@ -23,9 +23,11 @@ var ClocksCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{requireClocks},
 	Rules:    []diagnosis.Rule{checkClockSkew},
 	Details: []string{
-		"Clock skew of more than a second is a warning. Clock skew of more than a minute is a failure.",
-		"A wrong clock on the machine that runs vipctl is a note, because certificates appear expired or not " +
-			"yet valid only on that machine.",
+		"vipctl compares each node's clock with the median of the node clocks, and subtracts the measurement " +
+			"error. Clock skew of more than a second is a warning. Clock skew of more than a minute is a failure.",
+		"If the clock of the machine that runs vipctl differs from the node clocks by more than a minute, doctor " +
+			"prints a note. The check does not fail, because certificates can appear expired or not yet valid only " +
+			"on that machine.",
 	},
 }
 
@@ -41,8 +43,10 @@ var TimeServersCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.Fact("time sync status", timeServerQuery)},
 	Rules:    []diagnosis.Rule{checkTimeServers},
 	Details: []string{
-		"A running node keeps working without a time server, but `can-i reboot` returns no and drills are refused.",
-		"If the nodes do not need a time server, set `machine.time.disabled`.",
+		"A running node keeps working without a time server, so the check only warns. However, `vipctl can-i " +
+			"reboot` returns no for that node, and drills that would reboot it are refused.",
+		"If the nodes do not need a time server, set `machine.time.disabled` to `true`. The check is then " +
+			"skipped.",
 	},
 }
 

@@ -21,10 +21,11 @@ var DiagnosticsCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.OptionalFact("diagnostics", func(n *cluster.Node) cluster.Fact[[]cluster.Diagnostic] { return n.Diagnostics })},
 	Rules:    []diagnosis.Rule{checkDiagnostics},
 	Details: []string{
-		"Talos 1.8 and later detect some misconfigurations, and report each one after it has lasted 30s. vipctl quotes " +
-			"every diagnostic, including those of future Talos releases. The check is skipped on older releases.",
-		"A diagnostic is a warning. The exception is `address-overlap` on a node whose etcd or kubelet is not running, " +
-			"because the overlap leaves both services without an address.",
+		"Talos 1.8 and later detect some misconfigurations, and report each one after it has lasted 30s. vipctl " +
+			"quotes every diagnostic, including those of future Talos releases. The check is skipped before Talos " +
+			"1.8.",
+		"A diagnostic is a warning. However, `address-overlap` fails the check on a node whose etcd or kubelet " +
+			"is not running, because the overlap leaves both services without an address.",
 	},
 }
 

@@ -32,9 +32,11 @@ var DiskSpaceCheck = diagnosis.Check{
 			"than 15% is available, and fails below 10%. These are the kubelet's default eviction thresholds, " +
 			"`imagefs.available` and `nodefs.available`. Usage of up to 85% is normal, because the kubelet keeps " +
 			"unused images until then. vipctl does not read custom thresholds.",
-		"The check also fails if the available space is less than the etcd database size plus 128 MiB. etcd writes a " +
-			"second copy of its database when it defragments or receives a snapshot, and it preallocates write-ahead " +
-			"log files of 64 MB. On Talos v1.14, each limit applies to the `ETCD`, `KUBELET` or `CRI` partition if the node has it.",
+		"The check also fails if the available space is less than the etcd database size plus 128 MiB. etcd " +
+			"writes a second copy of its database when it defragments or receives a snapshot, and it preallocates " +
+			"write-ahead log files of 64 MB.",
+		"On Talos v1.14, a node can have separate partitions. The etcd limit then applies to `ETCD`, the 10% " +
+			"limit to `KUBELET` and `CRI`, and the 15% limit to `CRI`.",
 		"Talos lists all mounts in one call, which hangs if a network file system is unreachable. The check is then " +
 			"skipped after 3s, and `vipctl monitor` retries at increasing intervals of up to 6 hours.",
 	},

@@ -22,8 +22,10 @@ var HostnamesCheck = diagnosis.Check{
 	Rules:    []diagnosis.Rule{checkUniqueHostnames, checkGeneratedHostnames},
 	Details: []string{
 		"Two nodes with the same hostname usually have the same machine configuration.",
-		"A node can also lose a hostname that came from the platform or DHCP, often during an upgrade. Talos then " +
-			"generates a hostname such as `talos-u4e-prh`, and Kubernetes treats the node as a new node.",
+		"A node can also lose a hostname that came from the platform or DHCP, often during an upgrade. Talos " +
+			"then generates a hostname such as `talos-u4e-prh`, and Kubernetes treats the node as a new node. The " +
+			"check warns about generated hostnames if most nodes have an assigned hostname, or if only upgraded " +
+			"nodes have a generated one.",
 	},
 }
 

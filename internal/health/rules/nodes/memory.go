@@ -20,8 +20,10 @@ var MemoryCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.OptionalFact("memory", func(n *cluster.Node) cluster.Fact[cluster.Capacity] { return n.Memory })},
 	Rules:    []diagnosis.Rule{checkMemory},
 	Details: []string{
-		"The check uses `MemAvailable` in `/proc/meminfo`, which includes reclaimable caches. It fails below 100 MiB, and " +
-			"warns below 200 MiB. The kubelet's eviction signal, `memory.available`, is computed differently.",
+		"The check uses `MemAvailable` in `/proc/meminfo`, which includes reclaimable caches. It fails below 100 " +
+			"MiB, and warns below 200 MiB. The kubelet's eviction signal, `memory.available`, is computed " +
+			"differently.",
+		"The check also warns if a node ran out of memory in the last ten minutes and has not recovered yet.",
 	},
 }
 

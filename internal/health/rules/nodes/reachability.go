@@ -24,11 +24,14 @@ var ReachableCheck = diagnosis.Check{
 	Rules:    []diagnosis.Rule{checkReachability, checkAddressConflicts, checkLatency},
 	Details: []string{
 		"If a node is unreachable only from this machine, vipctl queries it through another node and reports a note.",
-		"Packet loss is reported only if connections fail or stall. TCP retransmissions can hide moderate loss.",
-		"A node in maintenance mode rejoins etcd automatically once its machine configuration is applied.",
-		"Power-cycle a node only if its console is frozen. If only the Talos API has exited, the node's pods keep " +
-			"running and the node keeps the VIP. Once `vipctl can-i reboot NODE` returns yes, you can also shut the " +
-			"node down with its BMC or a short press of the power button, and then power it on.",
+		"Packet loss is reported only if connections fail or stall. TCP retransmissions can hide moderate loss. " +
+			"The check also reports high latency, and another device that uses a node's IP address.",
+		"A node in maintenance mode rejoins etcd automatically once its machine configuration is applied, " +
+			"provided that the other members have quorum.",
+		"If only the Talos API has exited, the node's pods keep running, and the node keeps any VIP that it " +
+			"owns. Power-cycle such a node only if its console is frozen too. To restart the node gracefully " +
+			"instead, wait until `vipctl can-i reboot NODE` returns yes. Then shut the node down with its BMC or a " +
+			"short press of the power button, and power it on again.",
 	},
 }
 

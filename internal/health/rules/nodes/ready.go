@@ -24,8 +24,11 @@ var ReadyCheck = diagnosis.Check{
 	Rules:    []diagnosis.Rule{checkReadiness, checkControllers},
 	RunsLast: true,
 	Details: []string{
-		"If no other check finds the cause, doctor quotes the unmet conditions that Talos reports.",
-		"For two minutes after a start or a configuration change, this is only a warning, unless a component logs a fatal error.",
+		"If no other check explains why a node is not ready, doctor quotes the unmet conditions that Talos " +
+			"reports.",
+		"For up to two minutes after etcd, the kubelet or the kube-apiserver starts, or a static pod's " +
+			"configuration changes, a node that is not ready usually causes only a warning. This grace period does " +
+			"not apply if a component crashes or logs a fatal error, or if vipctl cannot read the node's logs.",
 		"A kubelet registers its node only at startup, so a node that was deleted from Kubernetes stays missing " +
 			"until the kubelet restarts.",
 	},

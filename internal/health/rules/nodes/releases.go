@@ -24,7 +24,8 @@ var VersionsCheck = diagnosis.Check{
 	RunsLast: true,
 	Details: []string{
 		"Talos rolls back to the previous release if the new release fails to boot, for example because its " +
-			"image lacks a system extension.",
+			"image lacks a system extension. doctor suspects a rollback if a node booted later than an upgraded node " +
+			"but still runs the older release. Different versions are not reported while a node is upgrading.",
 	},
 }
 
@@ -41,11 +42,16 @@ var VIPReleaseCheck = diagnosis.Check{
 	Rules:    []diagnosis.Rule{checkReleaseBugs},
 	RunsLast: true,
 	Details: []string{
-		"- Talos can OOM-kill kube-apiserver ([#13895](https://github.com/siderolabs/talos/issues/13895)). This is rare in v1.12.2 and\n" +
+		"- Talos v1.12 and v1.13 can OOM-kill kube-apiserver " +
+			"([#13895](https://github.com/siderolabs/talos/issues/13895)). This is rare in v1.12.2 and\n" +
 			"  later, so vipctl reports the bug for those releases only if a kube-apiserver was killed.\n" +
-			"- The stale election key bug ([#13883](https://github.com/siderolabs/talos/issues/13883)) is also fixed in v1.13.8 and v1.14.0-beta.1.\n" +
-			"- Before v1.11.3, an IPv4 VIP is its own broadcast address ([#11900](https://github.com/siderolabs/talos/issues/11900)).\n" +
-			"- No Talos release notifies neighbors when an IPv6 VIP moves. With the sysctl that doctor suggests, the kernel notifies\n" +
+			"- The stale election key bug ([#13883](https://github.com/siderolabs/talos/issues/13883)) is fixed in " +
+			"v1.12.11, v1.13.8 and v1.14.0-beta.1.\n" +
+			"- Before v1.11.3, Talos assigns an IPv4 VIP as its own broadcast address " +
+			"([#11900](https://github.com/siderolabs/talos/issues/11900)).\n" +
+			"  The VIP owner may then be unable to reach its gateway.\n" +
+			"- No Talos release notifies neighbors when an IPv6 VIP moves. If the sysctl " +
+			"`net.ipv6.conf.all.ndisc_notify` is 1, the kernel notifies\n" +
 			"  them about two seconds after the move.",
 	},
 }

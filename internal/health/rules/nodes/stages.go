@@ -23,11 +23,15 @@ var UpCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{requireStage},
 	Rules:    []diagnosis.Rule{checkStages, checkSimultaneousBoots, checkCrashes, checkFollowUpReboots, checkDisks},
 	Details: []string{
-		"`talosctl reboot --mode force` requires Talos 1.12. A reboot cannot interrupt an upgrade or a shutdown.",
-		"A crash or power loss is reported as a note for a day after the node boots. Planned reboots and " +
-			"drills started from this machine are excluded. After a second crash, keep the other nodes up until " +
-			"the crashed node has run for ten minutes.",
-		"A disk error is reported if a service on the node is down.",
+		"`talosctl reboot --mode force` requires Talos 1.12 or later. The command can end a stuck reboot, but " +
+			"not a stuck upgrade or shutdown.",
+		"A crash or power loss is reported as a note for a day after the node boots. Graceful reboots do not " +
+			"count as crashes, and neither do drills that were started from this machine.",
+		"If a node crashes again within minutes of booting, keep the other nodes up until that node has run for " +
+			"ten minutes. For a node that keeps crashing at longer intervals, the wait is twice its previous uptime. " +
+			"The note states how long the node must stay up.",
+		"The check also reports disk errors that the kernel or a service has logged, but only while a service on " +
+			"that node is down.",
 	},
 }
 

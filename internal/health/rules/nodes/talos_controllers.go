@@ -27,12 +27,17 @@ var ControllersCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkTalosControllers},
 	Details: []string{
-		"Talos accepts some invalid settings, such as an unknown kubelet field, and a controller rejects them afterward. The node " +
-			"keeps running on the earlier result until it reboots. The check reads `talosctl logs controller-runtime`.",
-		"The check fails and blocks reboots if the next boot needs the controller, as it does for the kubelet, etcd, static pods, " +
-			"secrets and the network. It only warns about other controllers, and about network errors that do not prevent a boot: a " +
-			"duplicate route, a rejected Ethernet setting, or a controller's only error, if it began during a boot that succeeded.",
-		"Failures during a normal start are ignored. After you correct a setting, the problem remains until Talos retries the " +
+		"Talos accepts some invalid settings, such as an unknown kubelet field, and a controller rejects them " +
+			"afterward. The node keeps running with its previous settings until it reboots. The check reads " +
+			"`talosctl logs controller-runtime`.",
+		"The check fails if the node needs the controller for its next boot, and `vipctl can-i reboot` then " +
+			"returns no for that node. This applies to most controllers for the kubelet, etcd, static pods, secrets, " +
+			"the container runtime and the network. Other failing controllers cause a warning.",
+		"A network error that does not prevent a boot, such as a duplicate route or a rejected Ethernet setting, " +
+			"is also a warning. The same applies if a network controller reports a single error and the node has " +
+			"already booted despite that error.",
+		"A controller is not reported until it has failed at least three times. Failures during a normal start " +
+			"are ignored. After you correct a setting, doctor keeps reporting the problem until Talos retries the " +
 			"controller, which takes up to 90s.",
 	},
 }

@@ -41,10 +41,12 @@ var TalosconfigCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{requireClientCertificate},
 	Rules:    []diagnosis.Rule{checkTalosconfigExpiry},
 	Details: []string{
-		"talosctl generates a talosconfig that is valid for one year. Requesting a new talosconfig from a node " +
-			"requires a valid one. After expiry, generating a new talosconfig requires the cluster secrets.",
-		"The check is skipped for a talosconfig that was issued for less than 60 days, such as a pod's, because " +
-			"such a talosconfig is renewed automatically.",
+		"By default, talosctl generates a talosconfig that is valid for one year. To request a new talosconfig " +
+			"from a node, you need an `os:admin` talosconfig that has not expired. After expiry, generating a new " +
+			"talosconfig requires the cluster secrets.",
+		"The check is skipped if the talosconfig has no client certificate, as with Omni. It is also skipped if " +
+			"the certificate was issued for less than 60 days, because vipctl assumes that such a certificate is " +
+			"renewed automatically, as it is for a pod.",
 	},
 }
 

@@ -22,11 +22,17 @@ var UsedCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, requireEndpointAddress},
 	Rules:    []diagnosis.Rule{checkKubePrism, checkClusterEndpoint, checkKubeconfigServer},
 	Details: []string{
-		"If the cluster endpoint is a DNS name, vipctl checks the addresses that it resolves to on this machine.",
+		"If the cluster endpoint is a DNS name, vipctl checks the addresses that it resolves to on this machine. " +
+			"If vipctl finds no problem with them, the result is skip instead of pass, because the name can resolve " +
+			"differently elsewhere.",
+		"An endpoint that points at a single node causes a warning. A working endpoint on another host causes " +
+			"only a note, because that host may be a load balancer. The check also covers the kubeconfig, and warns " +
+			"if KubePrism is enabled on only some nodes.",
 		"Fetch a new kubeconfig after you change the cluster endpoint. A load balancer needs a health check for " +
 			"the kube-apiservers, or it keeps sending connections to nodes that are down. In a cluster without a " +
 			"VIP, vipctl still checks that the endpoint serves the Kubernetes API.",
-		"*Evidence:* the `--service-account-issuer` of each kube-apiserver, and the server in the kubeconfig.",
+		"*Evidence:* the server in the kubeconfig, and the cluster endpoint. vipctl reads the cluster endpoint " +
+			"from a node's KubePrism endpoints, or else from the `--service-account-issuer` of its kube-apiserver.",
 	},
 }
 

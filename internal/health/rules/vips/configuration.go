@@ -24,8 +24,12 @@ var ConfiguredCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{requireConfiguredVIPs},
 	Rules:    []diagnosis.Rule{checkConfiguration},
 	Details: []string{
-		"`vipctl lint --vip VIP --link LINK` prints the configuration to add. *Evidence:* the addresses that " +
-			"Talos excludes from etcd's advertised addresses (`talosctl -n NODE get etcdconfig -o yaml`).",
+		"`vipctl lint --vip VIP --link LINK` prints the configuration to add. Replace LINK with the name of the " +
+			"network interface.",
+		"The check also fails if no node has a VIP, unless the cluster endpoint appears to use a load balancer, " +
+			"round-robin DNS or anycast.",
+		"*Evidence:* vipctl infers a node's VIPs from the addresses that Talos excludes from etcd's advertised " +
+			"addresses (`talosctl -n NODE get etcdconfig -o yaml`).",
 	},
 }
 
@@ -42,11 +46,15 @@ var SegmentCheck = diagnosis.Check{
 	Rules:    []diagnosis.Rule{checkKubeSpan},
 	Details: []string{
 		"Talos announces a new VIP owner with gratuitous ARP, which does not cross routers.",
-		"Linux replies to ARP requests for all of its addresses on every interface. The check is skipped if a " +
-			"cloud API moves the VIP. For IPv6, a missing subnet is only a warning.",
-		"With KubeSpan, other nodes can keep routing the VIP to a crashed owner until its discovery record expires after 30m. " +
-			"It is a warning if a node does not exclude the VIP with `excludeAdvertisedNetworks`, which requires Talos v1.12.4 " +
-			"or later on all nodes. *Evidence:* the node's own entry in `talosctl -n NODE get affiliates -o yaml`.",
+		"The check fails if a node has no address in the VIP's subnet. For an IPv6 VIP, that is only a warning, " +
+			"because the prefix may come from a router advertisement. Subnets are not checked on Hetzner Cloud and " +
+			"Equinix Metal, where a cloud API moves the VIP.",
+		"By default, Linux replies to ARP requests for all of its addresses on every interface. The check warns " +
+			"if a node replies for the VIP on several interfaces.",
+		"With KubeSpan, other nodes can keep routing the VIP to a crashed owner until its discovery record " +
+			"expires after 30m. The check warns if a KubeSpan node does not exclude the VIP with " +
+			"`excludeAdvertisedNetworks`, which requires Talos v1.12.4 or later on all nodes. *Evidence:* the node's " +
+			"own entry in `talosctl -n NODE get affiliates -o yaml`.",
 	},
 }
 

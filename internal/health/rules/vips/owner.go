@@ -27,9 +27,13 @@ var OwnerCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP},
 	Rules:    []diagnosis.Rule{checkOwners, checkFlapping},
 	Details: []string{
-		"vipctl confirms a failure with a second query 2s later, because a graceful handover takes up to a second.",
-		"If two nodes own the VIP, one of them has a leftover address, a static address or a separate etcd " +
-			"cluster. A VIP without an owner is usually the consequence of another problem, which doctor reports first.",
+		"If the VIP has no owner or several owners, vipctl queries the nodes again 2s later, because a graceful " +
+			"handover takes up to a second.",
+		"If two nodes own the VIP, one of them usually has a leftover address, has the VIP as a static address, " +
+			"or runs a separate etcd cluster. Two nodes with the same hostname can also both own the VIP. A VIP " +
+			"without an owner is usually the consequence of another problem, which doctor reports first.",
+		"The check warns if the VIP has made four or more unplanned moves in the last ten minutes. It also warns " +
+			"if a node's addresses cannot be read, because that node could be a second owner.",
 	},
 }
 

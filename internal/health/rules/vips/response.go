@@ -27,9 +27,13 @@ var ResponseCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.IsNotProxied, requireResponse},
 	Rules:    []diagnosis.Rule{checkResponses},
 	Details: []string{
-		"A 401 or 403 does not [prove readiness](#apiserver-ready), so the result is unknown if the VIP owner's " +
-			"etcd member is failing.",
-		"The check is skipped if port 6443 is also closed to this machine on the VIP owner's own address, or behind a tunnel.",
+		"vipctl requests `/readyz` on the VIP. HTTP 401 and 403 count as responses, but do not [prove " +
+			"readiness](#apiserver-ready). After a 401, the result is therefore unknown if the VIP owner's etcd " +
+			"member is failing.",
+		"The check is skipped if vipctl reaches the nodes through a proxy or tunnel. It is also skipped if " +
+			"connections to the kube-apiserver port time out although the Talos API responds on the VIP, which " +
+			"indicates a firewall. However, the check fails if that port is blocked on the VIP owner and open on " +
+			"other nodes.",
 	},
 }
 
