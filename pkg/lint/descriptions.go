@@ -6,192 +6,281 @@ func Describe(id string) string { return descriptions[id] }
 
 // descriptions holds the documentation of each rule, from which docs/lint.md is generated.
 var descriptions = map[string]string{
-	Syntax: "The file must be valid YAML. lint identifies tabs, non-standard spaces, Markdown, template syntax, " +
-		"and values that need quotation marks, such as `>= 100GB`. For other errors, it reports where parsing " +
-		"stopped, which can be one line after the mistake.",
+	Syntax: "The file must be valid YAML. lint names common causes, including tabs, non-standard spaces, " +
+		"Markdown, template syntax, and values that need quotation marks, such as `>= 100GB`. For other errors, it " +
+		"reports where parsing stopped, which can be one line after the mistake.\n\n" +
+		"This rule also reports input that exceeds a size limit, such as a file larger than 4 MiB. A template that " +
+		"lint cannot read is a syntax error if you name it on the command line, and is skipped if lint finds it in " +
+		"a directory.",
 
-	Invalid: "The configuration and its patches must pass Talos's own validation, which rejects unknown keys. lint " +
-		"applies the patches, runs the validation of Talos 1.13, and reports each error that the unpatched " +
-		"generated configuration does not have. The finding is located at the value that causes the error.\n\n" +
+	Invalid: "The configuration and its patches must pass Talos's own validation, which rejects unknown keys. " +
+		"lint applies the patches, runs the validation code of Talos 1.13, and reports the errors that your " +
+		"settings cause. A finding points to the value that causes the error.\n\n" +
 		"| Input | What lint validates |\n" +
 		"|---|---|\n" +
-		"| Complete configuration | The configuration with any `--config-patch`. |\n" +
-		"| talhelper, topf, Cluster API | The configuration that `talosctl gen config` generates for the " +
-		"Talos release, with the tool's settings and patches. |\n" +
-		"| Omni | The same up to Talos 1.11. For later releases, only errors that hold for every " +
-		"configuration format are reported. |\n" +
-		"| Patch alone | The patch applied to a generated configuration, for a control plane node unless the " +
-		"patch sets the machine type. |\n\n" +
-		"For a patch alone, the severity depends on what could resolve the problem:\n\n" +
+		"| Complete configuration | The configuration with the `--config-patch` flags applied. A configuration is " +
+		"complete if it has a machine type, a CA and a cluster endpoint. |\n" +
+		"| talhelper, topf, Cluster API | The configuration that `talosctl gen config` generates for the Talos " +
+		"release, with the tool's settings and patches. |\n" +
+		"| Omni | Up to Talos 1.11, the generated configuration with the template's patches. For later releases, " +
+		"lint reports the errors that do not depend on the configuration format, because an Omni cluster keeps the " +
+		"format that it was created with. |\n" +
+		"| Patch without a configuration | The patch applied to a generated configuration. lint assumes a control " +
+		"plane node unless the patch sets the machine type. |\n\n" +
+		"For a patch without a configuration, the severity depends on whether another file could resolve the " +
+		"problem:\n\n" +
 		"| Problem | Severity |\n" +
 		"|---|---|\n" +
 		"| A value is invalid or out of range, or two values in the patch conflict. | error |\n" +
 		"| A required setting is missing, and no other file mentions the document kind or key. | warning |\n" +
-		"| The patch conflicts with a generated default, as `machine.network.hostname` does from Talos 1.12 " +
-		"on. This is reported only if the patch is the only file. | warning if the patch is for Talos 1.12 or " +
-		"later, otherwise note |\n\n" +
-		"Errors caused by a variable or by a blank or redacted secret are not reported. The `machine.install` " +
-		"checks do not apply to cloud platforms. A missing install disk is reported only if the tool's " +
-		"platform is `metal`, which is talhelper's default. In the documents that Talos 1.14 added, lint " +
-		"checks only the keys. It does not validate the documents that talhelper generates for volumes, firewall rules and " +
-		"extension services. It examines at most 100 validation errors per machine.\n\n" +
+		"| The patch conflicts with a generated default, as `machine.network.hostname` does from Talos 1.12 on. " +
+		"This is reported only if the patch is the only file. | warning, or usually a note if lint cannot " +
+		"determine the Talos release |\n\n" +
+		"The validation has these limits:\n\n" +
+		"* Errors caused by a variable or by a blank or redacted secret are not reported.\n" +
+		"* Talos's `machine.install` checks do not apply to cloud platforms. A missing install disk is reported " +
+		"only if a tool's file selects the `metal` platform, as `talconfig.yaml` does by default.\n" +
+		"* In the document kinds that Talos 1.14 added, this rule checks the keys but not the values.\n" +
+		"* lint does not validate the documents that talhelper generates for volumes, firewall rules and extension " +
+		"services.\n" +
+		"* lint examines at most 100 validation errors per machine.\n\n" +
 		"lint warns about two settings that pass validation but can fail at boot:\n\n" +
-		"* `machine.install.disk` or a device in `machine.disks` is not an absolute path.\n" +
+		"* `machine.install.disk` or a device in `machine.disks` is not an absolute path. lint ignores " +
+		"`machine.install.disk` if a `diskSelector` overrides it.\n" +
 		"* An entry of `machine.files` or of talhelper's `machineFiles` has `op: create` and a path outside " +
 		"`/var`. Talos exempts only the files in `/etc/kubernetes/manifests`, and " +
 		"`/etc/cri/conf.d/20-customization.part`.\n\n" +
-		"An unknown document kind is an error if its name and keys resemble a known kind, and otherwise a note. " +
-		"A missing patch is a note if `.gitignore` lists it, or if an adjacent " +
-		"script or task file mentions it. lint warns about a variable that the `talenv` files define only with " +
-		"other capitalization. A missing patch directory produces one error for all its patches. " +
-		"If another file for the same cluster, such as a second `talconfig.yaml`, finds the patches, lint only warns. " +
-		"talhelper silently ignores unknown keys, so lint reports them, as " +
-		"errors if they affect the VIP.",
+		"An unknown document kind is an error if it looks like a misspelling of a known kind. Otherwise it is a " +
+		"note, because the kind may be from a later Talos release.\n\n" +
+		"If `talconfig.yaml` or an Omni template refers to a missing patch file, lint reports an error. A missing " +
+		"patch directory produces one error for all its patches. The severity is lower in these cases:\n\n" +
+		"* The finding is a note if `.gitignore` lists the patch, or if a script or task file next to the " +
+		"referring file mentions the patch and may therefore generate it.\n" +
+		"* The finding is a warning if the referring file looks like an unused copy. That is the case if none of " +
+		"its patches exist, but they are next to another file for the same cluster, such as a second " +
+		"`talconfig.yaml`.\n\n" +
+		"talhelper silently ignores unknown keys, so lint reports them. A misspelled or misplaced `controlPlane`, " +
+		"`networkInterfaces`, `nodes` or `patches` key is an error, and so is a misspelled key inside a Talos " +
+		"setting such as an interface. Most other unknown keys are notes. lint also warns if `talconfig.yaml` uses " +
+		"a variable such as `${vip}` while the `talenv` files define only `VIP`.",
 
-	"release": "The target Talos release must support every document and key. Talos also rejects a legacy key " +
-		"combined with the document that replaces it. For Omni, this is only a note, because a cluster keeps " +
-		"its original configuration format.\n\n" +
-		"The Talos release must also support the Kubernetes version. A mismatch or a malformed version is an " +
-		"error in `talconfig.yaml`, `topf.yaml` and Omni templates. In a machine configuration, lint compares " +
-		"the Kubernetes image tags with the installer image. That mismatch is a warning unless you pass " +
-		"`--talos`, because `talosctl upgrade` does not update the installer image in the configuration. A " +
-		"document that is newer than the installer image is a warning for the same reason, except in the output of " +
-		"`talosctl get machineconfig`.\n\n" +
-		"lint takes the release from `--talos`, the tool's file or the installer image, in that order. A " +
-		"validation rule that only a later release has is a note. If the files name no release, a rule that " +
-		"only some releases have is a warning. " +
-		"For a release after Talos 1.14, validation errors are warnings and the Kubernetes version is not " +
-		"checked.\n\n" +
-		"For Talos 1.13, lint adds a note if Talos 1.14 would reject some keys. To list them for any release, " +
+	"release": "The Talos release must support the configuration's document kinds and Kubernetes version. lint " +
+		"takes the release from `--talos`, from a tool's file such as `talconfig.yaml`, or from the installer " +
+		"image, in that order. It does not detect that an individual key is too new for the release, and it " +
+		"assumes that the document kinds of Talos 1.10 are available.\n\n" +
+		"Talos also rejects a legacy key, such as `machine.network.hostname`, combined with the document that " +
+		"replaces it. For an Omni template with Talos 1.12 or later, this is a note, because an Omni cluster keeps " +
+		"the configuration format that it was created with.\n\n" +
+		"An unsupported Kubernetes version or a malformed version is an error in `talconfig.yaml`, `topf.yaml` and " +
+		"Omni templates. In a machine configuration, lint reads the Kubernetes version from the image tags.\n\n" +
+		"If the release comes from the installer image, an unsupported Kubernetes version or document kind is a " +
+		"warning. The node may run a later release, because `talosctl upgrade` does not update the installer image " +
+		"in the configuration. Pass `--talos` to get an error instead. In the output of `talosctl get " +
+		"machineconfig`, lint does not compare document kinds with the installer image.\n\n" +
+		"The release also affects the severity of Talos validation errors, which appear under " +
+		"[invalid](#invalid):\n\n" +
+		"* A setting that only a later release rejects is a note.\n" +
+		"* If the files name no release, a setting that some releases since Talos 1.10 accept and others reject is " +
+		"a warning.\n" +
+		"* lint has no data for releases after Talos 1.14. For those releases, validation errors are warnings and " +
+		"the Kubernetes version is not checked. Unknown keys and values of the wrong type remain errors.\n\n" +
+		"If a tool's file other than an Omni template names Talos 1.13 and you do not pass `--talos`, lint adds a " +
+		"note that counts the keys that Talos 1.14 would reject. To list those keys, whichever release you use, " +
 		"run `vipctl lint --talos v1.14 .`.",
 
-	"vip-address": "The VIP must be a plain IP address, without a prefix length. It cannot be a hostname, or the first " +
-		"or last address of a subnet.",
+	"vip-address": "The VIP must be a plain unicast IP address, without a prefix length. It cannot be a " +
+		"hostname, a loopback or link-local address, or the network or broadcast address of its interface's IPv4 " +
+		"subnet.",
 
-	"vip-subnet": "The VIP must be in a subnet of its interface, or covered by a route without a gateway. Otherwise, " +
-		"other hosts cannot find it. VIPs managed through the Hetzner or Equinix API are exempt. With IPv6 or " +
-		"DHCP, this is a warning, because lint cannot determine every subnet.",
+	"vip-subnet": "The VIP must be in a subnet of its interface, or covered by a route without a gateway. " +
+		"Otherwise, other hosts cannot reach the VIP. VIPs managed through the Hetzner or Equinix API are exempt. " +
+		"For an IPv6 VIP or an interface with DHCP, the finding is a warning, because the interface can have " +
+		"subnets that the files do not show. lint reports nothing if the files do not indicate the node's subnet.",
 
-	"vip-link": "The VIP must be on the interface that has its subnet. A common mistake is to put a VLAN's VIP on the " +
-		"parent interface. lint does not report a `deviceSelector` or alias that could match the correct " +
-		"interface.",
+	"vip-link": "The VIP must be on the interface that has an address in the VIP's subnet. A common mistake is " +
+		"to put a VLAN's VIP on the parent interface. lint does not report a `deviceSelector` or alias that could " +
+		"match the correct interface.",
 
-	"link-missing": "Every interface used for a VIP, for DHCP or as a VLAN parent must exist. lint cannot see the " +
-		"machine's NICs, so it reports only likely typos, such as `bond1` when only `bond0` is defined.",
+	"link-missing": "An interface that a VIP, DHCP, `VLANConfig` or `LinkConfig` document refers to must exist. " +
+		"lint cannot see the machine's NICs, so it reports only likely typos, such as `bond1` when only `bond0` is " +
+		"defined. It does not check NIC names such as `eth0`, or the entries of `machine.network.interfaces`.",
 
-	"vip-link-unaddressed": "The VIP's interface must have a static address or DHCP, or the machine loses network access. Listing " +
-		"an interface under `machine.network.interfaces` disables its default DHCP, even if the entry only " +
-		"sets the VIP. Any document that configures an interface or DHCP disables default DHCP on all " +
-		"interfaces. A `Layer2VIPConfig` alone does not.\n\n" +
-		"The rule does not apply if a platform such as `nocloud`, a Cluster API provider other than Sidero " +
-		"Metal, or an `ip=` kernel argument can assign the address. The finding is only a warning in these cases:\n\n" +
-		"* A nearby file, such as a Terraform module or an image schematic, shows such a platform or kernel argument.\n" +
-		"* The machine has no address at all, and either sets `dhcp: false` or is the output of `talosctl get machineconfig`.\n\n" +
-		"Skip the rule if the files do not show the source of the address, for example because the kernel argument is in a boot image.",
+	"vip-link-unaddressed": "The interface of an IPv4 VIP must have a static IPv4 address or use DHCP. " +
+		"Otherwise, the machine has no address of its own on that network.\n\n" +
+		"Talos runs DHCP by default, but listing an interface under `machine.network.interfaces` disables DHCP on " +
+		"that interface, even if the entry only sets the VIP. A document such as `LinkConfig`, `VLANConfig` or " +
+		"`DHCPv4Config` disables default DHCP on all interfaces. A `Layer2VIPConfig` or `LinkAliasConfig` alone " +
+		"does not.\n\n" +
+		"The rule does not apply if a platform such as `nocloud`, a Cluster API provider other than Sidero Metal, " +
+		"or an `ip=` kernel argument can assign the address. VIPs managed through the Hetzner or Equinix API are " +
+		"also exempt. The finding is a warning instead of an error in these cases:\n\n" +
+		"* The file is a patch or an incomplete configuration, so another file may set the address.\n" +
+		"* A nearby file, such as a Terraform module or an image schematic, shows such a platform or kernel " +
+		"argument.\n" +
+		"* The machine has no address at all, and either the interface sets `dhcp: false` or the file is the " +
+		"output of `talosctl get machineconfig`.\n\n" +
+		"Pass `--skip vip-link-unaddressed` if the files do not show the source of the address, for example " +
+		"because the kernel argument is in a boot image.",
 
-	"machine-unaddressed": "Every machine must get an address, with or without a VIP. lint reports these causes.\n\n" +
-		"**No interface has an address or DHCP.** A document such as a `LinkConfig` for `lo` disables default " +
-		"DHCP on all interfaces, so another document must provide the address. Loopback, dummy and WireGuard " +
-		"addresses do not count. The exemptions of [vip-link-unaddressed](#vip-link-unaddressed) apply.\n\n" +
+	"machine-unaddressed": "Every machine must get an address, with or without a VIP. lint reports settings that " +
+		"leave a machine or an interface without a usable address.\n\n" +
+		"**No interface has an address or DHCP.** A document such as a `LinkConfig` for `lo` disables default DHCP " +
+		"on all interfaces, so another document must provide the address. Loopback, dummy and WireGuard addresses " +
+		"do not count. Platforms and kernel arguments that assign an address are exempt, as in " +
+		"[vip-link-unaddressed](#vip-link-unaddressed). The finding is a warning if the address may come from " +
+		"elsewhere, as with a patch or an Omni template.\n\n" +
 		"**A selector or an interface name cannot match any NIC.** Talos then skips the interface's settings. " +
-		"It compares text exactly, including case and whitespace, and `*` is the only wildcard. lint checks " +
-		"`deviceSelector`, a bond's `deviceSelectors`, and simple comparisons in a `LinkAliasConfig`. The " +
-		"finding is an error if an address or a VIP is lost, and otherwise a warning.\n\n" +
-		"| Value | Matches | Never matches |\n" +
+		"Talos compares text exactly, including case and whitespace. A selector supports `*` as its only wildcard, " +
+		"and an interface name supports none. lint checks `deviceSelector`, a bond's `deviceSelectors`, and simple " +
+		"comparisons in a `LinkAliasConfig`. The finding is an error if an address or a VIP depends on the " +
+		"interface, and otherwise a warning.\n\n" +
+		"| Value | Can match | Never matches |\n" +
 		"|---|---|---|\n" +
-		"| MAC address | `bc:24:11:0a:1b:2c`, `bc:24:*` | `BC:24:11:0A:1B:2C`, `bc-24-11-0a-1b-2c`, " +
-		"`bc:24:11` |\n" +
+		"| MAC address | `bc:24:11:0a:1b:2c`, `bc:24:*` | `BC:24:11:0A:1B:2C`, `bc-24-11-0a-1b-2c`, `bc:24:11` |\n" +
 		"| PCI ID | `8086:15B8` | `8086:15b8` |\n" +
 		"| Bus path | `0000:00:1f.6` | `00:1f.6` |\n" +
 		"| Driver | `virtio_net` | `virtio` |\n" +
 		"| Interface name | `eth0`, `enxbc24110a1b2c` | `eth*`, `enxBC24110A1B2C` |\n\n" +
-		"**A bond has no members.** lint also adds a note if a bond selects several members by " +
-		"`hardwareAddr`. A bond changes the MAC addresses of its members, so use `permanentAddr`.\n\n" +
-		"**A static address is probably wrong.** lint warns about the first or last address of a subnet, and " +
-		"about an address that differs from the node's `ipAddress` in the same subnet.",
+		"**A bond has no members.** lint reports this error for a tool's file, such as `talconfig.yaml`, and for " +
+		"the output of `talosctl get machineconfig`. It adds a note if a bond has several selectors and one of " +
+		"them uses an exact `hardwareAddr`. A bond changes the MAC addresses of its members, so use " +
+		"`permanentAddr` (Talos 1.9 or later).\n\n" +
+		"**A static address is probably wrong.** lint warns if the address is the network or broadcast address of " +
+		"its IPv4 subnet. It also warns if a node without DHCP has a static address in the right subnet, but not " +
+		"the address that a tool connects to, such as talhelper's `ipAddress`.",
 
-	"vip-taken": "The VIP must not be the address of a machine or a gateway. lint also warns if another cluster or a " +
-		"Service uses the VIP, unless the Service forwards to port 6443, the kube-apiserver.\n\n" +
-		"lint warns if a Cilium, MetalLB or kube-vip pool is likely to assign the VIP. It ignores a pool that " +
-		"is disabled or restricted to certain Services. It also ignores a pool that is a subnet of 256 or " +
-		"more addresses or that contains a node address, because such a pool is safe only if each Service " +
-		"requests its address.",
-	"vip-cluster-network": "The VIP and the machine addresses must be outside the pod and service subnets (10.244.0.0/16 and " +
-		"10.96.0.0/12 by default). Talos excludes those subnets when it selects addresses for etcd and the " +
-		"kubelet. The service subnet must not contain the whole pod subnet. lint reports only the first " +
-		"address in each overlapping subnet. It warns if a pod or service subnet other than the default " +
-		"overlaps the IPv4 subnet of an interface with a VIP or a gateway, even if no node has an address in " +
-		"the overlap.",
+	"vip-taken": "The VIP must not be the address of a machine or a gateway. lint also warns if another cluster " +
+		"or a Kubernetes Service in the files uses the VIP. A Service that forwards to the kube-apiserver port, " +
+		"6443, is exempt.\n\n" +
+		"lint warns if a Cilium, MetalLB or kube-vip pool is likely to assign the VIP to a Service. It ignores a " +
+		"pool that is disabled or restricted to certain Services. It also ignores a pool that is a subnet of 256 " +
+		"or more addresses or that contains a node address. Such a pool probably covers the node network, so lint " +
+		"assumes that each Service requests a specific address.",
 
-	"address-prefix": "Each static address must include its subnet's prefix length, such as `/24`. With `/32` or no prefix " +
-		"length, the subnet contains neither the VIP nor the gateway.",
+	"vip-cluster-network": "The VIP and the machine addresses must be outside the pod and service subnets " +
+		"(10.244.0.0/16 and 10.96.0.0/12 by default). Talos excludes those subnets when it selects addresses for " +
+		"etcd and the kubelet. The service subnet must not contain the whole pod subnet.\n\n" +
+		"lint checks the VIP and the static addresses of interfaces that have a VIP or a gateway, and reports the " +
+		"first conflicting address for each pod or service subnet. On other interfaces, it warns about an address " +
+		"in a pod subnet that the files set. A patch without a configuration is not compared with the default " +
+		"subnets.\n\n" +
+		"lint also warns if a pod or service subnet other than the default takes up part of the nodes' IPv4 " +
+		"subnet, even if no node has an address in that range. The nodes cannot reach other hosts in the range.",
 
-	"gateway-unreachable": "Each IPv4 gateway must be in a subnet of its interface, or be reachable through another route. The " +
-		"default gateway must not be the node's own address, and its destination must be `0.0.0.0/0`, not " +
-		"`0.0.0.0/24`. lint warns if the gateway is the first or last address of the subnet.",
+	"address-prefix": "A static address needs its subnet's prefix length, such as `/24`, if the VIP or a gateway " +
+		"depends on that subnet. With `/32` or no prefix length, the subnet contains only the address itself.\n\n" +
+		"lint reports an address without a prefix length if the interface has a VIP or an IPv4 gateway. It reports " +
+		"an explicit `/32` or `/128` if the interface has a VIP and no address with a shorter prefix. Neither is " +
+		"reported if another subnet of the interface, or a route without a gateway, covers the VIP and the " +
+		"gateway. VIPs managed through the Hetzner or Equinix API are exempt.",
 
-	"vip-alike": "All control plane nodes must configure the same VIPs. A node without the VIP in its configuration " +
-		"can never acquire it.",
+	"gateway-unreachable": "An IPv4 gateway must be in a subnet of its interface, or be covered by a route on " +
+		"that interface that has no gateway. lint skips this check if the interface's subnet is unknown, as with " +
+		"DHCP or a lone `/32` address.\n\n" +
+		"The destination of a default route must be `0.0.0.0/0`, not `0.0.0.0/24`, and its gateway must not be the " +
+		"interface's own address. lint warns if the default gateway is the network or broadcast address of the " +
+		"subnet.",
 
-	"vip-links-alike": "The VIP should be on the same interface on every node. Different names, such as `eth0` and `eth1`, " +
-		"are only a note, because hardware can differ. Different VLAN IDs are a warning.",
+	"vip-alike": "All control plane nodes must configure the same VIPs. A node without the VIP in its " +
+		"configuration can never acquire it. If a node's patch lacks the VIP, the finding is a warning, because " +
+		"another file may add the VIP.",
 
-	"vlans-alike": "Each VLAN should have the same subnet on all machines. lint warns if one machine differs from all " +
-		"the others.",
+	"vip-links-alike": "The VIP should be on the same interface on every control plane node. lint warns if one " +
+		"node has the VIP on a different VLAN while the other nodes, at least two, agree on the VLAN ID.\n\n" +
+		"Different `eth` or `bond` names, such as `eth0` and `eth1`, are a note, because hardware can differ. lint " +
+		"does not compare names such as `enp3s0`, or the name of an interface that has a static address in the " +
+		"VIP's subnet.",
 
-	"vip-on-worker": "Only control plane nodes can own the VIP. On a worker, Talos rejects a VIP in the legacy format and " +
-		"silently ignores a VIP document. lint allows the document in a patch that applies to all machines. " +
-		"If only a file name or hostname suggests a worker, the finding is a warning.",
+	"vlans-alike": "Each VLAN should have the same IPv4 subnet on all machines. lint warns if one machine uses a " +
+		"different subnet for a VLAN, or a different VLAN for a subnet, while the other machines, at least two, " +
+		"agree. Interfaces with a VIP are checked by [vip-links-alike](#vip-links-alike) instead.",
 
-	"machine-type": "The machine type must be exactly `controlplane` or `worker`. lint warns if a `worker.yaml` file has " +
-		"the `controlplane` type.",
+	"vip-on-worker": "Only control plane nodes can own the VIP. On a worker, Talos rejects a VIP under " +
+		"`machine.network.interfaces`, so lint reports an error. A worker silently ignores a document such as " +
+		"`Layer2VIPConfig`, so lint warns about the document, unless it is in a patch that also applies to control " +
+		"plane nodes. If only a file name or hostname suggests a worker, the finding is a warning.",
 
-	"machines-apart": "Machines must not share an IP address, MAC address or hostname. A selector with another machine's " +
-		"MAC address matches no interface, so the VIP is never configured. An IP address is compared if its " +
-		"interface has a VIP or gateway, or if the other addresses in its subnet are unique.",
+	"machine-type": "`machine.type` must be spelled exactly `controlplane` or `worker`. The older types `init` " +
+		"and `join` are also accepted. lint warns if a file whose name starts with `worker` has the `controlplane` " +
+		"type.",
 
-	"tokens-alike": "Workers must have the same tokens as the control plane, or they cannot join. Each run of `talosctl " +
-		"gen config` generates new tokens.",
+	"machines-apart": "The machines of a cluster must not share an IP address, MAC address or hostname. A " +
+		"selector with another machine's MAC address matches no interface, so Talos does not configure that " +
+		"interface's addresses or VIP.\n\n" +
+		"Nodes can reuse an IP address on a network that is private to each node. lint therefore reports a shared " +
+		"address in these cases:\n\n" +
+		"* The address is on an interface with a VIP or a gateway.\n" +
+		"* A tool connects to the address, as with talhelper's `ipAddress`.\n" +
+		"* The address is the only duplicate among three or more static addresses in its subnet.\n\n" +
+		"lint also reports an address that is on two interfaces of one machine, unless it has a point-to-point " +
+		"prefix length such as `/31` or `/32`.",
 
-	"control-planes": "The control plane needs three machines to tolerate a failure. lint counts machines only if each file " +
-		"describes a single machine.",
+	"tokens-alike": "Workers must have the same `machine.token` and `cluster.token` as the control plane, or " +
+		"they cannot join the cluster. lint warns if the tokens differ. Each run of `talosctl gen config` " +
+		"generates new tokens unless you pass `--with-secrets`.",
 
-	"endpoint-reached": "The cluster endpoint must be the same `https://` URL on all nodes, and must route to the control " +
-		"plane nodes. If it uses the VIP, it must use the kube-apiserver port. If the endpoint is neither the " +
-		"VIP nor a node address, a load balancer must serve it. lint accepts an address that a Service in the " +
-		"files requests. Without a VIP, lint warns only about an endpoint in the subnet of the nodes.",
+	"control-planes": "The control plane needs at least three nodes to tolerate a failure. In a cluster with a " +
+		"VIP, lint reports two nodes as a warning and a single node as a note. It counts the nodes only if each " +
+		"has its own configuration or its own entry in a file such as `talconfig.yaml`. A shared " +
+		"`controlplane.yaml`, patches and layered files do not show how many nodes exist.",
 
-	"endpoint-one-machine": "If the cluster has a VIP, its endpoint should not be a single machine's address. Otherwise, clients " +
-		"lose access when that machine fails.",
+	"endpoint-reached": "The cluster endpoint must be an `https://` URL that reaches the control plane nodes, " +
+		"and those nodes must all use the same URL. If the endpoint's host is the VIP, its port must be the " +
+		"kube-apiserver port (6443 by default). lint does not resolve DNS names.\n\n" +
+		"Before Talos 1.14, kube-apiservers with different endpoints reject each other's service account tokens, " +
+		"so a difference is an error. From Talos 1.14 on, it is a warning.\n\n" +
+		"lint warns if the endpoint is an IP address that is not the VIP, a known node address, or an address that " +
+		"a Service in the files requests. Ignore the warning if a load balancer serves that address. In a cluster " +
+		"without a VIP, this warning is limited to IPv4 addresses in the nodes' subnet. In such a cluster, lint " +
+		"also warns if a worker has a different endpoint, unless that endpoint is another node's address.",
 
-	"kubeprism-off": "KubePrism should be enabled. Without it, workers depend on the cluster endpoint and lose access to " +
-		"the Kubernetes API while the VIP is down.",
+	"endpoint-one-machine": "If the cluster has a VIP, the cluster endpoint should not be a single machine's " +
+		"address, because clients lose access when that machine fails. lint reports such an endpoint as a note.",
 
-	"subnets-only-vip": "`cluster.etcd.advertisedSubnets` and `machine.kubelet.nodeIP.validSubnets` must match a machine " +
-		"address other than the VIP. Otherwise, etcd or the kubelet cannot start. If a node may have unlisted addresses, as with DHCP, " +
-		"lint only warns about subnets that contradict its known network or each other.",
+	"kubeprism-off": "KubePrism, the kube-apiserver load balancer that runs on each Talos node, should be " +
+		"enabled. lint warns if KubePrism is disabled and the cluster endpoint is the VIP's address, because " +
+		"workers then lose access to the Kubernetes API while the VIP is down.",
+
+	"subnets-only-vip": "If you set `cluster.etcd.advertisedSubnets` or `machine.kubelet.nodeIP.validSubnets`, " +
+		"the list must match a machine address other than the VIP. Otherwise, etcd or the kubelet cannot start.\n\n" +
+		"A list that matches only the VIP is an error. So is a list that matches none of a node's addresses, if " +
+		"the files show all of those addresses. If the node may get more addresses, as with DHCP, lint warns when " +
+		"the VIP or a known address suggests that the node is in another subnet. It can also warn if the etcd and " +
+		"kubelet subnets do not overlap.",
 
 	"etcd-missing": "A machine with a VIP must run etcd, because Talos elects the VIP owner in etcd. The VIP never comes " +
 		"up in a configuration generated with `--skip-k8s-etcd`.",
 
-	"etcd-timeouts": "A longer etcd `election-timeout` increases the downtime when the VIP owner is also the etcd leader " +
-		"and crashes. lint reports the expected downtime as a note. Values that etcd rejects are errors.",
+	"etcd-timeouts": "A longer etcd `election-timeout` increases the downtime when the VIP owner is also the " +
+		"etcd leader and crashes. If your `election-timeout` or `heartbeat-interval` changes the expected " +
+		"downtime, lint reports the new downtime as a note. An `election-timeout` above 50s or below five times " +
+		"the `heartbeat-interval` is an error, because etcd does not start.",
 
-	"etcd-flags": "The flags in `cluster.etcd.extraArgs` must be valid. etcd does not start if a number has a unit, as " +
-		"in `election-timeout: 5s`, or if you set a flag that Talos manages, such as `data-dir`. Talos 1.14 " +
-		"and later also reject `experimental-...` flags, which etcd 3.7 removed, as well as `feature-gates` " +
-		"and a few others.",
+	"etcd-flags": "Talos accepts some flags in `cluster.etcd.extraArgs` that prevent etcd from starting. lint " +
+		"reports the known cases, but does not detect a misspelled flag name.\n\n" +
+		"| Flag | etcd does not start on |\n" +
+		"|---|---|\n" +
+		"| An integer flag with a unit, such as `election-timeout: 5s` | Any release |\n" +
+		"| A flag that Talos manages, such as `data-dir` | Any release |\n" +
+		"| A flag that etcd 3.6 removed, such as `enable-v2` | Talos 1.11 and later |\n" +
+		"| A flag that etcd 3.7 removed, including the `experimental-...` flags | Talos 1.14 and later |\n" +
+		"| `feature-gates` and a few other flags that Talos 1.14 began to manage | Talos 1.14 and later |\n\n" +
+		"The finding is an error if the configuration is for an affected release, and otherwise a warning. This " +
+		"rule does not take the release from the installer image, so pass `--talos` when you check a machine " +
+		"configuration.",
 
 	"ipv6-notice": "Talos announces a VIP move with ARP, which covers only IPv4. For an IPv6 VIP, enable the " +
-		"`net.ipv6.conf.all.ndisc_notify` sysctl, so that the kernel announces the address to its neighbors.",
+		"`net.ipv6.conf.all.ndisc_notify` sysctl, so that the kernel announces the address to its neighbors. lint " +
+		"adds a note if a complete configuration has no `ndisc_notify` sysctl. It does not check the sysctl's " +
+		"value.",
 
-	"vip-kubespan": "With KubeSpan, the VIP owner advertises the VIP to its peers as one of its own addresses. A crashed " +
-		"owner cannot withdraw the address, so other nodes can keep routing the VIP to that owner until its " +
-		"discovery record expires, which takes up to 30m. Fast failover does not prevent this. Clients " +
-		"outside the cluster are not affected. This behavior is derived from the Talos source code and has " +
-		"not been reproduced on a cluster.\n\n" +
-		"Exclude the VIP on every control plane node. The filter requires Talos 1.12.4 or later on all nodes, " +
-		"because the peers apply it.\n\n" +
+	"vip-kubespan": "With KubeSpan, the VIP owner advertises the VIP to its peers as one of its own addresses. A " +
+		"crashed owner cannot withdraw the address, so other nodes can keep routing the VIP to that owner until " +
+		"its discovery record expires, which takes up to 30m. Fast failover does not prevent this. Clients outside " +
+		"the cluster are not affected. This behavior is derived from the Talos source code and has not been " +
+		"reproduced on a cluster.\n\n" +
+		"Exclude the VIP on every control plane node with the following filter. The filter requires Talos 1.12.4 " +
+		"or later on all nodes, because the peers apply it.\n\n" +
 		"```yaml\n" +
 		"machine:\n" +
 		"  network:\n" +
@@ -200,15 +289,19 @@ var descriptions = map[string]string{
 		"        excludeAdvertisedNetworks:\n" +
 		"          - 10.5.0.50/32\n" +
 		"```\n\n" +
-		"If you use a `KubeSpanConfig` document (Talos 1.13 or later), set " +
-		"`filters.excludeAdvertisedNetworks` there instead. Traffic to the VIP then bypasses KubeSpan, so " +
-		"nodes at other sites need another route to the VIP. On a running cluster, `vipctl doctor` reports " +
-		"the same problem under [`vip-segment`](checks.md#vip-segment).",
+		"If you use a `KubeSpanConfig` document (Talos 1.13 or later), set `filters.excludeAdvertisedNetworks` " +
+		"there instead. Traffic to the VIP then bypasses KubeSpan, so nodes at other sites need another route to " +
+		"the VIP. On a running cluster, `vipctl doctor` reports the same problem under " +
+		"[`vip-segment`](checks.md#vip-segment).",
 
-	"talosconfig-endpoint": "The talosconfig endpoints should be control plane node addresses. If the endpoint is the VIP, " +
-		"`talosctl` cannot connect during a VIP outage. Workers are unsuitable because they do not forward " +
-		"requests.",
+	"talosconfig-endpoint": "The talosconfig endpoints should be control plane node addresses. If the endpoint " +
+		"is the VIP, `talosctl` cannot connect during a VIP outage. Workers are unsuitable because they do not " +
+		"forward requests to other nodes.\n\n" +
+		"Using the VIP as an endpoint is an error, or a note if the context has another endpoint that is not a " +
+		"worker. A worker endpoint is a warning. lint also warns if `nodes` lists the VIP, because `talosctl` then " +
+		"targets a different node after each failover.",
 
-	"kubeconfig-server": "The kubeconfig server should be the VIP. If it is a single machine's address, `kubectl` stops " +
-		"working when that machine fails.",
+	"kubeconfig-server": "If the cluster has a VIP, the kubeconfig's `server` should point to the VIP. lint " +
+		"warns if `server` is a single machine's address, because `kubectl` stops working when that machine fails. " +
+		"Other servers, such as a load balancer, are accepted.",
 }
