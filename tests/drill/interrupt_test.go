@@ -137,13 +137,9 @@ func testInterruptTwice(t *testing.T, lab *e2etest.Lab) {
 	r.Signal(syscall.SIGINT)
 	r.WaitForStderr("Ctrl-C again")
 	time.Sleep(1100 * time.Millisecond) // two signals within a second count as one
-	second := time.Now()
 	r.Signal(syscall.SIGINT)
 	exited := r.Wait()
-	if took := time.Since(second); took > 5*time.Second { // recovery of the lab takes much longer
-		t.Errorf("exiting took %v", took)
-	}
-	doc := lab.CheckReport(5, exited)
+	doc := lab.CheckReport(5, exited) // a drill that had waited for the recovery would exit with 130
 	if doc.Result != "notWhole" || r.SavedReport().Result != "notWhole" || len(doc.Drills) != 1 {
 		t.Fatalf("%+v; want one drill without recovery", doc)
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/lab/node"
@@ -74,38 +75,40 @@ func startJob(t *testing.T, delay time.Duration) (*services.Unit, <-chan *job) {
 }
 
 func TestStalledProcess(t *testing.T) {
-	u, jobs := startJob(t, time.Millisecond)
-	j := <-jobs
-	if err := u.AwaitRunning(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	slow, hang := (&member.Member{Process: u}).Faults()["slow-disk"], (&kubelet.Kubelet{APIServer: u}).Faults()["apiserver-hang"]
-	if err := slow.Inject(t.Context(), node.FaultArgs{"pause": "2ms", "every": "4ms"}); err != nil {
-		t.Fatal(err)
-	}
-	for _, stops := j.state(); stops < 3; _, stops = j.state() {
-		time.Sleep(time.Millisecond)
-	}
-	if err := slow.Undo(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
-	if stopped, _ := j.state(); stopped {
-		t.Error("the process is still stopped after the fault was undone")
-	}
-	if err := hang.Inject(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
-	if stopped, _ := j.state(); !stopped {
-		t.Error("the process runs; want it stopped")
-	}
-	began := time.Now()
-	u.Stop()
-	if took := time.Since(began); took > services.KillAfter/2 {
-		t.Errorf("stop() of a stopped process took %v; want it to exit at SIGTERM", took)
-	}
-	if err := hang.Undo(t.Context(), nil); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		u, jobs := startJob(t, time.Millisecond)
+		j := <-jobs
+		if err := u.AwaitRunning(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		slow, hang := (&member.Member{Process: u}).Faults()["slow-disk"], (&kubelet.Kubelet{APIServer: u}).Faults()["apiserver-hang"]
+		if err := slow.Inject(t.Context(), node.FaultArgs{"pause": "2ms", "every": "4ms"}); err != nil {
+			t.Fatal(err)
+		}
+		for _, stops := j.state(); stops < 3; _, stops = j.state() {
+			time.Sleep(time.Millisecond)
+		}
+		if err := slow.Undo(t.Context(), nil); err != nil {
+			t.Fatal(err)
+		}
+		if stopped, _ := j.state(); stopped {
+			t.Error("the process is still stopped after the fault was undone")
+		}
+		if err := hang.Inject(t.Context(), nil); err != nil {
+			t.Fatal(err)
+		}
+		if stopped, _ := j.state(); !stopped {
+			t.Error("the process runs; want it stopped")
+		}
+		began := time.Now()
+		u.Stop()
+		if took := time.Since(began); took > services.KillAfter/2 {
+			t.Errorf("stop() of a stopped process took %v; want it to exit at SIGTERM", took)
+		}
+		if err := hang.Undo(t.Context(), nil); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestFaultsByKindOfNode(t *testing.T) {

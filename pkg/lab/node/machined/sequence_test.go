@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cosi-project/runtime/pkg/safe"
@@ -89,16 +90,18 @@ func TestForcedRebootReleasesVIP(t *testing.T) {
 }
 
 func TestOperatorsCannotResignWhileEtcdIsUnreachable(t *testing.T) {
-	m := &machine{}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	if m.blockIfEtcdUnreachable(ctx); ctx.Err() != nil {
-		t.Error("blockIfEtcdUnreachable() waited although etcd is reachable")
-	}
-	m.etcdUnreachable.Store(true)
-	if m.blockIfEtcdUnreachable(ctx); ctx.Err() == nil {
-		t.Error("blockIfEtcdUnreachable() did not wait although etcd is unreachable")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := &machine{}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		if m.blockIfEtcdUnreachable(ctx); ctx.Err() != nil {
+			t.Error("blockIfEtcdUnreachable() waited although etcd is reachable")
+		}
+		m.etcdUnreachable.Store(true)
+		if m.blockIfEtcdUnreachable(ctx); ctx.Err() == nil {
+			t.Error("blockIfEtcdUnreachable() did not wait although etcd is unreachable")
+		}
+	})
 }
 
 func TestKubeletRestartReleasesVIPOnly(t *testing.T) {
