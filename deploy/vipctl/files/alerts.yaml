@@ -1,4 +1,4 @@
-# Each cause fires only its most severe alert. See docs/alerts.md for the runbooks.
+# See docs/alerts.md for the runbooks.
 groups:
   - name: vipctl
     rules:
