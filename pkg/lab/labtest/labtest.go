@@ -4,6 +4,7 @@
 package labtest
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"testing"
@@ -19,13 +20,25 @@ func SkipUnavailable(t testing.TB, err error) {
 	t.Skipf("the lab cannot run here: %v", err)
 }
 
-// FreePort returns a TCP port on 127.0.0.1 that was free at the time of the call.
+// FreePort reserves a TCP port on 127.0.0.1 until the test ends.
+//
+// The port is below the ephemeral range, so the kernel cannot assign it to another socket before the test listens.
+// A UDP socket with the same port number excludes other callers, including those in other processes.
 func FreePort(t testing.TB) uint16 {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	const first, last = 20000, 29999
+	for port := uint16(first); port <= last; port++ {
+		address := fmt.Sprintf("127.0.0.1:%d", port)
+		reservation, err := net.ListenPacket("udp", address)
+		if err != nil {
+			continue
+		}
+		t.Cleanup(func() { _ = reservation.Close() })
+		if l, err := net.Listen("tcp", address); err == nil {
+			_ = l.Close()
+			return port
+		}
 	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().(*net.TCPAddr).AddrPort().Port()
+	t.Fatalf("no port between %d and %d is free", first, last)
+	return 0
 }

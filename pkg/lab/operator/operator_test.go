@@ -64,6 +64,7 @@ func startEtcd(t *testing.T) server {
 	select {
 	case <-ready:
 	case err := <-stopped:
+		stopped <- nil // the cleanup also waits for a result
 		t.Fatalf("etcd stopped: %v", err)
 	case <-time.After(patience):
 		t.Fatal("etcd is not ready")
