@@ -37,8 +37,8 @@ func (r *Roll) checkLoss(before, after *cluster.Node) error {
 		return nil
 	}
 	expected := *before
-	newVersion := regexp.MustCompile(regexp.QuoteMeta(after.Version.Value.Tag) + `(\D|$)`)
-	if newVersion.MatchString(script) { // a script takes the version as an argument
+	newVersion, err := regexp.Compile(regexp.QuoteMeta(after.Version.Value.Tag) + `(\D|$)`)
+	if err == nil && newVersion.MatchString(script) { // a script takes the version as an argument
 		expected.Version = after.Version
 	}
 	loss := describeLoss(&expected, after)

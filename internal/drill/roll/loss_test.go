@@ -47,3 +47,11 @@ func TestRollNoticesWhatANodeLost(t *testing.T) {
 		}
 	})
 }
+
+func TestMalformedVersionIsNotADowngrade(t *testing.T) {
+	node := &cluster.Node{}
+	node.Version.Value.Tag = "v1.\xff"
+	if err := new(Roll).checkLoss(node, node); err != nil {
+		t.Errorf("checkLoss = %v; want nil", err)
+	}
+}
