@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"path"
 	"slices"
@@ -19,7 +18,6 @@ import (
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
-	timeapi "github.com/siderolabs/talos/pkg/machinery/api/time"
 	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	kernelparams "github.com/siderolabs/talos/pkg/machinery/kernel"
@@ -28,13 +26,11 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
-	timeres "github.com/siderolabs/talos/pkg/machinery/resources/time"
 	"go.yaml.in/yaml/v4"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/vipctl/vipctl/internal/logs/redact"
-	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -178,50 +174,6 @@ func readPeerConnections(ctx context.Context, c *connection) ([]cluster.Connecti
 func addrPort(ip string, port uint32) netip.AddrPort {
 	addr, _ := netip.ParseAddr(ip)
 	return netip.AddrPortFrom(addr.Unmap(), uint16(port)) // a port
-}
-
-// readClusterEndpoint reads the cluster endpoint, which is the first KubePrism endpoint (Talos v1.14.0
-// internal/app/machined/pkg/controllers/k8s/kubeprism_endpoints.go). The os:reader role cannot read it from
-// the machine configuration.
-func readClusterEndpoint(ctx context.Context, c *connection) (string, error) {
-	found, err := safe.StateGetByID[*k8s.KubePrismEndpoints](ctx, c.COSI, k8s.KubePrismEndpointsID)
-	if err == nil && len(found.TypedSpec().Endpoints) > 0 {
-		first := found.TypedSpec().Endpoints[0]
-		return "https://" + net.JoinHostPort(first.Host, strconv.Itoa(int(first.Port))), nil
-	}
-	// By default, the service account issuer is the cluster endpoint.
-	return readAPIServerArg(ctx, c, "service-account-issuer")
-}
-
-func readAPIServerPort(ctx context.Context, c *connection) (uint16, error) {
-	text, err := readAPIServerArg(ctx, c, "secure-port")
-	if err != nil {
-		return 0, err
-	}
-	port, err := strconv.ParseUint(text, 10, 16)
-	return uint16(port), err
-}
-
-// readAPIServerArg reads an argument of the node's kube-apiserver.
-func readAPIServerArg(ctx context.Context, c *connection, name string) (string, error) {
-	pod, err := safe.StateGetByID[*k8s.StaticPod](ctx, c.COSI, "kube-apiserver")
-	if err != nil {
-		return "", err
-	}
-	var spec struct {
-		Spec struct{ Containers []struct{ Command []string } }
-	}
-	if err := convertViaJSON(pod.TypedSpec().Pod, &spec); err != nil {
-		return "", err
-	}
-	for _, container := range spec.Spec.Containers {
-		for _, arg := range container.Command {
-			if value, ok := strings.CutPrefix(arg, "--"+name+"="); ok {
-				return value, nil
-			}
-		}
-	}
-	return "", newMissingError(cluster.Absent, "kube-apiserver has no --"+name+" argument")
 }
 
 func readKubePrismEnabled(ctx context.Context, c *connection) (bool, error) {
@@ -429,76 +381,6 @@ func readElectionInterfaces(ctx context.Context, c *connection) ([]string, error
 	}
 	slices.Sort(links)
 	return links, nil
-}
-
-// readTimeServers reads the node's time servers, which come from its configuration, DHCP or the Talos
-// default.
-var readTimeServers = getResource(network.TimeServerID,
-	func(r *network.TimeServerStatus) []string { return append([]string{}, r.TypedSpec().NTPServers...) })
-
-func readTimeSync(ctx context.Context, c *connection) (cluster.TimeSync, error) {
-	status, err := safe.StateGetByID[*timeres.Status](ctx, c.COSI, timeres.StatusID)
-	if err != nil {
-		return cluster.TimeSync{}, err
-	}
-	servers, err := readTimeServers(ctx, c)
-	return cluster.TimeSync{Disabled: status.TypedSpec().SyncDisabled, Servers: servers}, err
-}
-
-// nextServerDelay is the time to wait for one time server before also trying the next.
-const nextServerDelay = 500 * time.Millisecond
-
-// readClock measures the node's clock offset. Talos returns the node's time only along with the response of a
-// time server, so readClock tries each server until one responds.
-func readClock(ctx context.Context, c *connection) (cluster.Clock, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	timeSync, err := readTimeSync(ctx, c)
-	if timeSync.Disabled { // the node must not contact a time server
-		return cluster.Clock{}, newMissingError(cluster.Unsupported, "time sync is disabled")
-	}
-	servers := timeSync.Servers
-	if err != nil || len(servers) == 0 {
-		return measureClock(ctx, c, "")
-	}
-	type result struct {
-		clock cluster.Clock
-		err   error
-	}
-	results := make(chan result, len(servers))
-	for i, server := range servers {
-		go func() {
-			_ = pause.For(ctx, time.Duration(i)*nextServerDelay)
-			clock, err := measureClock(ctx, c, server)
-			results <- result{clock, err}
-		}()
-	}
-	var last result
-	for range servers {
-		if last = <-results; last.err == nil {
-			break
-		}
-	}
-	return last.clock, last.err
-}
-
-// measureClock makes the node query a time server, or its first configured server if server is "". The node's
-// time is compared with the midpoint of the call. The node reads its clock later than that, but within
-// Clock.Error.
-func measureClock(ctx context.Context, c *connection, server string) (cluster.Clock, error) {
-	var m *timeapi.Time
-	var err error
-	started := time.Now()
-	if server == "" {
-		m, err = firstMessage(c.Time(ctx))
-	} else {
-		m, err = firstMessage(c.TimeCheck(ctx, server))
-	}
-	took := time.Since(started)
-	if err != nil || m.GetLocaltime() == nil {
-		return cluster.Clock{}, cmp.Or(err, errEmpty)
-	}
-	return cluster.Clock{Ahead: m.GetLocaltime().AsTime().Sub(started.Add(took / 2)).Seconds(), Error: (took / 2).Seconds()}, nil
 }
 
 func readLinks(ctx context.Context, c *connection) ([]cluster.Link, error) {
