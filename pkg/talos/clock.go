@@ -3,14 +3,17 @@ package talos
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	timeapi "github.com/siderolabs/talos/pkg/machinery/api/time"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	timeres "github.com/siderolabs/talos/pkg/machinery/resources/time"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -56,13 +59,75 @@ func readClock(ctx context.Context, c *connection) (cluster.Clock, error) {
 			results <- result{clock, err}
 		}()
 	}
-	var last result
 	for range servers {
-		if last = <-results; last.err == nil {
-			break
+		last := <-results
+		if err = last.err; err == nil {
+			return last.clock, nil
+		}
+		if hasReason(c.classifyError(err), cluster.Unauthorized) {
+			return readClockWithoutTimeCheck(ctx, c, servers)
 		}
 	}
-	return last.clock, last.err
+	return cluster.Clock{}, err
+}
+
+// readClockWithoutTimeCheck is readClock for a role that may not choose the time server, as os:reader since Talos v1.13.11 and
+// v1.14.3. The error has the reason Unauthorized unless it is certain that none of the node's servers responds.
+func readClockWithoutTimeCheck(ctx context.Context, c *connection, servers []string) (cluster.Clock, error) {
+	queried := defaultTimeServer(ctx, c, servers)
+	if len(servers) == 1 && servers[0] == queried {
+		return measureClock(ctx, c, "")
+	}
+	if isTimeSyncFailing(ctx, c) {
+		return cluster.Clock{}, newMissingError(cluster.Failed, "the node logs that no time server responds")
+	}
+	if !slices.Contains(servers, queried) {
+		return cluster.Clock{}, newMissingError(cluster.Unauthorized, "querying the node's time servers requires the os:operator role")
+	}
+	clock, err := measureClock(ctx, c, "")
+	if err != nil {
+		return clock, newMissingError(cluster.Unauthorized, "one time server did not respond, and querying the others requires the os:operator role")
+	}
+	return clock, nil
+}
+
+// defaultTimeServer returns the server that the Time call queries: the first in the machine configuration, or else the Talos
+// default. Time ignores the servers from DHCP, the platform and the kernel command line (Talos v1.14.1
+// internal/app/machined/internal/server/v1alpha1/v1alpha1_time.go). The result is "" if the server is unknown.
+func defaultTimeServer(ctx context.Context, c *connection, servers []string) string {
+	if servers[0] == constants.DefaultNTPServer {
+		return servers[0]
+	}
+	spec, _, err := readSpec[struct{ Layer string }](ctx, c, network.NamespaceName, network.TimeServerSpecType, network.TimeServerID)
+	switch {
+	case err != nil:
+		return ""
+	case spec.Layer == network.ConfigMachineConfiguration.String():
+		return servers[0]
+	default:
+		return constants.DefaultNTPServer
+	}
+}
+
+// timeSample matches the line that Talos logs after each poll of its time servers, and captures whether any server responded
+// (Talos v1.14.1 internal/pkg/ntp/ntp.go).
+var timeSample = text.LazyRegexp(`sample stats .*"resp_exists": ?(true|false)`)
+
+// isTimeSyncFailing reports whether the node's own recent polls of its time servers have all failed. Talos retries a failed poll
+// after a second, so such a failure is current. A success proves nothing, because the next poll can be 34 minutes later.
+func isTimeSyncFailing(ctx context.Context, c *connection) bool {
+	const minFailures = 3 // fewer may be lost packets
+	log, err := c.readServiceLog(ctx, controllerLog, tailLines)
+	if err != nil || ctx.Err() != nil { // the newest lines may be missing
+		return false
+	}
+	failures := 0
+	for _, sample := range timeSample().FindAllSubmatch(log.text, -1) {
+		if failures++; string(sample[1]) == "true" {
+			failures = 0
+		}
+	}
+	return failures >= minFailures
 }
 
 // measureClock makes the node query a time server, or its first configured server if server is "". The node's

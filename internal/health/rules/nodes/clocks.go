@@ -45,6 +45,8 @@ var TimeServersCheck = diagnosis.Check{
 	Details: []string{
 		"A running node keeps working without a time server, so the check only warns. However, `vipctl can-i " +
 			"reboot` returns no for that node, and drills that would reboot it are refused.",
+		"Since Talos v1.13.11 and v1.14.3, `os:reader` can query only the first configured time server, and none from DHCP. " +
+			"If that is inconclusive and the node logs no failures, the check is skipped.",
 		"If the nodes do not need a time server, set `machine.time.disabled` to `true`. The check is then " +
 			"skipped.",
 	},
