@@ -2,9 +2,9 @@ package talos
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"strconv"
-	"strings"
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
@@ -22,11 +22,11 @@ func readClusterEndpoint(ctx context.Context, c *connection) (string, error) {
 		return "https://" + net.JoinHostPort(first.Host, strconv.Itoa(int(first.Port))), nil
 	}
 	// By default, the service account issuer is the cluster endpoint.
-	return readAPIServerArg(ctx, c, "service-account-issuer")
+	return readAPIServerArg(ctx, c, "service-account-issuer", "controlPlaneEndpoint")
 }
 
 func readAPIServerPort(ctx context.Context, c *connection) (uint16, error) {
-	text, err := readAPIServerArg(ctx, c, "secure-port")
+	text, err := readAPIServerArg(ctx, c, "secure-port", "localPort")
 	if err != nil {
 		return 0, err
 	}
@@ -34,24 +34,27 @@ func readAPIServerPort(ctx context.Context, c *connection) (uint16, error) {
 	return uint16(port), err
 }
 
-// readAPIServerArg reads an argument of the node's kube-apiserver.
-func readAPIServerArg(ctx context.Context, c *connection, name string) (string, error) {
-	pod, err := safe.StateGetByID[*k8s.StaticPod](ctx, c.COSI, "kube-apiserver")
+// readAPIServerArg reads an argument of the node's kube-apiserver. If the value is redacted, it reads the setting from which Talos
+// renders the argument. Before Talos 1.15, only os:admin can read those settings.
+func readAPIServerArg(ctx context.Context, c *connection, name, setting string) (string, error) {
+	ctx = acceptRedacted(ctx)
+	pod, err := safe.StateGetByID[*k8s.StaticPod](ctx, c.COSI, k8s.APIServerID)
 	if err != nil {
 		return "", err
 	}
-	var spec struct {
-		Spec struct{ Containers []struct{ Command []string } }
+	value, isSet := podArg(pod, name)
+	if !isSet {
+		return "", newMissingError(cluster.Absent, "kube-apiserver has no --"+name+" argument")
 	}
-	if err := convertViaJSON(pod.TypedSpec().Pod, &spec); err != nil {
+	if value != redactedValue {
+		return value, nil
+	}
+	settings, _, err := readSpec[map[string]any](ctx, c, k8s.ControlPlaneNamespaceName, k8s.APIServerConfigType, k8s.APIServerConfigID)
+	if err != nil {
 		return "", err
 	}
-	for _, container := range spec.Spec.Containers {
-		for _, arg := range container.Command {
-			if value, ok := strings.CutPrefix(arg, "--"+name+"="); ok {
-				return value, nil
-			}
-		}
+	if value = fmt.Sprint(settings[setting]); settings[setting] == nil || value == redactedValue {
+		return "", newMissingError(cluster.Unauthorized, "reading the kube-apiserver's --"+name+" argument requires the os:admin role")
 	}
-	return "", newMissingError(cluster.Absent, "kube-apiserver has no --"+name+" argument")
+	return value, nil
 }

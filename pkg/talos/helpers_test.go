@@ -7,6 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cosi-project/runtime/api/v1alpha1"
+	"github.com/cosi-project/runtime/pkg/resource"
+	"github.com/cosi-project/runtime/pkg/resource/protobuf"
+
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
@@ -62,4 +66,17 @@ func checkError(t *testing.T, err error, wantErr, wantHint string) {
 	if got := hint(err); !strings.Contains(got, wantHint) {
 		t.Errorf("hint = %q; want %q", got, wantHint)
 	}
+}
+
+// newRawResource returns a resource whose spec the Talos 1.13 machinery cannot represent.
+func newRawResource(t *testing.T, namespace, resourceType, id, yamlSpec string) resource.Resource {
+	t.Helper()
+	r, err := protobuf.Unmarshal(&v1alpha1.Resource{
+		Metadata: &v1alpha1.Metadata{Namespace: namespace, Type: resourceType, Id: id, Version: "1", Phase: "running"},
+		Spec:     &v1alpha1.Spec{YamlSpec: yamlSpec},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
 }

@@ -2,7 +2,6 @@ package talos
 
 import (
 	"context"
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -31,7 +30,7 @@ func readAPIServerPod(ctx context.Context, c *connection) (cluster.APIServerPod,
 
 // readStaticPods reads when the manifest of each control plane pod changed, and the status of the pod.
 func readStaticPods(ctx context.Context, c *connection) ([]cluster.StaticPod, error) {
-	manifests, err := listPodManifests(ctx, c)
+	manifests, err := listPodManifests(acceptRedacted(ctx), c)
 	if err != nil {
 		return nil, err
 	}
@@ -47,11 +46,44 @@ func readStaticPods(ctx context.Context, c *connection) ([]cluster.StaticPod, er
 		if manifest.Version().Value() > 1 {
 			pod.ChangedAt = manifest.Updated()
 		}
-		pod.NoLeaderElection = strings.Contains(fmt.Sprint(resource.TypedSpec().Pod), "--leader-elect=false")
+		leaderElect, _ := podArg(resource, leaderElectFlag)
+		pod.NoLeaderElection = leaderElect == "false" || (leaderElect == redactedValue && mayOverrideLeaderElection(ctx, c, pod.Name))
 		pod.Status, _ = findPodStatus(statuses, pod.Name)
 		pods = append(pods, pod)
 	}
 	return pods, err
+}
+
+const leaderElectFlag = "leader-elect"
+
+// mayOverrideLeaderElection reports whether the machine configuration may set --leader-elect for a component, which Talos
+// otherwise sets to true. Redaction keeps the names of the extra arguments.
+func mayOverrideLeaderElection(ctx context.Context, c *connection, component string) bool {
+	configType := k8s.SchedulerConfigType
+	if component == k8s.ControllerManagerID {
+		configType = k8s.ControllerManagerConfigType
+	}
+	config, _, err := readSpec[struct {
+		ExtraArgs map[string]any `yaml:"extraArgs"`
+	}](acceptRedacted(ctx), c, k8s.ControlPlaneNamespaceName, configType, component)
+	_, isSet := config.ExtraArgs[leaderElectFlag]
+	return isSet || err != nil
+}
+
+// podArg returns the first value of a flag in the command of a static pod.
+func podArg(pod *k8s.StaticPod, name string) (value string, isSet bool) {
+	var manifest struct {
+		Spec struct{ Containers []struct{ Command []string } }
+	}
+	_ = convertViaJSON(pod.TypedSpec().Pod, &manifest) // fields of an unexpected type stay zero
+	for _, container := range manifest.Spec.Containers {
+		for _, arg := range container.Command {
+			if value, isSet = strings.CutPrefix(arg, "--"+name+"="); isSet {
+				return value, true
+			}
+		}
+	}
+	return "", false
 }
 
 func findPodStatus(statuses []*k8s.StaticPodStatus, name string) (status cluster.APIServerPod, isReported bool) {
