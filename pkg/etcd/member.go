@@ -22,7 +22,7 @@ const maxCredentialSize = 1 << 20
 
 // FromFiles loads the TLS configuration for an etcd client from a Talos secrets directory:
 // /system/secrets/etcd or /system/secrets/kubernetes/kube-apiserver. In the second directory, ca.crt is not
-// the etcd CA, so the etcd-client files are used.
+// the etcd CA, so the etcd-client files are used. The CA file may hold several certificates.
 func FromFiles(dir string) (*tls.Config, error) {
 	caFile, client := filepath.Join(dir, "ca.crt"), filepath.Join(dir, "admin")
 	if _, err := os.Stat(filepath.Join(dir, "etcd-client.crt")); err == nil {

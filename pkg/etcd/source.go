@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -45,7 +46,7 @@ type Client struct {
 	// Timeout limits all requests to one node together, including the call to Credentials.
 	Timeout time.Duration
 	// Credentials returns the TLS configuration for a client of the node's etcd member. Its error may be a
-	// *cluster.MissingError.
+	// *cluster.MissingError. A Conn calls Credentials again, from another goroutine, whenever it reconnects.
 	Credentials func(ctx context.Context, node netip.Addr) (*tls.Config, error)
 	// Dial opens the connections. If it is nil, the client dials TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -115,7 +116,11 @@ func (c *Client) connect(ctx context.Context, node netip.Addr, options ...grpc.D
 	if err != nil {
 		return nil, err
 	}
-	options = append(options, grpc.WithTransportCredentials(credentials.NewTLS(config)), grpc.WithNoProxy())
+	options = append(options, grpc.WithNoProxy(), grpc.WithTransportCredentials(reloadingCredentials{
+		TransportCredentials: credentials.NewTLS(config),
+		load:                 func(ctx context.Context) (*tls.Config, error) { return c.Credentials(ctx, node) },
+		wasUsed:              new(atomic.Bool),
+	}))
 	if c.Dial != nil {
 		options = append(options, grpc.WithContextDialer(c.Dial))
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"net/netip"
+	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/resources/secrets"
 
@@ -12,7 +14,7 @@ import (
 )
 
 // EtcdCredentials returns the TLS configuration for a client of the node's etcd member: the client
-// certificate that Talos uses, and the etcd CA. The result contains a private key, and must not be printed or
+// certificate that Talos uses, and the etcd CAs. The result contains a private key, and must not be printed or
 // saved. EtcdCredentials requires the os:admin role. The error is a *cluster.MissingError.
 func (c *Client) EtcdCredentials(ctx context.Context, node netip.Addr) (*tls.Config, error) {
 	conn, ctx, err := c.connect(ctx, Direct(node))
@@ -20,7 +22,7 @@ func (c *Client) EtcdCredentials(ctx context.Context, node netip.Addr) (*tls.Con
 		return nil, err
 	}
 	defer conn.close()
-	root, err := getResource(secrets.EtcdRootID, (*secrets.EtcdRoot).TypedSpec)(ctx, conn)
+	root, _, err := readSpec[etcdRoot](ctx, conn, secrets.NamespaceName, secrets.EtcdRootType, secrets.EtcdRootID)
 	if err != nil {
 		return nil, explainEtcdPermissionError(conn.classifyError(err))
 	}
@@ -29,8 +31,8 @@ func (c *Client) EtcdCredentials(ctx context.Context, node netip.Addr) (*tls.Con
 		return nil, explainEtcdPermissionError(conn.classifyError(err))
 	}
 	unreadable := newMissingError(cluster.Failed, "cannot read the etcd certificates") // the original error could quote key material
-	ca, admin, pool := root.EtcdCA, own.EtcdAdmin, x509.NewCertPool()
-	if ca == nil || admin == nil || !pool.AppendCertsFromPEM(ca.Crt) {
+	admin, pool := own.EtcdAdmin, x509.NewCertPool()
+	if admin == nil || !pool.AppendCertsFromPEM(root.bundle()) {
 		return nil, unreadable
 	}
 	pair, err := tls.X509KeyPair(admin.Crt, admin.Key)
@@ -38,6 +40,27 @@ func (c *Client) EtcdCredentials(ctx context.Context, node netip.Addr) (*tls.Con
 		return nil, unreadable
 	}
 	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}, nil
+}
+
+// etcdRoot holds the certificates in the EtcdRootSecrets resource, without the key. During a CA rotation, which Talos 1.15
+// introduces, other etcd members can have a certificate from any of AcceptedCAs.
+type etcdRoot struct {
+	IssuingCA   encodedCertificate   `yaml:"etcdCA"`
+	AcceptedCAs []encodedCertificate `yaml:"acceptedCAs"`
+}
+
+type encodedCertificate struct {
+	Base64PEM string `yaml:"crt"`
+}
+
+// bundle returns all CA certificates in PEM format.
+func (r etcdRoot) bundle() (bundle []byte) {
+	for _, ca := range append(r.AcceptedCAs, r.IssuingCA) {
+		if pem, err := base64.StdEncoding.DecodeString(ca.Base64PEM); err == nil {
+			bundle = slices.Concat(bundle, pem, []byte("\n"))
+		}
+	}
+	return bundle
 }
 
 // KubernetesCredentials returns the TLS configuration for a kube-apiserver client. It uses the kubelet client

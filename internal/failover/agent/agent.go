@@ -68,7 +68,7 @@ type Agent struct {
 	ResetConnections bool
 
 	clock    probe.Clock
-	tls      *tls.Config
+	tls      *tls.Config // the etcd credentials at the start (see currentTLSConfig)
 	local    *etcd.Conn
 	canReset bool // whether the agent may reset etcd peer connections (see resetAfterPartition)
 	// deadEndpoints is nil unless the agent closes this node's connections to a dead node.
@@ -135,7 +135,7 @@ func (a *Agent) connectEtcd(ctx context.Context) bool {
 		config, err := etcd.FromFiles(a.Certificates)
 		if err == nil {
 			a.tls = config
-			a.local = dialEtcd(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), a.tls, dialLocal)
+			a.local = dialEtcd(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), a.currentTLSConfig, dialLocal)
 			return true
 		}
 		if errors.Is(err, fs.ErrPermission) {
@@ -152,8 +152,17 @@ func (a *Agent) connectEtcd(ctx context.Context) bool {
 	}
 }
 
-func dialEtcd(ctx context.Context, addr netip.Addr, config *tls.Config, dial func(context.Context, string) (net.Conn, error)) *etcd.Conn {
-	client := etcd.Client{Credentials: func(context.Context, netip.Addr) (*tls.Config, error) { return config, nil }, Dial: dial}
+// currentTLSConfig reads the etcd credentials again, because Talos replaces the files when it rotates the etcd CA.
+func (a *Agent) currentTLSConfig() *tls.Config {
+	if config, err := etcd.FromFiles(a.Certificates); err == nil {
+		return config
+	}
+	return a.tls // Talos may be writing the files, and the connection is retried
+}
+
+// dialEtcd returns a connection to an etcd member that calls config for each TLS handshake.
+func dialEtcd(ctx context.Context, addr netip.Addr, config func() *tls.Config, dial func(context.Context, string) (net.Conn, error)) *etcd.Conn {
+	client := etcd.Client{Credentials: func(context.Context, netip.Addr) (*tls.Config, error) { return config(), nil }, Dial: dial}
 	conn, _ := client.Open(ctx, addr) // cannot fail: Open does not wait for the connection, and the credentials are loaded
 	return conn
 }

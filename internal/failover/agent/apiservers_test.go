@@ -38,7 +38,7 @@ func TestProbeNodeWithPortClosedAtPeerAddress(t *testing.T) {
 			t.Parallel()
 			a := newLeaderAgent(t)
 			n, start := a.nodes[1], a.clock.Now()
-			n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.tls, refuse)
+			n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.currentTLSConfig, refuse)
 			_ = n.etcd.Close() // makes requests fail immediately
 			tt.target.peer = closed
 			var got [2]bool

@@ -15,10 +15,10 @@ const deadPeerThreshold = time.Second
 // peerTLSConfig returns the TLS configuration for a node's etcd member. Each handshake updates the node's addresses, all of
 // which Talos lists in the member's certificate. KubePrism can connect to any of them.
 func (a *Agent) peerTLSConfig(n *node) *tls.Config {
+	config := a.currentTLSConfig().Clone()
 	if a.deadEndpoints == nil {
-		return a.tls
+		return config
 	}
-	config := a.tls.Clone()
 	config.VerifyConnection = func(server tls.ConnectionState) error {
 		a.mu.Lock()
 		defer a.mu.Unlock()

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"slices"
 	"time"
@@ -75,7 +76,7 @@ func (a *Agent) syncNodes(ctx context.Context, members []etcd.Member) {
 		n := a.nodes[m.ID]
 		if n == nil {
 			n = &node{host: newHost(m.Addr, etcd.Port, a.clock.Now())}
-			n.etcd = dialEtcd(context.WithoutCancel(ctx), m.Addr, a.peerTLSConfig(n), nil)
+			n.etcd = dialEtcd(context.WithoutCancel(ctx), m.Addr, func() *tls.Config { return a.peerTLSConfig(n) }, nil)
 			a.nodes[m.ID] = n
 		}
 		if n.member.Name != m.Name {

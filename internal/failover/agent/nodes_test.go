@@ -39,7 +39,7 @@ func TestDialLocal(t *testing.T) {
 func TestSyncNodesFollowsMemberList(t *testing.T) {
 	a := newLeaderAgent(t)
 	for _, n := range a.nodes {
-		n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.tls, refuse)
+		n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.currentTLSConfig, refuse)
 	}
 	moved := netip.MustParseAddr("224.0.0.20") // multicast: the kernel refuses TCP to it, so nothing is sent
 	members := []etcd.Member{a.nodes[2].member, {ID: 1, Name: "cp-1", Addr: moved, Addrs: []netip.Addr{moved}}}
@@ -110,7 +110,7 @@ func TestProbeNodeWithHungAPIServer(t *testing.T) {
 	a := newLeaderAgent(t)
 	n := a.nodes[1]
 	a.tls = &tls.Config{InsecureSkipVerify: true} // on loopback
-	n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.tls, func(ctx context.Context, _ string) (net.Conn, error) {
+	n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.currentTLSConfig, func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", member.Addr().String())
 	})
 	a.probeNode(t.Context(), n, readinessTarget{peer: netip.MustParseAddrPort(hanging.Addr().String()), isServing: true}, a.clock.Now())
@@ -135,7 +135,7 @@ func TestProbeNodeWithUnreachableServices(t *testing.T) {
 	t.Parallel()
 	a := newLeaderAgent(t)
 	n := a.nodes[1]
-	n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.tls, refuse)
+	n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.currentTLSConfig, refuse)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // before anything is sent
 	if a.probeNode(ctx, n, readinessTarget{peer: n.addr, isServing: true}, a.clock.Now()); n.observed.Ready.IsUp() || n.observed.Etcd.IsUp() {

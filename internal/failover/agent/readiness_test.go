@@ -43,7 +43,7 @@ func TestReportsOnlyPersistentProblems(t *testing.T) {
 func TestPrerequisitesRequireQuorumAndVIP(t *testing.T) {
 	a := newLeaderAgent(t)
 	for _, n := range a.nodes {
-		n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.tls, refuse)
+		n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.currentTLSConfig, refuse)
 	}
 	if err := a.checkPrerequisites(); err == nil || !strings.Contains(err.Error(), "2379") || !strings.Contains(err.Error(), "1 of 3") {
 		t.Errorf("checkPrerequisites() = %v; want an error about too few reachable nodes", err)
@@ -74,7 +74,7 @@ func TestReportsMissingCertificates(t *testing.T) {
 
 func TestReconcileReportsUnavailableEtcd(t *testing.T) {
 	a := newLeaderAgent(t)
-	a.local = dialEtcd(t.Context(), a.nodes[2].addr.Addr(), a.tls, refuse)
+	a.local = dialEtcd(t.Context(), a.nodes[2].addr.Addr(), a.currentTLSConfig, refuse)
 	for _, n := range a.nodes {
 		n.etcd = a.local
 	}

@@ -10,7 +10,7 @@ import (
 // resetStaleConnections runs package connreset until ctx is canceled. It uses a separate etcd connection, so
 // that a revocation never waits behind a client list.
 func (a *Agent) resetStaleConnections(ctx context.Context) {
-	conn := dialEtcd(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), a.tls, dialLocal)
+	conn := dialEtcd(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), a.currentTLSConfig, dialLocal)
 	defer func() { _ = conn.Close() }()
 	connreset.Run(ctx, connreset.Config{
 		Etcd:            conn,

@@ -281,7 +281,7 @@ func (w *Watchdog) refreshKubernetesCredentials(ctx context.Context) {
 }
 
 // maintainEtcdConnections keeps a connection open to the etcd member of each node. The credentials from one
-// node are valid for all members until the cluster is rebuilt.
+// node are valid for all members until the etcd CA changes.
 func (w *Watchdog) maintainEtcdConnections(ctx context.Context) {
 	var credentials *tls.Config
 	for ; ctx.Err() == nil; _ = pause.For(ctx, connectInterval) {
@@ -299,7 +299,8 @@ func (w *Watchdog) maintainEtcdConnections(ctx context.Context) {
 			if n.etcd != nil || credentials == nil || ctx.Err() != nil { // Run closes only the connections that were open when ctx was canceled
 				continue
 			}
-			client := etcd.Client{Credentials: func(context.Context, netip.Addr) (*tls.Config, error) { return credentials, nil }}
+			config := credentials // a reconnection must not read the variable that this loop assigns
+			client := etcd.Client{Credentials: func(context.Context, netip.Addr) (*tls.Config, error) { return config, nil }}
 			if conn, err := client.Open(ctx, n.Addr); err == nil { // Open does not wait for the connection
 				n.etcd = conn
 			} else {

@@ -1,0 +1,37 @@
+package etcd
+
+import (
+	"context"
+	"crypto/tls"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/connectivity"
+)
+
+func TestConnReloadsCredentialsAfterCARotation(t *testing.T) {
+	oldPool, oldCert := newCertificate(t)
+	pool, cert := newCertificate(t)
+	client := newTestClient(startEtcd(t, cert).Clients[0].Addr(), pool, cert)
+	var current atomic.Pointer[tls.Config]
+	current.Store(&tls.Config{RootCAs: oldPool, Certificates: []tls.Certificate{oldCert}})
+	client.Credentials = func(context.Context, netip.Addr) (*tls.Config, error) { return current.Load(), nil }
+	conn, err := client.Open(t.Context(), node)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	if _, err := conn.Leadership(t.Context()); err == nil {
+		t.Fatal("etcd accepted the credentials from the old CA")
+	}
+
+	current.Store(&tls.Config{RootCAs: pool, Certificates: []tls.Certificate{cert}})
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	conn.conn.WaitForStateChange(ctx, connectivity.TransientFailure)
+	if _, err := conn.Leadership(ctx); err != nil {
+		t.Errorf("Leadership = %v after the credentials were replaced; want no error", err)
+	}
+}
