@@ -61,6 +61,22 @@ type StaticPod struct {
 	Version string `json:"version,omitempty"`
 	// Status is zero if the kubelet does not report the pod.
 	Status APIServerPod `json:"status,omitzero"`
-	// NoLeaderElection is true if the manifest has the argument --leader-elect=false.
+	// NoLeaderElection is true if the manifest has the argument --leader-elect=false, or may have it and Talos hides the value.
 	NoLeaderElection bool `json:"noLeaderElection,omitempty"`
 }
+
+// EtcdMembership is the state of a node's etcd membership, according to Talos.
+type EtcdMembership struct {
+	// Phase is preparing, joining, learner, member, leaving or left. A node that awaits the bootstrap is joining.
+	Phase string `json:"phase"`
+	// MemberID is "" if the node has no etcd member, or if Talos has not learned the ID yet.
+	MemberID string `json:"memberID,omitempty"`
+	// Error is why the last attempt to reach the next phase failed.
+	Error string `json:"error,omitempty"`
+	// ManagedSince is when Talos began to manage the membership during this boot, by the node's clock.
+	ManagedSince time.Time `json:"managedSince,omitzero"`
+}
+
+// LacksData reports whether Talos found no etcd data, and is waiting to join a cluster or to be bootstrapped. A joining node with
+// a member ID is an interrupted learner, which keeps its data if it has been promoted.
+func (m EtcdMembership) LacksData() bool { return m.Phase == "joining" && m.MemberID == "" }

@@ -278,9 +278,11 @@ type Node struct {
 	// EtcdError is the reason why etcd is stopped or unhealthy, from the etcd log or else from Talos. It is
 	// "" if neither gives a reason. It is collected only if Talos reports etcd as stopped or unhealthy.
 	EtcdError Fact[string]      `json:"etcdError,omitzero"`
-	Clock     Fact[Clock]       `json:"clock"` // the offset of the node's clock; known only if the node reaches a time server
+	Clock     Fact[Clock]       `json:"clock"` // the offset of the node's clock; known only if one of its time servers responded
 	TimeSync  Fact[TimeSync]    `json:"timeSync"`
 	Apid      Fact[Certificate] `json:"apid"` // the certificate on port 50000 of Addr; collected if APIServer has no certificate
+	// EtcdMembership requires Talos 1.15 or later, which lists no etcd service until the node has etcd data or joins a cluster.
+	EtcdMembership Fact[EtcdMembership] `json:"etcdMembership,omitzero"`
 	// Machine is the hardware identity that the node's firmware reports.
 	Machine Fact[Machine] `json:"machine"`
 	// Diagnostics lists the problems that Talos has detected. It requires Talos 1.8 or later.

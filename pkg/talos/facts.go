@@ -98,20 +98,20 @@ func configuredVIPs(r *etcd.Config) []netip.Addr {
 }
 
 // readSpec decodes a resource from the YAML that talosctl prints. It is for resources whose protobuf differs
-// between Talos releases or is unknown to the Talos 1.13 machinery. The time of the last change is on the
+// between Talos releases or is unknown to the Talos 1.13 machinery. The times in the metadata are on the
 // node's clock.
-func readSpec[S any](ctx context.Context, c *connection, ns resource.Namespace, typ resource.Type, id resource.ID) (spec S, changed time.Time, err error) {
+func readSpec[S any](ctx context.Context, c *connection, ns resource.Namespace, typ resource.Type, id resource.ID) (spec S, md resource.Metadata, err error) {
 	found, err := c.COSI.Get(ctx, resource.NewMetadata(ns, typ, id, resource.VersionUndefined),
 		state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
 	if err != nil {
-		return spec, changed, err
+		return spec, md, err
 	}
 	data, err := yaml.Marshal(found.Spec())
 	if err != nil {
-		return spec, changed, err
+		return spec, md, err
 	}
 	err = yaml.Unmarshal(data, &spec)
-	return spec, found.Metadata().Updated(), err
+	return spec, *found.Metadata(), err
 }
 
 // etcdArgument is the value of an etcd flag. Talos 1.12 and earlier store a string, and later releases store
@@ -132,11 +132,11 @@ func (a *etcdArgument) UnmarshalYAML(node *yaml.Node) error {
 // readEtcdConfig reads the advertised subnets and extra arguments of etcd. Like etcd, it uses the last value
 // of a repeated argument.
 func readEtcdConfig(ctx context.Context, c *connection) (cluster.EtcdConfig, error) {
-	spec, changed, err := readSpec[struct {
+	spec, md, err := readSpec[struct {
 		AdvertiseValidSubnets []string                `yaml:"advertiseValidSubnets"`
 		ExtraArgs             map[string]etcdArgument `yaml:"extraArgs"`
 	}](ctx, c, etcd.NamespaceName, etcd.ConfigType, etcd.ConfigID)
-	config := cluster.EtcdConfig{AdvertisedSubnets: spec.AdvertiseValidSubnets, ChangedAt: changed}
+	config := cluster.EtcdConfig{AdvertisedSubnets: spec.AdvertiseValidSubnets, ChangedAt: md.Updated()}
 	for name, arg := range spec.ExtraArgs {
 		if len(arg.values) > 0 {
 			if config.ExtraArgs == nil {
@@ -146,6 +146,16 @@ func readEtcdConfig(ctx context.Context, c *connection) (cluster.EtcdConfig, err
 		}
 	}
 	return config, err
+}
+
+// readEtcdMembership reads a resource of Talos 1.15 (pkg/machinery/resources/etcd/membership_status.go in the pre-release).
+func readEtcdMembership(ctx context.Context, c *connection) (cluster.EtcdMembership, error) {
+	spec, md, err := readSpec[struct {
+		Phase    string `yaml:"phase"`
+		MemberID string `yaml:"memberID"`
+		Error    string `yaml:"error"`
+	}](ctx, c, etcd.NamespaceName, "EtcdMembershipStatuses.etcd.talos.dev", "etcd")
+	return cluster.EtcdMembership{Phase: spec.Phase, MemberID: spec.MemberID, Error: spec.Error, ManagedSince: md.Created()}, err
 }
 
 // readPeerConnections reads the node's TCP connections to and from the etcd peer port.

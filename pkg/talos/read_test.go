@@ -300,8 +300,10 @@ func TestReadEverything(t *testing.T) {
 			KubeSpan:  cluster.Got(cluster.KubeSpan{}),
 			Campaigns: cluster.Got([]string{"eth0", "eth1"}),
 			Clock:     cluster.Got(cluster.Clock{Ahead: -89, Error: 1}), // the response took 2s
-			TimeSync:  cluster.Got(cluster.TimeSync{Servers: []string{"192.0.2.1"}}),
-			EtcdTook:  cluster.Got(1.5),
+
+			EtcdMembership: cluster.Fact[cluster.EtcdMembership]{Reason: cluster.Absent, Detail: "the Talos resource does not exist on the node yet"},
+			TimeSync:       cluster.Got(cluster.TimeSync{Servers: []string{"192.0.2.1"}}),
+			EtcdTook:       cluster.Got(1.5),
 
 			Diagnostics: cluster.Got([]cluster.Diagnostic{}), Volumes: cluster.Got([]cluster.Volume{}),
 			DiskUsage: cluster.Got(cluster.DiskUsage{Ephemeral: cluster.Capacity{Total: 100 << 30, Available: 90 << 30}}),

@@ -190,3 +190,14 @@ func TestReadStaticPodsAndSchematic(t *testing.T) {
 		}
 	})
 }
+
+func TestReadEtcdMembership(t *testing.T) {
+	runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
+		spec := "{phase: learner, memberID: 00000000000000a1, error: not in sync}"
+		w.StartNode("cp-1", "10.5.0.2").PutResources(newRawResource(t, "etcd", "EtcdMembershipStatuses.etcd.talos.dev", "etcd", spec))
+		got := readNode(t, newTestClient(t, w, "10.5.0.2"), Direct(cp1), Elections).EtcdMembership
+		if m := got.Value; m.Phase != "learner" || m.MemberID != "00000000000000a1" || m.Error != "not in sync" || m.ManagedSince.IsZero() {
+			t.Errorf("membership = %+v; want %s and a time", got, spec)
+		}
+	})
+}

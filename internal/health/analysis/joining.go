@@ -25,10 +25,20 @@ func (s *Etcd) MustRejoin(n *cluster.Node) bool {
 
 // LacksData reports whether the node's etcd has no data, and is therefore waiting to join the cluster.
 func (s *Etcd) LacksData(n *cluster.Node) bool {
+	if membership, isKnown := n.EtcdMembership.Get(); isKnown {
+		return membership.LacksData()
+	}
 	service := Service(n, "etcd")
 	hasWaited := service.State == cluster.ServicePreparing && !service.Since.IsZero() && s.Clocks.Since(n, service.Since) > PreparingLimit
 	foundNone := strings.Contains(service.Why, "failed to build initial etcd cluster") // argsForControlPlane in system/services/etcd.go
 	return foundNone || (hasWaited && !s.IsPullingImages(n))
+}
+
+// MayAwaitEtcdCluster reports whether the node may be waiting to join an etcd cluster or to be bootstrapped. Before Talos 1.15,
+// such a node cannot be distinguished from a node that has data and is pulling the etcd image.
+func MayAwaitEtcdCluster(n *cluster.Node) bool {
+	membership, isKnown := n.EtcdMembership.Get()
+	return Service(n, "etcd").State == cluster.ServicePreparing && (!isKnown || membership.LacksData())
 }
 
 // IsComplete reports whether etcd needs no further member: it has an odd number of members that tolerates a failure,
@@ -65,7 +75,7 @@ func (s *Etcd) BestRecoverySource() (best *cluster.Node) {
 		case IsEtcdVolumeUnavailable(n), s.LacksData(n):
 		case s.hasStartedEtcd(n):
 			worth = n.LatestEtcd().Value.Index + 2
-		case n.Services.Known() && Service(n, "etcd").State != cluster.ServicePreparing:
+		case n.Services.Known() && !MayAwaitEtcdCluster(n):
 			worth = 1
 		}
 		if worth > most {

@@ -87,10 +87,14 @@ func IsRequestFailure[T any](f cluster.Fact[T]) bool {
 }
 
 // Service returns the node's Talos service with the given ID, or the zero value if it is unknown. Without a
-// service list, the machine stage can still show that the service is unhealthy.
+// service list, the machine stage can still show that the service is unhealthy. An etcd without data is Preparing
+// on every release, although Talos 1.15 does not list it.
 func Service(n *cluster.Node, id string) cluster.Service {
 	i := slices.IndexFunc(n.Services.Value, func(s cluster.Service) bool { return s.ID == id })
-	switch {
+	isRunning := i >= 0 && n.Services.Value[i].State == cluster.ServiceRunning
+	switch membership := n.EtcdMembership.Value; {
+	case id == "etcd" && membership.LacksData() && !isRunning:
+		return cluster.Service{ID: id, State: cluster.ServicePreparing, Since: membership.ManagedSince, Why: membership.Error}
 	case i >= 0:
 		return n.Services.Value[i]
 	case !n.Services.Known() && hasUnmetCondition(n, id+" not healthy"):

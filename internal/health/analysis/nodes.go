@@ -107,7 +107,8 @@ func (s *Nodes) Count(is func(*cluster.Node) bool) (n int) {
 func (s *Nodes) IsPullingImages(n *cluster.Node) bool {
 	kubelet := Service(n, "kubelet")
 	isLate := !kubelet.Since.IsZero() && s.Clocks.Since(n, kubelet.Since) > StartingLimit
-	return isLate && kubelet.State == cluster.ServicePreparing && Service(n, "etcd").State == cluster.ServicePreparing
+	isPullingEtcd := Service(n, "etcd").State == cluster.ServicePreparing && !n.EtcdMembership.Value.LacksData()
+	return isLate && kubelet.State == cluster.ServicePreparing && isPullingEtcd
 }
 
 // podReportDelay is how long pod status may be missing after the kubelet starts. Talos polls the status every

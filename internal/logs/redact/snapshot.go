@@ -38,6 +38,7 @@ func Node(n cluster.Node) cluster.Node {
 	redactFactErrors(&n)
 	n.AgentTrouble, n.AgentPodReason = Text(n.AgentTrouble), Text(n.AgentPodReason)
 	n.EtcdError.Value = Line(n.EtcdError.Value)
+	n.EtcdMembership.Value.Error = redactDetail(n.EtcdMembership.Value.Error)
 	n.Endpoint.Value = stripURL(n.Endpoint.Value)
 	n.EtcdConfig.Value.ExtraArgs = redactEtcdArgs(n.EtcdConfig.Value.ExtraArgs)
 	n.Stage.Value.Unmet = mapStrings(n.Stage.Value.Unmet, Text)

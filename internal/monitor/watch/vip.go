@@ -129,6 +129,9 @@ func (vr *vipRegistry) syncVIPs() {
 func isAwaitingBootstrap(nodes []cluster.Node) bool {
 	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n cluster.Node) bool {
 		waits := slices.ContainsFunc(n.Services.Value, func(s cluster.Service) bool { return s.ID == "etcd" && s.State == cluster.ServicePreparing })
+		if membership, isKnown := n.EtcdMembership.Get(); isKnown {
+			waits = membership.LacksData()
+		}
 		return !waits || len(n.Members.Value) > 0
 	})
 }

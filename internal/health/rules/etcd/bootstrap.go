@@ -19,7 +19,7 @@ var BootstrappedCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "etcd is bootstrapped",
 	Impact:   "Kubernetes and the VIP are unavailable until etcd is bootstrapped.",
-	Requires: []diagnosis.Requirement{diagnosis.Fact("services", func(n *cluster.Node) cluster.Fact[[]cluster.Service] { return n.Services })},
+	Requires: []diagnosis.Requirement{requireServices, requireEtcdState},
 	Rules:    []diagnosis.Rule{checkBootstrapped},
 	Details: []string{
 		"vipctl cannot tell a new cluster from a cluster that has lost its etcd data.",
@@ -51,6 +51,22 @@ var bootstrapFix = []string{
 
 const otherNodesWarning = "If etcd already runs on another control plane node, do not bootstrap, because that creates a second cluster. " +
 	"Check the network path to that node instead."
+
+var requireServices = diagnosis.Fact("services", func(n *cluster.Node) cluster.Fact[[]cluster.Service] { return n.Services })
+
+// requireEtcdState requires that etcd has run on some node, or that every node reports the state of its etcd. Talos 1.15 lists no
+// etcd service before it has found etcd data.
+func requireEtcdState(d *diagnosis.Diagnosis) diagnosis.Outcome {
+	isUndecided := func(n *cluster.Node) bool {
+		mayReportMembership := n.EtcdMembership.Reason != cluster.NotAsked && n.EtcdMembership.Reason != cluster.Unsupported
+		return mayReportMembership && analysis.Service(n, "etcd").State == ""
+	}
+	hasRun := func(n *cluster.Node) bool { return analysis.MayHaveLaunchedProcess(n, "etcd") && !isUndecided(n) }
+	if d.Nodes.Any(isUndecided) && !d.Nodes.Any(hasRun) {
+		return diagnosis.Outcome{Status: diagnosis.Unreadable, Message: "etcd has not started, and not every node reports whether it has etcd data"}
+	}
+	return diagnosis.Met
+}
 
 // checkBootstrapped reports a control plane on which every etcd service is waiting to be bootstrapped or to join a cluster.
 func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
@@ -93,11 +109,11 @@ func isBootingWithoutEtcd(n *cluster.Node) bool {
 }
 
 func isPreparing(d *diagnosis.Diagnosis, n *cluster.Node) bool {
-	return analysis.Service(n, "etcd").State == cluster.ServicePreparing && len(n.Members.Value) == 0 && !d.Nodes.IsPullingImages(n)
+	return analysis.MayAwaitEtcdCluster(n) && len(n.Members.Value) == 0 && !d.Nodes.IsPullingImages(n)
 }
 
 func hasJustBegunPreparing(d *diagnosis.Diagnosis, n *cluster.Node) bool {
-	if !isPreparing(d, n) {
+	if !isPreparing(d, n) || n.EtcdMembership.Known() {
 		return false
 	}
 	since := analysis.Service(n, "etcd").Since

@@ -202,7 +202,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	s := found.Add(t, n.Name).With("condition", "unhealthy")
 	s.Error, s.Cause = lastError(n), cause
 	if analysis.Service(n, "etcd").State == cluster.ServicePreparing {
-		s.Evidence = "Talos is still pulling the etcd image or, if the node has no etcd data, waiting to join the cluster."
+		s.Evidence = describePreparing(n)
 	}
 	if s.Error == analysis.KilledStatus {
 		s.FixIfUnexplained = []string{"That code means that etcd was killed. Check the kernel log for an OOM kill:", "$ talosctl -n {addresses} dmesg"}
@@ -227,6 +227,18 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 		return
 	}
 	addRepair(d, s, n)
+}
+
+// describePreparing returns the reason why the node's etcd service is in the state Preparing.
+func describePreparing(n *cluster.Node) string {
+	switch membership, isKnown := n.EtcdMembership.Get(); {
+	case !isKnown:
+		return "Talos is still pulling the etcd image or, if the node has no etcd data, waiting to join the cluster."
+	case membership.LacksData():
+		return "The node has no etcd data, and is waiting to join the cluster."
+	default:
+		return "Talos is still pulling the etcd image."
+	}
 }
 
 // lastError returns the error from the etcd log, or else the last message of Talos about the service.
