@@ -53,6 +53,15 @@ var (
 	// RevokesLease makes a candidate revoke its lease when its operator is stopped. In older releases, the
 	// candidate's key stays in the election until the lease expires (siderolabs/talos f7790816e).
 	RevokesLease = changeIntroducedIn("1.12.11", "1.13.8", "1.14.0-beta.1")
+	// RestrictsTimeCheck denies TimeService.TimeCheck to os:reader.
+	RestrictsTimeCheck = changeIntroducedIn("1.13.11", "1.14.3")
+	// Redaction makes static pods sensitive, and serves some sensitive resources in redacted form on request.
+	Redaction = changeIntroducedIn("1.15.0-0")
+	// EtcdControllers moves etcd's lifecycle to controllers. They publish the membership, load the service only
+	// when etcd can start, and restart etcd when its configuration changes.
+	EtcdControllers = changeIntroducedIn("1.15.0-0")
+	// EtcdDocuments adds the EtcdMemberConfig and EtcdCAConfig documents, and with them several accepted CAs.
+	EtcdDocuments = changeIntroducedIn("1.15.0-0")
 )
 
 // ParseRelease parses a version such as v1.13.9. It rejects releases before v1.8, which the lab cannot
@@ -69,12 +78,14 @@ func ParseRelease(s string) (Release, error) {
 	return Release{version: version, known: true}, nil
 }
 
-// HasChange reports whether the node's Talos release includes the change. An invalid version is treated as the
-// newest release.
-func (c Config) HasChange(change Change) bool {
+// Release returns the node's Talos release. An invalid version is treated as the newest release.
+func (c Config) Release() Release {
 	r, _ := ParseRelease(c.TalosVersion)
-	return r.HasChange(change)
+	return r
 }
+
+// HasChange reports whether the node's Talos release includes the change.
+func (c Config) HasChange(change Change) bool { return c.Release().HasChange(change) }
 
 // AsConfigured returns a copy of the configuration with the Talos version for which the node's machine
 // configuration was generated. An upgrade does not change the machine configuration.

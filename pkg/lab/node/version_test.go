@@ -25,6 +25,11 @@ func TestReleases(t *testing.T) {
 			with:    []string{"v1.14.0-alpha.1", "v1.14.1"},
 			without: []string{"v1.8.0", "v1.13.9"},
 		},
+		"TimeCheck denies readers": {
+			change:  RestrictsTimeCheck,
+			with:    []string{"v1.13.11", "v1.13.12", "v1.14.3", "v1.14.5", "v1.15.0-beta.0"},
+			without: []string{"v1.12.11", "v1.13.10", "v1.14.0", "v1.14.2"},
+		},
 		"VIPs have documents": {
 			change:  Documents,
 			with:    []string{"v1.12.0-alpha.2", "v1.12.0", "v1.14.0"},

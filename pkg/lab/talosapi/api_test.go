@@ -50,6 +50,7 @@ func (f *fakeNode) List() []*machine.ServiceInfo {
 // fleet has nodes on loopback addresses, which share a port.
 type fleet struct {
 	t       *testing.T
+	release string
 	secrets *pki.Cluster
 	port    uint16
 	nodes   map[string]*node // by address
@@ -64,11 +65,16 @@ type node struct {
 
 func newFleet(t *testing.T, addrs ...string) *fleet {
 	t.Helper()
+	return newFleetOfVersion(t, "v1.13.9", addrs...)
+}
+
+func newFleetOfVersion(t *testing.T, version string, addrs ...string) *fleet {
+	t.Helper()
 	secrets, err := pki.New("v1.13.9", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &fleet{t: t, secrets: secrets, nodes: map[string]*node{}}
+	c := &fleet{t: t, release: version, secrets: secrets, nodes: map[string]*node{}}
 	for _, addr := range addrs {
 		ln, err := net.Listen("tcp", netip.AddrPortFrom(netip.MustParseAddr(addr), c.port).String())
 		if err != nil {
@@ -82,7 +88,7 @@ func newFleet(t *testing.T, addrs ...string) *fleet {
 
 func (c *fleet) serve(addr string, ln net.Listener) {
 	c.t.Helper()
-	st, err := NewState(c.t.Context())
+	st, err := NewState(c.t.Context(), labnode.Config{TalosVersion: c.release}.Release())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -98,7 +104,7 @@ func (c *fleet) serve(addr string, ln net.Listener) {
 		c.t.Fatal(err)
 	}
 	s, err := New(Config{
-		Hostname: called(name), TalosVersion: "v1.13.9", BootTime: 42, BootID: "boot", State: st, Events: n.events,
+		Hostname: called(name), TalosVersion: c.release, BootTime: 42, BootID: "boot", State: st, Events: n.events,
 		Logs: NewLogs(), Sequencer: n, Services: n, Faults: &Faults{}, Started: time.Now(),
 		Talosconfig: func(role string, ttl time.Duration) ([]byte, error) {
 			return c.secrets.Talosconfig("test", []string{addr}, nil, role, ttl)

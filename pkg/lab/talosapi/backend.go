@@ -35,7 +35,7 @@ func (b *backend) String() string {
 func (b *backend) GetConnection(ctx context.Context, _ string) (context.Context, *grpc.ClientConn, error) {
 	md := metadata.MD{}
 	incoming, _ := metadata.FromIncomingContext(ctx)
-	for _, key := range []string{"runtime", "context"} {
+	for _, key := range []string{"runtime", "context", redactKey} {
 		if v := incoming[key]; v != nil {
 			md.Set(key, v...)
 		}

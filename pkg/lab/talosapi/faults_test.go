@@ -24,6 +24,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
@@ -36,7 +37,7 @@ func newFaulty(t *testing.T, change func(*Config)) (*fleet, *Faults) {
 		t.Fatal(err)
 	}
 	c.port = uint16(ln.Addr().(*net.TCPAddr).Port)
-	st, err := NewState(t.Context())
+	st, err := NewState(t.Context(), labnode.Config{TalosVersion: "v1.13.9"}.Release())
 	if err != nil {
 		t.Fatal(err)
 	}

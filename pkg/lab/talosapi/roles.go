@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/blang/semver/v4"
+	timeapi "github.com/siderolabs/talos/pkg/machinery/api/time"
 	"github.com/siderolabs/talos/pkg/machinery/role"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -12,6 +13,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 )
 
 // rolesKey is the metadata key with which apid passes the client's roles to machined and to the apid of other
@@ -50,6 +53,9 @@ func allowedRoles(method string) role.Set {
 func (cfg Config) allowedRoles(method string) role.Set {
 	isStatus := strings.HasSuffix(method, "/EtcdStatus") || strings.HasSuffix(method, "/EtcdAlarmList")
 	if isStatus && cfg.restrictsEtcdStatus() {
+		return role.MakeSet(role.Admin, role.Operator)
+	}
+	if method == timeapi.TimeService_TimeCheck_FullMethodName && cfg.hasChange(labnode.RestrictsTimeCheck) {
 		return role.MakeSet(role.Admin, role.Operator)
 	}
 	return allowedRoles(method)

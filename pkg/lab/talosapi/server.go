@@ -98,6 +98,11 @@ type Config struct {
 	Port uint16
 }
 
+// hasChange reports whether the node's Talos release includes the change.
+func (cfg Config) hasChange(change labnode.Change) bool {
+	return labnode.Config{TalosVersion: cfg.TalosVersion}.HasChange(change)
+}
+
 // Sequencer starts the machine's sequences. Reboot, Shutdown and Reset run asynchronously and return the
 // actor ID that identifies the sequence's events.
 type Sequencer interface {
@@ -163,13 +168,17 @@ func newMachined(cfg Config, r *router) *grpc.Server {
 		grpc.StreamInterceptor(cfg.authorizeStream),
 	)
 	machine.RegisterMachineServiceServer(machined, &machineService{cfg: cfg})
-	if release, _ := labnode.ParseRelease(cfg.TalosVersion); release.HasChange(labnode.LifecycleAPI) {
+	if cfg.hasChange(labnode.LifecycleAPI) {
 		machine.RegisterImageServiceServer(machined, imageService{})
 		machine.RegisterLifecycleServiceServer(machined, &lifecycleService{cfg: cfg})
 	}
-	timeapi.RegisterTimeServiceServer(machined, &timeService{clock: cfg.Clock})
+	timeapi.RegisterTimeServiceServer(machined, &timeService{clock: cfg.Clock, state: cfg.State})
 	clusterapi.RegisterClusterServiceServer(machined, &clusterService{cfg: cfg, router: r})
-	cosiv1alpha1.RegisterStateServer(machined, server.NewState(state.Filter(cfg.State, accessPolicy(cfg.State))))
+	var resources cosiv1alpha1.StateServer = server.NewState(state.Filter(cfg.State, cfg.checkAccess))
+	if cfg.hasChange(labnode.Redaction) {
+		resources = redactingServer{resources}
+	}
+	cosiv1alpha1.RegisterStateServer(machined, resources)
 	return machined
 }
 

@@ -3,6 +3,7 @@ package talosapi
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/cosi-project/runtime/pkg/resource"
@@ -26,12 +27,14 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/role"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 )
 
 // supportedResources returns an instance of each resource type that lab nodes support. For other types, a
 // node responds like an older Talos release that lacks the type.
-func supportedResources() []meta.ResourceWithRD {
-	return []meta.ResourceWithRD{
+func supportedResources(release labnode.Release) []meta.ResourceWithRD {
+	all := []meta.ResourceWithRD{
 		&block.Disk{}, &block.VolumeStatus{},
 		&cluster.Affiliate{}, &cluster.Identity{}, &cluster.Info{}, &cluster.Member{},
 		&config.MachineConfig{}, &config.MachineType{},
@@ -39,7 +42,7 @@ func supportedResources() []meta.ResourceWithRD {
 		&hardware.SystemInformation{},
 		&k8s.KubeletLifecycle{}, &k8s.KubePrismConfig{}, &k8s.KubePrismEndpoints{}, &k8s.KubePrismStatuses{},
 		&k8s.Nodename{}, &k8s.NodeIP{}, &k8s.NodeIPConfig{}, &k8s.NodeStatus{},
-		&k8s.StaticPod{}, &k8s.StaticPodStatus{},
+		&k8s.APIServerConfig{}, &k8s.StaticPodStatus{},
 		&network.AddressSpec{}, &network.AddressStatus{}, &network.HostnameStatus{}, &network.LinkStatus{},
 		&network.NfTablesChain{}, &network.NodeAddress{}, &network.OperatorSpec{}, &network.RouteStatus{}, &network.TimeServerStatus{},
 		&BootID{}, &runtime.Diagnostic{}, &runtime.ExtensionStatus{}, &runtime.KernelParamStatus{}, &runtime.MachineStatus{}, &runtime.OOMAction{}, &runtime.Version{},
@@ -47,11 +50,28 @@ func supportedResources() []meta.ResourceWithRD {
 		&time.Status{},
 		&v1alpha1.Service{},
 	}
+	if release.HasChange(labnode.EtcdControllers) {
+		all = append(all, &EtcdMembership{}, &EtcdService{})
+	}
+	if release.HasChange(labnode.Redaction) {
+		return append(all, sensitive{&k8s.StaticPod{}})
+	}
+	return append(all, &k8s.StaticPod{})
 }
 
-// NewState returns a state that contains only the Talos namespaces and resource definitions, including
-// aliases and sensitivity.
-func NewState(ctx context.Context) (state.State, error) {
+// sensitive marks a resource type as sensitive.
+type sensitive struct{ meta.ResourceWithRD }
+
+// ResourceDefinition returns the definition of the resource type.
+func (s sensitive) ResourceDefinition() meta.ResourceDefinitionSpec {
+	rd := s.ResourceWithRD.ResourceDefinition()
+	rd.Sensitivity = meta.Sensitive
+	return rd
+}
+
+// NewState returns a state that contains only the namespaces and resource definitions of a Talos release,
+// including aliases and sensitivity.
+func NewState(ctx context.Context, release labnode.Release) (state.State, error) {
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
 	spaces := registry.NewNamespaceRegistry(st)
 	definitions := registry.NewResourceRegistry(st)
@@ -63,13 +83,13 @@ func NewState(ctx context.Context) (state.State, error) {
 	}
 	for _, name := range []string{
 		cluster.NamespaceName, cluster.RawNamespaceName, config.NamespaceName, etcd.NamespaceName, hardware.NamespaceName, k8s.NamespaceName,
-		network.NamespaceName, network.ConfigNamespaceName, secrets.NamespaceName, v1alpha1.NamespaceName,
+		k8s.ControlPlaneNamespaceName, network.NamespaceName, network.ConfigNamespaceName, secrets.NamespaceName, v1alpha1.NamespaceName,
 	} {
 		if err := spaces.Register(ctx, name, ""); err != nil {
 			return nil, fmt.Errorf("failed to register namespace %s: %w", name, err)
 		}
 	}
-	for _, r := range supportedResources() {
+	for _, r := range supportedResources(release) {
 		if err := definitions.Register(ctx, r); err != nil {
 			return nil, fmt.Errorf("failed to register %s: %w", r.ResourceDefinition().Type, err)
 		}
@@ -77,33 +97,49 @@ func NewState(ctx context.Context) (state.State, error) {
 	return st, nil
 }
 
-// accessPolicy returns a rule that applies the same checks as Talos, in the same order (v1.13.9
-// internal/app/resources/access.go):
+// checkAccess applies the same checks as Talos, in the same order (v1.13.9 internal/app/resources/access.go):
 //
 //   - Writes are denied.
 //   - Undefined types are denied rather than reported as not found.
-//   - Sensitive types require os:admin.
+//   - Sensitive types require os:admin or redaction.
 //   - Undefined namespaces are denied.
-func accessPolicy(st state.CoreState) state.FilteringRule {
-	return func(ctx context.Context, access state.Access) error {
-		if !access.Verb.Readonly() {
-			return status.Error(codes.PermissionDenied, "write access is not allowed")
+func (cfg Config) checkAccess(ctx context.Context, access state.Access) error {
+	if !access.Verb.Readonly() {
+		return status.Error(codes.PermissionDenied, "write access is not allowed")
+	}
+	rd, err := safe.StateGetByID[*meta.ResourceDefinition](ctx, cfg.State, strings.ToLower(access.ResourceType))
+	if state.IsNotFoundError(err) {
+		return status.Errorf(codes.PermissionDenied, "resource type %q is not supported", access.ResourceType)
+	}
+	if err != nil {
+		return err
+	}
+	if rd.TypedSpec().Sensitivity == meta.Sensitive {
+		if err := cfg.checkSensitiveAccess(ctx, rd.TypedSpec().Type); err != nil {
+			return err
 		}
-		rd, err := safe.StateGet[*meta.ResourceDefinition](ctx, st, resource.NewMetadata(meta.NamespaceName,
-			meta.ResourceDefinitionType, strings.ToLower(access.ResourceType), resource.VersionUndefined))
-		if state.IsNotFoundError(err) {
-			return status.Errorf(codes.PermissionDenied, "resource type %q is not supported", access.ResourceType)
-		}
+	}
+	_, err = safe.StateGetByID[*meta.Namespace](ctx, cfg.State, access.ResourceNamespace)
+	if state.IsNotFoundError(err) {
+		return status.Errorf(codes.PermissionDenied, "namespace %q is not supported", access.ResourceNamespace)
+	}
+	return err
+}
+
+// checkSensitiveAccess verifies that the caller may read a sensitive type, in full or in redacted form.
+func (cfg Config) checkSensitiveAccess(ctx context.Context, kind resource.Type) error {
+	allowed := forwardedRoles(ctx).Includes(role.Admin)
+	if cfg.hasChange(labnode.Redaction) {
+		redacted, err := requestsRedaction(ctx)
 		if err != nil {
 			return err
 		}
-		if rd.TypedSpec().Sensitivity == meta.Sensitive && !forwardedRoles(ctx).Includes(role.Admin) {
-			return errNotAuthorized
+		if redacted {
+			allowed = slices.Contains(redactableTypes, kind)
 		}
-		_, err = safe.StateGet[*meta.Namespace](ctx, st, meta.NewNamespace(access.ResourceNamespace, meta.NamespaceSpec{}).Metadata())
-		if state.IsNotFoundError(err) {
-			return status.Errorf(codes.PermissionDenied, "namespace %q is not supported", access.ResourceNamespace)
-		}
-		return err
 	}
+	if !allowed {
+		return errNotAuthorized
+	}
+	return nil
 }

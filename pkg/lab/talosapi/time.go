@@ -7,13 +7,18 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cosi-project/runtime/pkg/safe"
+	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	timeapi "github.com/siderolabs/talos/pkg/machinery/api/time"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 )
 
 // Clock holds a node's clock offset and whether its time servers are reachable. A zero or nil Clock reports
@@ -50,11 +55,20 @@ func (c *Clock) TimeServersReachable() bool { return c == nil || !c.noServers.Lo
 type timeService struct {
 	timeapi.UnimplementedTimeServiceServer
 	clock *Clock
+	state state.State
 }
 
-// Time compares the node's clock with the default time server.
+// Time compares the node's clock with the first time server in the machine configuration. As on Talos, the
+// other time servers are ignored.
 func (s *timeService) Time(ctx context.Context, _ *emptypb.Empty) (*timeapi.TimeResponse, error) {
-	return s.TimeCheck(ctx, &timeapi.TimeRequest{Server: constants.DefaultNTPServer})
+	server := constants.DefaultNTPServer
+	active, err := safe.StateGetByID[*config.MachineConfig](ctx, s.state, config.ActiveID)
+	if err == nil {
+		server = labnode.TimeServers(active.Config())[0]
+	} else if !state.IsNotFoundError(err) {
+		return nil, err
+	}
+	return s.TimeCheck(ctx, &timeapi.TimeRequest{Server: server})
 }
 
 // ntpTimeout is how long Talos waits for a time server (v1.13.9).

@@ -19,7 +19,7 @@ import (
 )
 
 func TestMachineStatusFollowsTheStaticPods(t *testing.T) {
-	st, err := talosapi.NewState(t.Context())
+	st, err := talosapi.NewState(t.Context(), node.Release{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 
+	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/node/kubelet"
 )
 
@@ -53,6 +54,7 @@ func (m *machine) ApplyConfig(cfg talosconfig.Provider, staged bool) error {
 // activateConfig passes the settings that the lab emulates to the node's components.
 func (m *machine) activateConfig(cfg talosconfig.Provider) error {
 	m.State.PublishMachineConfig(config.ActiveID, cfg)
+	m.State.PublishTimeServers(node.TimeServers(cfg))
 	m.kubelet.SetSpec(kubelet.Spec{Args: cfg.Machine().Kubelet().ExtraArgs(), ExtraConfig: cfg.Machine().Kubelet().ExtraConfig()})
 	if m.Config.Worker {
 		return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/v1alpha1"
 
+	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/node/resources"
 	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 )
@@ -19,7 +20,7 @@ import (
 // newGate returns a gate with a state in which a candidate can campaign.
 func newGate(t *testing.T) (*resources.Store, *gate) {
 	t.Helper()
-	st, err := talosapi.NewState(t.Context())
+	st, err := talosapi.NewState(t.Context(), node.Release{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -64,7 +64,7 @@ type dependencies struct {
 }
 
 func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bootInfo) (*machine, error) {
-	st, err := talosapi.NewState(context.Background())
+	st, err := talosapi.NewState(context.Background(), cfg.Release())
 	if err != nil {
 		return nil, err
 	}

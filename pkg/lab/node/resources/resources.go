@@ -98,8 +98,7 @@ func (s *Store) PublishBaseResources(kind machinetype.Type, bootID string, synce
 		})
 	}
 	s.PublishTimeStatus(synced)
-	SetSpec(s, "network.TimeServerSpecController", network.NewTimeServerStatus(network.NamespaceName, network.TimeServerID),
-		network.TimeServerStatusSpec{NTPServers: []string{constants.DefaultNTPServer}})
+	s.PublishTimeServers([]string{constants.DefaultNTPServer})
 	uuid, serial := s.Config.HardwareIDs()
 	SetSpec(s, "hardware.SystemInfoController", hardware.NewSystemInformation(hardware.SystemInformationID),
 		hardware.SystemInformationSpec{Manufacturer: "vipctl", ProductName: "lab", UUID: uuid, SerialNumber: serial})
@@ -109,6 +108,12 @@ func (s *Store) PublishBaseResources(kind machinetype.Type, bootID string, synce
 // PublishTimeStatus publishes whether the node's time is synchronized.
 func (s *Store) PublishTimeStatus(synced bool) {
 	SetSpec(s, "time.SyncController", time.NewStatus(), time.StatusSpec{Synced: synced})
+}
+
+// PublishTimeServers publishes the time servers that the node uses.
+func (s *Store) PublishTimeServers(servers []string) {
+	SetSpec(s, "network.TimeServerSpecController", network.NewTimeServerStatus(network.NamespaceName, network.TimeServerID),
+		network.TimeServerStatusSpec{NTPServers: servers})
 }
 
 // PublishHostname publishes the node's hostname.
@@ -218,6 +223,7 @@ var ControlPlanePods = []string{k8s.APIServerID, k8s.ControllerManagerID, k8s.Sc
 func (s *Store) PublishStaticPod(name string, configVersion int, extra node.Args) {
 	command := []any{"/usr/local/bin/" + name}
 	if name == k8s.APIServerID {
+		s.publishAPIServerConfig(extra)
 		for _, arg := range extra.MergeInto(APIServerArgs(s.Config, "$(POD_IP)")) {
 			command = append(command, arg)
 		}
@@ -232,6 +238,18 @@ func (s *Store) PublishStaticPod(name string, configVersion int, extra node.Args
 		}}},
 	}
 	SetSpec(s, "k8s.ControlPlaneStaticPodController", k8s.NewStaticPod(k8s.NamespaceName, name), k8s.StaticPodSpec{Pod: pod})
+}
+
+// publishAPIServerConfig publishes the settings from which Talos renders the kube-apiserver pod.
+func (s *Store) publishAPIServerConfig(extra node.Args) {
+	args := map[string]k8s.ArgValues{}
+	for name, values := range extra {
+		args[name] = k8s.ArgValues{Values: values}
+	}
+	SetSpec(s, "k8s.ControlPlaneAPIServerController", k8s.NewAPIServerConfig(), k8s.APIServerConfigSpec{
+		Image: "registry.k8s.io/kube-apiserver:" + s.Config.KubernetesVersion, ControlPlaneEndpoint: s.Config.EndpointURL(),
+		LocalPort: int(s.Config.APIPort()), ServiceCIDRs: []string{constants.DefaultIPv4ServiceNet}, ExtraArgs: args,
+	})
 }
 
 // APIServerArgs returns the kube-apiserver arguments that Talos clients can see in the static pod (Talos

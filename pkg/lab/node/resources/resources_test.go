@@ -16,7 +16,7 @@ import (
 
 func newStore(t *testing.T, cfg node.Config) *Store {
 	t.Helper()
-	st, err := talosapi.NewState(t.Context())
+	st, err := talosapi.NewState(t.Context(), node.Release{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,12 +10,13 @@ import (
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/resources/v1alpha1"
 
+	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/node/resources"
 	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 )
 
 func TestHealthOfStoppingServiceIsIgnored(t *testing.T) {
-	st, err := talosapi.NewState(t.Context())
+	st, err := talosapi.NewState(t.Context(), node.Release{})
 	if err != nil {
 		t.Fatal(err)
 	}
