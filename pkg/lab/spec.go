@@ -27,7 +27,7 @@ import (
 // The default lab name and Talos version, and the Kubernetes version that the nodes report.
 const (
 	DefaultName         = "default"
-	DefaultTalosVersion = "v1.14.1"
+	DefaultTalosVersion = "v1.14.5"
 	KubernetesVersion   = "v1.36.3"
 )
 

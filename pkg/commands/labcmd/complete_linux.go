@@ -132,7 +132,7 @@ func completeSpecFlags(cmd *cobra.Command, f *specFlags) {
 		"etcd-arg":       cobrautil.CompleteWord("heartbeat-interval=100", "election-timeout=1000"),
 		"vip-nodes":      cobrautil.CompleteList(nodes),
 		// These releases differ in behavior. See "Versions" in the lab's README.
-		"talos-version":  cobrautil.CompleteWord(lab.DefaultTalosVersion, "v1.13.7", "v1.12.0", "v1.11.6", "v1.11.2", "v1.8.0"),
+		"talos-version":  cobrautil.CompleteWord(lab.DefaultTalosVersion, "v1.15.0", "v1.13.12", "v1.13.7", "v1.12.0", "v1.11.6", "v1.11.2", "v1.8.0"),
 		"kube-apiserver": cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault), // complete file names
 	})
 }
