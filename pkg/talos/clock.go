@@ -81,14 +81,12 @@ func readClockWithoutTimeCheck(ctx context.Context, c *connection, servers []str
 	if isTimeSyncFailing(ctx, c) {
 		return cluster.Clock{}, newMissingError(cluster.Failed, "the node logs that no time server responds")
 	}
-	if !slices.Contains(servers, queried) {
-		return cluster.Clock{}, newMissingError(cluster.Unauthorized, "querying the node's time servers requires the os:operator role")
+	if queried == "" || slices.Contains(servers, queried) { // otherwise the node would contact a server that it does not use
+		if clock, responder, err := queryTime(ctx, c, ""); err == nil && slices.Contains(servers, responder) {
+			return clock, nil
+		}
 	}
-	clock, err := measureClock(ctx, c, "")
-	if err != nil {
-		return clock, newMissingError(cluster.Unauthorized, "one time server did not respond, and querying the others requires the os:operator role")
-	}
-	return clock, nil
+	return cluster.Clock{}, newMissingError(cluster.Unauthorized, "querying all of the node's time servers requires the os:operator role")
 }
 
 // defaultTimeServer returns the server that the Time call queries: the first in the machine configuration, or else the Talos
@@ -130,12 +128,17 @@ func isTimeSyncFailing(ctx context.Context, c *connection) bool {
 	return failures >= minFailures
 }
 
-// measureClock makes the node query a time server, or its first configured server if server is "". The node's
+// measureClock is queryTime for a caller that knows which server is queried.
+func measureClock(ctx context.Context, c *connection, server string) (cluster.Clock, error) {
+	clock, _, err := queryTime(ctx, c, server)
+	return clock, err
+}
+
+// queryTime makes the node query a time server, or its first configured server if server is "". The node's
 // time is compared with the midpoint of the call. The node reads its clock later than that, but within
 // Clock.Error.
-func measureClock(ctx context.Context, c *connection, server string) (cluster.Clock, error) {
+func queryTime(ctx context.Context, c *connection, server string) (_ cluster.Clock, responder string, err error) {
 	var m *timeapi.Time
-	var err error
 	started := time.Now()
 	if server == "" {
 		m, err = firstMessage(c.Time(ctx))
@@ -144,7 +147,7 @@ func measureClock(ctx context.Context, c *connection, server string) (cluster.Cl
 	}
 	took := time.Since(started)
 	if err != nil || m.GetLocaltime() == nil {
-		return cluster.Clock{}, cmp.Or(err, errEmpty)
+		return cluster.Clock{}, "", cmp.Or(err, errEmpty)
 	}
-	return cluster.Clock{Ahead: m.GetLocaltime().AsTime().Sub(started.Add(took / 2)).Seconds(), Error: (took / 2).Seconds()}, nil
+	return cluster.Clock{Ahead: m.GetLocaltime().AsTime().Sub(started.Add(took / 2)).Seconds(), Error: (took / 2).Seconds()}, m.GetServer(), nil
 }

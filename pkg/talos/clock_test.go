@@ -29,6 +29,7 @@ func TestReadClockWhenTimeCheckIsDenied(t *testing.T) {
 		servers   []string
 		layer     network.ConfigLayer
 		timeHangs bool
+		noSpec    bool // the layer is unreadable
 		log       string
 		want      cluster.Reason
 	}{
@@ -40,6 +41,8 @@ func TestReadClockWhenTimeCheckIsDenied(t *testing.T) {
 		{name: "all configured servers are down", servers: two, layer: configured, timeHangs: true, log: failing, want: cluster.Failed},
 		{name: "DHCP, and the unused default responds", servers: one, layer: dhcp, want: cluster.Unauthorized},
 		{name: "DHCP, and the unused default is down", servers: one, layer: dhcp, timeHangs: true, want: cluster.Unauthorized},
+		{name: "an unknown layer, and a used server responds", servers: one, layer: configured, noSpec: true, want: cluster.Known},
+		{name: "an unknown layer, and the unused default responds", servers: one, layer: dhcp, noSpec: true, want: cluster.Unauthorized},
 		{name: "the server from DHCP is down", servers: one, layer: dhcp, log: successfulPoll + failing, want: cluster.Failed},
 		{name: "the server from DHCP has recovered", servers: one, layer: dhcp, log: failing + successfulPoll, want: cluster.Unauthorized},
 		{name: "one poll has failed", servers: one, layer: dhcp, log: failing + successfulPoll + failedPoll, want: cluster.Unauthorized},
@@ -54,6 +57,9 @@ func TestReadClockWhenTimeCheckIsDenied(t *testing.T) {
 			n.SetResponseHook(func(ctx context.Context, request string) error {
 				if request == "Time" && tt.timeHangs {
 					return talostest.Hang(ctx, request)
+				}
+				if request == network.TimeServerSpecType && tt.noSpec {
+					return status.Error(codes.Internal, "failed")
 				}
 				return failRequest("TimeCheck", status.Error(codes.PermissionDenied, "not authorized"))(ctx, request)
 			})

@@ -8,9 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	timeapi "github.com/siderolabs/talos/pkg/machinery/api/time"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -171,10 +174,18 @@ type clock struct {
 	node *Node
 }
 
-func (c clock) Time(context.Context, *emptypb.Empty) (*timeapi.TimeResponse, error) {
+// Time responds for the first server in the machine configuration layer, or else for the Talos default.
+func (c clock) Time(ctx context.Context, _ *emptypb.Empty) (*timeapi.TimeResponse, error) {
+	server := constants.DefaultNTPServer
+	spec, err := safe.StateGetByID[*network.TimeServerSpec](ctx, c.node.State, network.TimeServerID)
+	if err == nil && spec.TypedSpec().ConfigLayer == network.ConfigMachineConfiguration {
+		server = spec.TypedSpec().NTPServers[0]
+	}
 	c.node.mu.Lock()
 	defer c.node.mu.Unlock()
-	return &timeapi.TimeResponse{Messages: []*timeapi.Time{{Localtime: timestamppb.New(time.Now().Add(c.node.ahead)), Remotetime: timestamppb.Now()}}}, nil
+	return &timeapi.TimeResponse{Messages: []*timeapi.Time{{
+		Server: server, Localtime: timestamppb.New(time.Now().Add(c.node.ahead)), Remotetime: timestamppb.Now(),
+	}}}, nil
 }
 
 // TimeCheck is like Time, but hangs for the server named "silent".
