@@ -33,6 +33,11 @@ func RunsTalosMinorAtLeast(n *cluster.Node, release int) bool {
 	return ok && (version.Major > 1 || version.Minor >= uint64(release))
 }
 
+// RestartsEtcdOnChange reports whether Talos restarts the node's etcd as soon as the etcd image, arguments, listen subnets
+// or trusted CAs change. The nodes do not coordinate these restarts (internal/app/machined/pkg/controllers/etcd/service.go).
+// Releases before 1.15 apply such a change at the next boot.
+func RestartsEtcdOnChange(n *cluster.Node) bool { return RunsTalosMinorAtLeast(n, 15) }
+
 // RunsNewerTalos reports whether the node is known to run a newer Talos release than the other node.
 func RunsNewerTalos(n, other *cluster.Node) bool {
 	release, _ := ParseRelease(n.Version.Value.Tag)

@@ -36,7 +36,7 @@ var fixByCause = map[analysis.FailureCause][]string{
 		"$ talosctl -n {addresses} get volumestatus",
 	},
 	analysis.NoAddress: {
-		"Compare the node's addresses with {nodeIPSetting} and cluster.etcd.advertisedSubnets. Talos also excludes the pod and service subnets:",
+		"Compare the node's addresses with {nodeIPSetting} and {etcdSubnetsSetting}. Talos also excludes the pod and service subnets:",
 		"$ talosctl -n {addresses} get addresses",
 		"$ talosctl -n {addresses} get nodeipconfigs -o yaml",
 		"If the addresses are right, correct the setting:",

@@ -49,11 +49,7 @@ func (s *Symptom) readLogSteps() []string {
 	case log == "kube-apiserver" && s.LogLine == nil && s.d.Nodes.APIServers.LacksPod(s.FirstNode()): // there is no container
 		return nil
 	case strings.HasPrefix(log, "kube-"):
-		return []string{
-			"Find the ID of the " + log + " container, then read its log:",
-			"$ talosctl -n {address} containers -k",
-			"$ talosctl -n {address} logs -k ID",
-		}
+		return s.d.ReadPodLogSteps(log)
 	case log == cluster.KernelLog && s.Logs != evidence.Boot && len(s.FixIfUnexplained)+len(s.Fix) > 0 && !s.isExplained():
 		return nil
 	case log == cluster.KernelLog, len(s.Nodes) > 0 && !analysis.MayHaveLaunchedProcess(s.FirstNode(), log):

@@ -2,17 +2,20 @@ package diagnosis
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// This file holds all advice that depends on the Talos version.
+// This file and etcdchange.go hold all advice that depends on the Talos version.
 
 // The first minor releases of Talos 1 that have a feature.
 const (
-	forcedRebootSince = 12 // older releases perform a normal reboot instead
-	imageRemoveSince  = 13
+	forcedRebootSince  = 12 // older releases perform a normal reboot instead
+	imageRemoveSince   = 13
+	criNamespaceSince  = 14 // talosctl deprecates -k
+	etcdDocumentsSince = 15
 	// documentsSince is the first release whose new clusters keep most settings in separate configuration documents. An
 	// upgrade does not move the settings.
 	documentsSince = 14
@@ -28,16 +31,19 @@ type setting struct {
 
 // settings holds the settings by the name of their placeholder.
 var settings = map[string]setting{
-	"endpointSetting":  {path: "cluster.controlPlane.endpoint", document: "endpoint of KubeClusterConfig", since: documentsSince},
-	"apiServerSetting": {path: "cluster.apiServer", document: "KubeAPIServerConfig", since: documentsSince},
-	"sansSetting":      {path: "cluster.apiServer.certSANs", document: "certExtraSANs of KubeAPIServerConfig", since: documentsSince},
-	"subnetsSetting":   {path: "cluster.network", document: "KubeNetworkConfig", since: documentsSince},
-	"nodeIPSetting":    {path: "machine.kubelet.nodeIP.validSubnets", document: "nodeIP.validSubnets of KubeNodeConfig", since: documentsSince},
-	"prismSetting":     {path: "machine.features.kubePrism", document: "KubePrismConfig", since: documentsSince},
-	"sysctlSetting":    {path: "machine.sysctls", document: "SysctlConfig", since: documentsSince},
-	"hostnameSetting":  {path: "machine.network.hostname", document: "HostnameConfig", since: 12},
-	"mirrorSetting":    {path: "machine.registries.mirrors", document: "RegistryMirrorConfig", since: 12},
-	"timeSetting":      {path: "machine.time.servers", document: "ntp.servers of TimeSyncConfig", since: 12},
+	"endpointSetting":    {path: "cluster.controlPlane.endpoint", document: "endpoint of KubeClusterConfig", since: documentsSince},
+	"apiServerSetting":   {path: "cluster.apiServer", document: "KubeAPIServerConfig", since: documentsSince},
+	"sansSetting":        {path: "cluster.apiServer.certSANs", document: "certExtraSANs of KubeAPIServerConfig", since: documentsSince},
+	"subnetsSetting":     {path: "cluster.network", document: "KubeNetworkConfig", since: documentsSince},
+	"nodeIPSetting":      {path: "machine.kubelet.nodeIP.validSubnets", document: "nodeIP.validSubnets of KubeNodeConfig", since: documentsSince},
+	"prismSetting":       {path: "machine.features.kubePrism", document: "KubePrismConfig", since: documentsSince},
+	"sysctlSetting":      {path: "machine.sysctls", document: "SysctlConfig", since: documentsSince},
+	"hostnameSetting":    {path: "machine.network.hostname", document: "HostnameConfig", since: 12},
+	"mirrorSetting":      {path: "machine.registries.mirrors", document: "RegistryMirrorConfig", since: 12},
+	"timeSetting":        {path: "machine.time.servers", document: "ntp.servers of TimeSyncConfig", since: 12},
+	"etcdArgsSetting":    {path: "cluster.etcd.extraArgs", document: "extraArgs of EtcdMemberConfig", since: etcdDocumentsSince},
+	"etcdSubnetsSetting": {path: "cluster.etcd.advertisedSubnets", document: "advertisedSubnets of EtcdMemberConfig", since: etcdDocumentsSince},
+	"etcdCASetting":      {path: "cluster.etcd.ca", document: "EtcdCAConfig", since: etcdDocumentsSince},
 	"kubeSpanSetting": {
 		path:     "machine.network.kubespan.filters.excludeAdvertisedNetworks",
 		document: "filters.excludeAdvertisedNetworks of KubeSpanConfig",
@@ -53,6 +59,29 @@ func (s setting) location(d *Diagnosis) string {
 		return fmt.Sprintf("%s (or %s)", s.path, s.document)
 	}
 	return s.path
+}
+
+// namesEtcdSetting reports whether a template has the placeholder of a setting in the etcd configuration.
+func namesEtcdSetting(template string) bool {
+	for _, name := range placeholder.FindAllString(template, -1) {
+		if strings.HasPrefix(settings[strings.Trim(name, "{}")].path, "cluster.etcd.") {
+			return true
+		}
+	}
+	return false
+}
+
+// ReadPodLogSteps returns the step templates that read the log of a Kubernetes container.
+func (d *Diagnosis) ReadPodLogSteps(container string) []string {
+	flag := "-k"
+	if d.Nodes.Any(func(n *cluster.Node) bool { return analysis.RunsTalosMinorAtLeast(n, criNamespaceSince) }) {
+		flag = "--namespace cri"
+	}
+	return []string{
+		"Find the ID of the " + container + " container, then read its log:",
+		"$ talosctl -n {address} containers " + flag,
+		"$ talosctl -n {address} logs " + flag + " ID",
+	}
 }
 
 // ForcedRebootSteps returns the step templates that reboot a node without stopping its services.

@@ -34,7 +34,7 @@ func (s *Symptom) Expand(template string) string {
 	return placeholder.ReplaceAllStringFunc(template, func(name string) string { return text.List(s.values(name)) })
 }
 
-// ExpandSteps fills in the placeholders of step templates.
+// ExpandSteps fills in the placeholders of step templates. An edit that can restart etcd is limited to one node at a time.
 func (s *Symptom) ExpandSteps(templates ...string) (steps []remedy.Step) {
 	for _, template := range templates {
 		command, isCommand := strings.CutPrefix(template, "$ ")
@@ -47,6 +47,10 @@ func (s *Symptom) ExpandSteps(templates ...string) (steps []remedy.Step) {
 			addresses = s.values("{addresses}")
 		} else if strings.Contains(command, "{every}") {
 			addresses = s.values("{cluster}")
+		}
+		if isEdit := template == EditConfig || template == EditAllConfigs; isEdit && s.mayRestartEtcd(templates, addresses) {
+			steps = s.appendEtcdEdit(steps, addresses)
+			continue
 		}
 		for _, address := range addresses {
 			steps = append(steps, s.expandCommand(command, address))

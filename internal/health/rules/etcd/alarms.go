@@ -51,9 +51,8 @@ var (
 		Fix: []string{
 			defragmentInTurn,
 			"$ talosctl -n {each} etcd defrag",
-			"If defragmentation does not free enough space, increase quota-backend-bytes in cluster.etcd.extraArgs:",
+			"If defragmentation does not free enough space, increase quota-backend-bytes in {etcdArgsSetting}:",
 			diagnosis.EditAllConfigs,
-			rebootToApplySettings,
 		},
 	}
 	pastSpaceAlarm = diagnosis.Type{
@@ -145,18 +144,19 @@ func adviseOnFullDatabase(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 		return
 	}
 	s.AddFix("Live data fills the quota, so the alarm will return unless you delete data or increase the quota.",
-		"Stop the client that writes the data. Delete its unneeded Kubernetes objects, or increase quota-backend-bytes in cluster.etcd.extraArgs:",
+		"Stop the client that writes the data. Delete its unneeded Kubernetes objects, or increase quota-backend-bytes in {etcdArgsSetting}:",
 		diagnosis.EditAllConfigs)
 	s.AddFix(defragment...)
 	// The reboots come last, because a node that reboots during the alarm cannot rejoin the VIP election.
-	s.AddFix(`A new quota requires a reboot. Reboot the nodes one at a time, in the order that "vipctl can-i reboot" shows.`,
+	s.AddFixIfEtcdNeedsReboot(`A new quota requires a reboot. Reboot the nodes one at a time, in the order that "vipctl can-i reboot" shows.`,
 		"If the alarm returns before all nodes have rebooted, disarm it again.")
 }
 
 func checkDatabaseSize(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
 		if d.Nodes.IsDatabaseNearQuota(n) {
-			found.Add(&databaseNearlyFull, n.Name).With("quota", analysis.QuotaOf(n)>>20).With("live", n.LatestEtcd().Value.DBInUse>>20)
+			s := found.Add(&databaseNearlyFull, n.Name).With("quota", analysis.QuotaOf(n)>>20).With("live", n.LatestEtcd().Value.DBInUse>>20)
+			s.AddFixIfEtcdNeedsReboot(rebootToApplySettings)
 		}
 	}
 }

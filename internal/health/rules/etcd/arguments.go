@@ -7,7 +7,6 @@ import (
 	"github.com/vipctl/vipctl/internal/etcdflags"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
-	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -23,8 +22,9 @@ var ArgumentsCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{diagnosis.Fact("etcd configuration", func(n *cluster.Node) cluster.Fact[cluster.EtcdConfig] { return n.EtcdConfig })},
 	Rules:    []diagnosis.Rule{checkInvalidArguments, checkRemovedFlags, checkPendingSettings},
 	Details: []string{
-		"Talos accepts a machine configuration with invalid `cluster.etcd.extraArgs`. etcd reads the arguments " +
-			"only at its next start, usually at a reboot.",
+		"Talos accepts a machine configuration with invalid `cluster.etcd.extraArgs`. Before Talos 1.15, etcd reads the " +
+			"arguments only at its next start, usually at a reboot. Since 1.15, the arguments can also be in `EtcdMemberConfig`, " +
+			"and a change restarts etcd immediately. Change one node at a time.",
 		"An argument is invalid if etcd rejects its value, if the flag is unknown to etcd or has been removed, " +
 			"or if Talos sets the flag itself. The check also warns about flags that etcd no longer supports in a " +
 			"later Talos release.",
@@ -35,10 +35,10 @@ var (
 	invalidArguments = diagnosis.Type{
 		Check: ArgumentsID, Severity: diagnosis.Warn, Breaks: diagnosis.EtcdArguments, Blocks: diagnosis.WithBoot,
 		Summary:     "etcd on {nodes} has invalid arguments",
-		Evidence:    "cluster.etcd.extraArgs contains {arguments}.",
+		Evidence:    "{etcdArgsSetting} contains {arguments}.",
 		Impact:      "etcd cannot start with this configuration. A member that is still running will fail at its next restart.",
-		BlockReason: "etcd would not restart until you correct {arguments} in cluster.etcd.extraArgs",
-		Fix:         []string{"Correct or remove the rejected setting in cluster.etcd.extraArgs on every node that has it:", diagnosis.EditConfig},
+		BlockReason: "etcd would not restart until you correct {arguments} in {etcdArgsSetting}",
+		Fix:         []string{"Correct or remove the rejected setting in {etcdArgsSetting} on every node that has it:", diagnosis.EditConfig},
 	}
 	settingsPending = diagnosis.Type{
 		Check: ArgumentsID, Severity: diagnosis.Note,
@@ -48,10 +48,10 @@ var (
 	removedFlags = diagnosis.Type{
 		Check: ArgumentsID, Severity: diagnosis.Warn,
 		Summary:     "etcd on {nodes} has flags that Talos 1.{release} does not support",
-		Evidence:    "cluster.etcd.extraArgs contains {flags}.",
+		Evidence:    "{etcdArgsSetting} contains {flags}.",
 		Impact:      "etcd does not start with these flags on Talos 1.{release} and later.",
-		BlockReason: "etcd would not start on Talos 1.{release} or later until you remove {flags} from cluster.etcd.extraArgs",
-		Fix:         []string{"Remove {flags} from cluster.etcd.extraArgs:", diagnosis.EditConfig},
+		BlockReason: "etcd would not start on Talos 1.{release} or later until you remove {flags} from {etcdArgsSetting}",
+		Fix:         []string{"Remove {flags} from {etcdArgsSetting}:", diagnosis.EditConfig},
 	}
 )
 
@@ -73,7 +73,7 @@ func checkInvalidArguments(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s.Error = lastError(analysis.FindFirst(d.Nodes.Each(), hasExited))
 		}
 		if hasExited(n) {
-			s.AddReboot(remedy.ConfirmedBySnapshot(), rebootAfterFix)
+			s.AddEtcdRestart()
 		}
 	}
 }
@@ -110,7 +110,8 @@ func checkPendingSettings(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		config, started := n.EtcdConfig.Value, analysis.Service(n, "etcd").Since
 		hasValidSettings := len(config.ExtraArgs)+len(config.AdvertisedSubnets) > 0 && len(d.Nodes.RejectedEtcdArgs(n)) == 0
 		isRunning := !analysis.IsEtcdStopped(n) && !started.IsZero()
-		if hasValidSettings && isRunning && config.ChangedAt.After(started) {
+		isUnread := config.ChangedAt.After(started) && !analysis.RestartsEtcdOnChange(n)
+		if hasValidSettings && isRunning && isUnread {
 			found.Add(&settingsPending, n.Name)
 		}
 	}

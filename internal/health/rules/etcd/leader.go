@@ -151,6 +151,7 @@ func adviseOnTunnel(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 	}
 	s.Severity, s.IsLatent, s.Impact = diagnosis.Warn, true, elections.Impact
 	s.With("tunnel", analysis.TunnelOf(m.Node, analysis.PeerAddr(m))).Evidence = "The members connect through the VPN interface {tunnel}."
-	s.AddFix("Check the latency of the VPN. If the nodes share a LAN, set cluster.etcd.advertisedSubnets to its subnet:",
-		diagnosis.EditAllConfigs, rebootToApplySettings)
+	s.AddFix("Check the latency of the VPN. If the nodes share a LAN, set {etcdSubnetsSetting} to its subnet:",
+		diagnosis.EditAllConfigs)
+	s.AddFixIfEtcdNeedsReboot(rebootToApplySettings)
 }

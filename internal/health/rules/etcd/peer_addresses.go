@@ -55,9 +55,8 @@ var (
 		Summary:  "etcd on {nodes} uses a different subnet than the other members",
 		Evidence: "The address is {peerAddress}, but the other members use addresses in {subnet}.",
 		Fix: []string{
-			"Before any node reboots, set cluster.etcd.advertisedSubnets and {nodeIPSetting} to {subnet}:",
+			"Before any node reboots, set {etcdSubnetsSetting} and {nodeIPSetting} to {subnet}:",
 			diagnosis.EditAllConfigs,
-			"etcd on {nodes} advertises the new address after its next reboot.",
 		},
 	}
 	wrongPeerAddress = diagnosis.Type{
@@ -72,7 +71,7 @@ var (
 		Summary:  "etcd on {nodes} advertises a shared address",
 		Evidence: "Every node has the address {peerAddress}.",
 		Impact:   "A member that dials this address connects to itself.",
-		Fix:      []string{"Set cluster.etcd.advertisedSubnets to the nodes' subnet:", diagnosis.EditAllConfigs},
+		Fix:      []string{"Set {etcdSubnetsSetting} to the nodes' subnet:", diagnosis.EditAllConfigs},
 	}
 	dhcpPeerAddress = diagnosis.Type{
 		Check: PeerAddressesID, Severity: diagnosis.Note,
@@ -84,9 +83,8 @@ var (
 		Check: NotOnVIPID, Severity: diagnosis.Fail,
 		Summary: "etcd on {nodes} advertises the VIP {vip}",
 		Fix: []string{
-			"Set cluster.etcd.advertisedSubnets to the nodes' subnet, and add !{prefix} to exclude the VIP:",
+			"Set {etcdSubnetsSetting} to the nodes' subnet, and add !{prefix} to exclude the VIP:",
 			diagnosis.EditAllConfigs,
-			rebootToApplySettings,
 		},
 	}
 )
@@ -105,6 +103,7 @@ func checkPeerSubnets(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			continue
 		}
 		s := found.Add(&peerInOtherSubnet, n.Name).With("peerAddress", peerAddrs[n]).With("subnet", usualSubnets[n])
+		s.AddFixIfEtcdNeedsReboot("etcd on {nodes} advertises the new address after its next reboot.")
 		s.Affected = nodesUnableToDial(d, netip.AddrPortFrom(peerAddrs[n], analysis.PeerPort))
 		if len(s.Affected) > 0 {
 			s.Severity, s.IsLatent = diagnosis.Fail, false
@@ -160,7 +159,8 @@ func checkAdvertisedVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			m := d.Etcd.MemberOn(n)
 			isListed := m != nil && slices.ContainsFunc(slices.Concat(m.PeerURLs, m.ClientURLs), hasVIP)
 			if isListed || slices.Contains(n.Advertise.Value, v.Addr) {
-				found.Add(&advertisesVIP, n.Name).On(v.Addr).With("prefix", netip.PrefixFrom(v.Addr, v.Addr.BitLen()))
+				s := found.Add(&advertisesVIP, n.Name).On(v.Addr).With("prefix", netip.PrefixFrom(v.Addr, v.Addr.BitLen()))
+				s.AddFixIfEtcdNeedsReboot(rebootToApplySettings)
 			}
 		}
 	}

@@ -59,8 +59,9 @@ var QuorumCheck = diagnosis.Check{
 			"3. Replace the lost machines, using the same machine configuration. Never boot them from their old disks, because they\n" +
 			"   would form a quorum of the old etcd cluster.\n" +
 			"4. On each remaining node, run `talosctl -n NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false`.\n" +
-			"   If etcd has its own partition (Talos v1.14), wipe `ETCD,EPHEMERAL`.\n" +
-			"5. When `talosctl -n NODE service etcd` reports Preparing on all nodes, restore the data on one node. The others then join:\n" +
+			"   If etcd has its own partition (Talos v1.14 and later), wipe `ETCD,EPHEMERAL`.\n" +
+			"5. When `talosctl -n NODE service etcd` reports Preparing on all nodes, restore the data on one node. Since Talos 1.15, wait\n" +
+			"   for the phase `joining` in `talosctl -n NODE get etcdmembershipstatus` instead. The other nodes then join:\n" +
 			"   `talosctl -n NODE bootstrap --recover-from=./db --recover-skip-hash-check`",
 		"Omit `--recover-skip-hash-check` for a file created by `talosctl etcd snapshot`. *Source:* the Talos " +
 			"documentation on [disaster " +

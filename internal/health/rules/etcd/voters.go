@@ -84,10 +84,7 @@ var (
 	}
 )
 
-const (
-	checkDiskLoad  = "Check what else uses the disks and CPUs of {nodes}, such as backups, other VMs or the node's pods."
-	rebootAfterFix = "After the fix, reboot {node}, because only a reboot restarts etcd:"
-)
+const checkDiskLoad = "Check what else uses the disks and CPUs of {nodes}, such as backups, other VMs or the node's pods."
 
 // checkRaftProgress reports members whose Raft log did not advance between two samples.
 func checkRaftProgress(d *diagnosis.Diagnosis, found *diagnosis.Report) {
@@ -214,7 +211,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 		s.Needs |= diagnosis.PeerAddress | diagnosis.VPNAddress
 		if len(unmatchedSubnets) > 0 {
 			s.With("subnets", unmatchedSubnets)
-			s.Evidence, s.Error = "No node address is in cluster.etcd.advertisedSubnets ({subnets}).", ""
+			s.Evidence, s.Error = "No node address is in {subnets}, which {etcdSubnetsSetting} requires.", ""
 		}
 	default:
 	}
@@ -270,10 +267,11 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 			"Do not upgrade any other node. Roll this node back to its previous Talos release, which reboots the node:", "$ talosctl -n {address} rollback")
 	case s.AddRebootIfItHelps():
 	case service.State == cluster.ServiceFailed, keepsOldSettings:
-		s.AddReboot(remedy.ConfirmedBySnapshot(), rebootAfterFix)
+		s.AddEtcdRestart()
 	case s.Cause == analysis.DataSuspect:
 		s.AddRejoin(remedy.OnlyIf("the error is a panic or a checksum mismatch that recurs at every start"))
 	}
 }
 
-const useSameSecrets = "The etcd members reject each other's certificates. Generate every node's machine configuration from the same secrets."
+const useSameSecrets = "The etcd members reject each other's certificates. Generate every node's machine configuration from the same secrets, " +
+	"so that {etcdCASetting} matches. Apply it to one node at a time."

@@ -166,7 +166,7 @@ func checkCoreServices(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clust
 		s := found.Add(&coreServicesDown, n.Name).With("evidence", "")
 		s.SetServiceError(etcd)
 		if !s.AddRebootIfItHelps() && etcd.State == cluster.ServiceFailed {
-			s.AddReboot(remedy.ConfirmedBySnapshot(), "After the fix, reboot {node}, because only a reboot restarts etcd:")
+			s.AddEtcdRestart()
 		}
 	}
 }

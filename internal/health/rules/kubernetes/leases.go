@@ -83,7 +83,7 @@ func checkLeases(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			"$ kubectl get mutatingwebhookconfigurations")
 		return
 	}
-	s.AddFix("Find the ID of the {lease} container, then read its log:", "$ talosctl -n {address} containers -k", "$ talosctl -n {address} logs -k ID")
+	s.AddFix(d.ReadPodLogSteps("{lease}")...)
 }
 
 // IsLeaseStale reports whether a Lease has been expired for longer than a failover or a start of the cluster explains.
