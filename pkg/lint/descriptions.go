@@ -40,7 +40,8 @@ var descriptions = map[string]string{
 		"* Errors caused by a variable or by a blank or redacted secret are not reported.\n" +
 		"* Talos's `machine.install` checks do not apply to cloud platforms. A missing install disk is reported " +
 		"only if a tool's file selects the `metal` platform, as `talconfig.yaml` does by default.\n" +
-		"* In the document kinds that Talos 1.14 added, this rule checks the keys but not the values.\n" +
+		"* In the document kinds that Talos 1.14 and 1.15 added, this rule checks the keys but not the values. It skips " +
+		"the keys of the 1.15 kinds for virtual machines, storage and other unrelated features.\n" +
 		"* lint does not validate the documents that talhelper generates for volumes, firewall rules and extension " +
 		"services.\n" +
 		"* lint examines at most 100 validation errors per machine.\n\n" +
@@ -51,7 +52,9 @@ var descriptions = map[string]string{
 		"`/var`. Talos exempts only the files in `/etc/kubernetes/manifests`, and " +
 		"`/etc/cri/conf.d/20-customization.part`.\n\n" +
 		"An unknown document kind is an error if it looks like a misspelling of a known kind. Otherwise it is a " +
-		"note, because the kind may be from a later Talos release.\n\n" +
+		"note, because the kind may be from a later Talos release. The data for Talos 1.15 comes from its pre-release " +
+		"source and is incomplete, so an unknown key is a warning there, unless it looks misspelled or misplaced. For " +
+		"a later [release](#release), every unknown key or kind is a note.\n\n" +
 		"If `talconfig.yaml` or an Omni template refers to a missing patch file, lint reports an error. A missing " +
 		"patch directory produces one error for all its patches. The severity is lower in these cases:\n\n" +
 		"* The finding is a note if `.gitignore` lists the patch, or if a script or task file next to the " +
@@ -66,7 +69,7 @@ var descriptions = map[string]string{
 
 	"release": "The Talos release must support the configuration's document kinds and Kubernetes version. lint " +
 		"takes the release from `--talos`, from a tool's file such as `talconfig.yaml`, or from the installer " +
-		"image, in that order. It does not detect that an individual key is too new for the release, and it " +
+		"image, in that order. It does not detect that an individual key other than `readinessCheck` is too new, and it " +
 		"assumes that the document kinds of Talos 1.10 are available.\n\n" +
 		"Talos also rejects a legacy key, such as `machine.network.hostname`, combined with the document that " +
 		"replaces it. For an Omni template with Talos 1.12 or later, this is a note, because an Omni cluster keeps " +
@@ -82,11 +85,11 @@ var descriptions = map[string]string{
 		"* A setting that only a later release rejects is a note.\n" +
 		"* If the files name no release, a setting that some releases since Talos 1.10 accept and others reject is " +
 		"a warning.\n" +
-		"* lint has no data for releases after Talos 1.14. For those releases, validation errors are warnings and " +
-		"the Kubernetes version is not checked. Unknown keys and values of the wrong type remain errors.\n\n" +
-		"If a tool's file other than an Omni template names Talos 1.13 and you do not pass `--talos`, lint adds a " +
-		"note that counts the keys that Talos 1.14 would reject. To list those keys, whichever release you use, " +
-		"run `vipctl lint --talos v1.14 .`.",
+		"* After Talos 1.14, validation errors are warnings, but values of the wrong type remain errors. After " +
+		"Talos 1.15, the Kubernetes version is not checked.\n\n" +
+		"If a tool's file other than an Omni template names Talos 1.13 or 1.14 and you do not pass `--talos`, lint adds a " +
+		"note that counts the keys that the next release would reject. To list those keys, pass that release to " +
+		"`--talos`.",
 
 	"vip-address": "The VIP must be a plain unicast IP address, without a prefix length. It cannot be a " +
 		"hostname, a loopback or link-local address, or the network or broadcast address of its interface's IPv4 " +
@@ -121,6 +124,10 @@ var descriptions = map[string]string{
 		"output of `talosctl get machineconfig`.\n\n" +
 		"Pass `--skip vip-link-unaddressed` if the files do not show the source of the address, for example " +
 		"because the kernel argument is in a boot image.",
+
+	"vip-ingress": "If a `NetworkLinkIngressConfig` (Talos 1.15) lists `destinationAddresses` for the VIP's " +
+		"interface, the list must include the VIP. Talos drops packets to all other addresses. lint compares interface " +
+		"names, and does not resolve aliases or selectors.",
 
 	"machine-unaddressed": "Every machine must get an address, with or without a VIP. lint reports settings that " +
 		"leave a machine or an interface without a usable address.\n\n" +
@@ -239,9 +246,11 @@ var descriptions = map[string]string{
 
 	"kubeprism-off": "KubePrism, the kube-apiserver load balancer that runs on each Talos node, should be " +
 		"enabled. lint warns if KubePrism is disabled and the cluster endpoint is the VIP's address, because " +
-		"workers then lose access to the Kubernetes API while the VIP is down.",
+		"workers then lose access to the Kubernetes API while the VIP is down.\n\n" +
+		"lint also warns if `readinessCheck` (Talos 1.15) is enabled, but `KubeAuthenticationConfig` rejects anonymous " +
+		"requests to `/readyz`.",
 
-	"subnets-only-vip": "If you set `cluster.etcd.advertisedSubnets` or `machine.kubelet.nodeIP.validSubnets`, " +
+	"subnets-only-vip": "If you set etcd's `advertisedSubnets` or the kubelet's `nodeIP.validSubnets`, " +
 		"the list must match a machine address other than the VIP. Otherwise, etcd or the kubelet cannot start.\n\n" +
 		"A list that matches only the VIP is an error. So is a list that matches none of a node's addresses, if " +
 		"the files show all of those addresses. If the node may get more addresses, as with DHCP, lint warns when " +
@@ -249,15 +258,17 @@ var descriptions = map[string]string{
 		"kubelet subnets do not overlap.",
 
 	"etcd-missing": "A machine with a VIP must run etcd, because Talos elects the VIP owner in etcd. The VIP never comes " +
-		"up in a configuration generated with `--skip-k8s-etcd`.",
+		"up in a configuration generated with `--skip-k8s-etcd`, or with an `EtcdCAConfig` but no " +
+		"`EtcdMemberConfig`.",
 
 	"etcd-timeouts": "A longer etcd `election-timeout` increases the downtime when the VIP owner is also the " +
 		"etcd leader and crashes. If your `election-timeout` or `heartbeat-interval` changes the expected " +
 		"downtime, lint reports the new downtime as a note. An `election-timeout` above 50s or below five times " +
 		"the `heartbeat-interval` is an error, because etcd does not start.",
 
-	"etcd-flags": "Talos accepts some flags in `cluster.etcd.extraArgs` that prevent etcd from starting. lint " +
-		"reports the known cases, but does not detect a misspelled flag name.\n\n" +
+	"etcd-flags": "Talos accepts some flags in the `extraArgs` of `cluster.etcd` or `EtcdMemberConfig` that prevent " +
+		"etcd from starting. lint reports the known cases, but does not detect a misspelled flag name. From Talos 1.15 " +
+		"on, a changed flag or subnet restarts etcd immediately, so change one node at a time.\n\n" +
 		"| Flag | etcd does not start on |\n" +
 		"|---|---|\n" +
 		"| An integer flag with a unit, such as `election-timeout: 5s` | Any release |\n" +

@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"fmt"
 	"path"
 	"slices"
 
@@ -84,13 +85,13 @@ func demoteUnusedFiles(findings []finding.Finding, unused map[string]string) {
 	}
 }
 
-// checkNextRelease adds a note to each generator file that has keys that the next Talos release rejects, if that
-// release is the latest. Users and bots often bump the version in such a file without reviewing the patches.
+// checkNextRelease adds a note to each generator file that has keys that the next Talos release rejects, if lint
+// has data for that release but does not link it. Users and bots often bump the version in such a file without reviewing the patches.
 func checkNextRelease(b *build.Builder) {
-	isOneBehind := make(map[string]bool)
+	nextRelease := make(map[string]int) // by generator file
 	for _, m := range b.Inventory.Machines {
-		if m.Release == schema.LatestRelease()-1 && !m.KeepsOriginalLayout {
-			isOneBehind[m.GeneratorFile] = true
+		if schema.LinkedRelease <= m.Release && m.Release < schema.Prerelease && !m.KeepsOriginalLayout {
+			nextRelease[m.GeneratorFile] = m.Release + 1
 		}
 	}
 	isReported := make(map[tree.Position]bool)
@@ -98,23 +99,24 @@ func checkNextRelease(b *build.Builder) {
 		isReported[f.Position()] = true
 	}
 	for _, s := range b.Files.Sources {
-		if !isOneBehind[s.Name] {
+		release := nextRelease[s.Name]
+		if release == 0 {
 			continue
 		}
-		positions := slices.DeleteFunc(findRejectedByLatestRelease(b, s), func(at tree.Position) bool { return isReported[at] })
+		positions := slices.DeleteFunc(findRejectedByRelease(b, s, release), func(at tree.Position) bool { return isReported[at] })
 		if len(positions) > 0 {
 			at := s.FirstDocument().Get("talosVersion").Or(s.FirstDocument())
 			b.Log.Report("release", at, finding.Note, "", "Talos 1.%d will reject %s in this file or its patches (run with --talos v1.%[1]d for details)",
-				schema.LatestRelease(), text.Count(len(positions), "key", "keys"))
+				release, text.Count(len(positions), "key", "keys"))
 		}
 	}
 }
 
-// findRejectedByLatestRelease reads a generator file for the latest Talos release, and returns the positions of the errors.
-func findRejectedByLatestRelease(b *build.Builder, s *input.Source) (positions []tree.Position) {
+// findRejectedByRelease reads a generator file for a Talos 1.x minor version, and returns the positions of the errors.
+func findRejectedByRelease(b *build.Builder, s *input.Source, release int) (positions []tree.Position) {
 	log, files := &finding.Log{Reserved: b.Log.Reserved}, *b.Files
 	files.Log = log
-	next := &build.Builder{Log: log, Files: &files, TargetVersion: schema.Latest.Talos}
+	next := &build.Builder{Log: log, Files: &files, TargetVersion: fmt.Sprintf("v1.%d.0", release)}
 	next.Read(s)
 	validate.All(next)
 	for _, m := range next.Inventory.Machines {

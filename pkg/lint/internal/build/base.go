@@ -3,6 +3,8 @@ package build
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/input"
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
@@ -16,13 +18,36 @@ func LoadBaseConfig(role string, release int) []*tree.Node {
 	if role != schema.Worker {
 		role = schema.ControlPlane
 	}
-	release = min(max(release, schema.OldestRelease), schema.LatestRelease())
+	if release >= schema.Prerelease {
+		return loadPrereleaseConfig(role)
+	}
+	release = max(release, schema.OldestRelease)
 	var data []byte
 	for ; data == nil; release-- { // each file also covers later releases, up to the next file
 		data, _ = schema.Data.ReadFile(fmt.Sprintf("talos/%s-1.%d.yaml", role, release))
 	}
 	documents, _ := input.Parse("", data)
 	return documents
+}
+
+func loadPrereleaseConfig(role string) []*tree.Node {
+	patch := schema.PrereleaseControlPlanePatch
+	if role == schema.Worker {
+		patch = schema.PrereleaseWorkerPatch
+	}
+	changes, _ := input.Parse("", []byte(patch))
+	return ApplyPatchesSilently(LoadBaseConfig(role, schema.LatestRelease()), []*Patch{NewPatch(changes[0], changes...)})
+}
+
+// selectLayout returns the Talos 1.x minor version whose generated configuration the patches apply to. The layout
+// changes between the builds of Prerelease, so a patch with one of its new etcd documents selects the new layout.
+func selectLayout(version string, patches []*Patch) int {
+	isEtcdDocument := func(d *tree.Node) bool { return strings.HasPrefix(d.DocumentKind(), "Etcd") }
+	hasEtcdDocument := func(p *Patch) bool { return slices.ContainsFunc(p.documents, isEtcdDocument) }
+	if schema.ParseSeries(version) == schema.Prerelease && slices.ContainsFunc(patches, hasEtcdDocument) {
+		return schema.Prerelease
+	}
+	return schema.ParseMinorVersion(version)
 }
 
 // generateDefaultConfig returns the unpatched configuration that talosctl generates for a machine. The generated

@@ -22,8 +22,8 @@ import (
 
 // filterDocuments removes the parts of documents that Talos would reject and records an error for each part.
 // Documents that are newer than the linked Talos loader are kept. lost reports whether a rejected part may
-// have configured the VIP or its link. For lenient, see Patch.lenient.
-func filterDocuments(log *finding.Log, documents []*tree.Node, lenient bool) (list []*tree.Node, lost bool) {
+// have configured the VIP or its link. For release and lenient, see Tool.NewestRelease and Patch.lenient.
+func filterDocuments(log *finding.Log, documents []*tree.Node, release int, lenient bool) (list []*tree.Node, lost bool) {
 	for _, d := range documents {
 		kind, version := d.Get("kind"), d.Get("apiVersion")
 		key, isKnown := []string{"apiVersion"}, schema.Latest.Kinds[kind.Text()] > 0
@@ -44,10 +44,10 @@ func filterDocuments(log *finding.Log, documents []*tree.Node, lenient bool) (li
 			log.RecordRejection(d, "", "the document has no kind")
 			lost = true
 		case documentType == nil && (isKnown || kind.HasPlaceholder()):
-			checkKeyPaths(log, d, "", strings.Fields(schema.Latest.Keys[kind.Text()]))
+			checkKeyPaths(log, release, d, "", strings.Fields(schema.Latest.Keys[kind.Text()]))
 			list = append(list, d)
 		case documentType == nil:
-			if suggestion := input.SuggestKind(d); suggestion != "" {
+			if suggestion := input.SuggestKind(d); suggestion != "" && release <= schema.Prerelease {
 				log.RecordRejection(kind, "kind: "+suggestion, "unknown Talos document kind %s", kind.Text())
 			} else {
 				log.Report(finding.Invalid, kind, finding.Note, "",
@@ -56,7 +56,7 @@ func filterDocuments(log *finding.Log, documents []*tree.Node, lenient bool) (li
 			list = append(list, d)
 			lost = true
 		default:
-			f := &filter{log: log, lenient: lenient, document: d, documentType: documentType}
+			f := &filter{log: log, release: release, lenient: lenient, document: d, documentType: documentType}
 			if d = f.filterValue(d, documentType, ""); d != nil {
 				list = append(list, d)
 			}
@@ -68,9 +68,9 @@ func filterDocuments(log *finding.Log, documents []*tree.Node, lenient bool) (li
 
 // checkKeyPaths reports the unknown keys in a document that is newer than the linked Talos loader. prefix is the path
 // of n. A value without known paths below it accepts any key.
-func checkKeyPaths(log *finding.Log, n *tree.Node, prefix string, known []string) {
+func checkKeyPaths(log *finding.Log, release int, n *tree.Node, prefix string, known []string) {
 	for _, item := range n.Items() {
-		checkKeyPaths(log, item, strings.TrimSuffix(prefix, ".")+"[].", known)
+		checkKeyPaths(log, release, item, strings.TrimSuffix(prefix, ".")+"[].", known)
 	}
 	var keys []string
 	for _, path := range known {
@@ -83,9 +83,17 @@ func checkKeyPaths(log *finding.Log, n *tree.Node, prefix string, known []string
 	}
 	for i, key := range n.Keys {
 		if slices.Contains(keys, key.Value) {
-			checkKeyPaths(log, n.Children[i], prefix+key.Value+".", known)
-		} else if !key.HasPlaceholder() {
-			log.RecordRejection(key, typo.Closest(key.Value, keys), "unknown key %s", withoutValue(prefix+key.Value))
+			checkKeyPaths(log, release, n.Children[i], prefix+key.Value+".", known)
+			continue
+		}
+		if key.HasPlaceholder() {
+			continue
+		}
+		fix, message := typo.Closest(key.Value, keys), "unknown key "+withoutValue(prefix+key.Value)
+		if severity, suffix := severityOfUnknownKey(release, fix != ""); severity == finding.Error {
+			log.RecordRejection(key, fix, "%s", message)
+		} else {
+			log.Report(finding.Invalid, key, severity, fix, "%s%s", message, suffix)
 		}
 	}
 }
@@ -100,6 +108,7 @@ func withoutValue(key string) string {
 // errors.
 type filter struct {
 	log          *finding.Log // receives the errors; nil disables reporting
+	release      int
 	lenient      bool
 	document     *tree.Node
 	documentType reflect.Type
@@ -274,6 +283,7 @@ func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, pat
 		return
 	}
 	fix, message := typo.Closest(key.Value, schema.ListKeys(t)), "unknown key "+withoutValue(path)
+	var hint string
 	switch {
 	case fix != "" || strings.HasSuffix(schema.ParentPath(path), ".vip."):
 	case isDocument && schema.ParentPath(path) == "":
@@ -284,9 +294,7 @@ func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, pat
 			fix = fit[0]
 		}
 	case !isDocument && (!f.lenient || key.Value == "vip"): // talhelper drops other unknown keys, so their location is irrelevant
-		var hint string
 		fix, hint = f.suggestLocation(value, path)
-		message += hint
 	}
 	if !f.countAndShouldReport(path) {
 		return
@@ -296,9 +304,10 @@ func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, pat
 		return
 	}
 	if in.Index(fix) >= 0 && !in.Has(fix) {
-		message += " (indent it under " + fix + ")"
+		hint += " (indent it under " + fix + ")"
 	}
-	f.log.Report(finding.Invalid, key, finding.Error, renderCorrectedKey(fix, value, schema.LookupKeyType(t, fix)), "%s", message)
+	severity, suffix := severityOfUnknownKey(f.release, fix+hint != "")
+	f.log.Report(finding.Invalid, key, severity, renderCorrectedKey(fix, value, schema.LookupKeyType(t, fix)), "%s", message+hint+suffix)
 }
 
 // suggestLocation returns YAML that shows the correct location of a misplaced key. If the YAML cannot be
@@ -312,6 +321,9 @@ func (f *filter) suggestLocation(value *tree.Node, path string) (fix, hint strin
 	}
 	if right == "" || !isValidAs(value, schema.LookupPathType(f.documentType, right)) {
 		return "", ""
+	}
+	if key, isEtcd := strings.CutPrefix(right, "cluster.etcd."); isEtcd && f.release >= schema.Prerelease {
+		return "", " (did you mean " + key + " in EtcdMemberConfig, or " + right + "?)"
 	}
 	if fix = schema.RenderKeyPath(right, f.document.Get("machine", "network", "interfaces"), path); fix == "" {
 		hint = " (did you mean " + right + "?)"

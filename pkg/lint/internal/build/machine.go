@@ -51,15 +51,16 @@ func (b *Builder) checkVersions(talos, kubernetes *tree.Node) {
 func (b *Builder) addMachine(t model.Tool, at *tree.Node, documents []*tree.Node, patches []*Patch) *model.Machine {
 	reserveMachineMemory(b.Log, at, documents, patches)
 	unpatched := model.ReadMachine(at, documents)
-	accepted, hasUnread := filterDocuments(b.Log, documents, false)
+	patches = slices.DeleteFunc(slices.Clone(patches), func(p *Patch) bool { return p.only != "" && p.only != cmp.Or(t.LayerRole, unpatched.Role) })
+	t.Version = cmp.Or(b.TargetVersion, t.Version)
+	t.NewestRelease = findNewestRelease(t.Version, documents, patches)
+	accepted, hasUnread := filterDocuments(b.Log, documents, t.NewestRelease, false)
 	isPartial := b.Files.IsPartialTemplate(at.File)
 	hasUnread = hasUnread || isPartial
 	documents = withoutDeleteDirectives(accepted)
 	isWhole := (t.GeneratesConfig || unpatched.Complete) && !t.KeepsOriginalLayout && !hasUnread
-	patches = slices.DeleteFunc(slices.Clone(patches), func(p *Patch) bool { return p.only != "" && p.only != cmp.Or(t.LayerRole, unpatched.Role) })
 	documents, lost := applyPatches(b.Log, t, documents, patches, isWhole)
 	m := model.ReadMachine(at, documents)
-	t.Version = cmp.Or(b.TargetVersion, t.Version)
 	t.ClusterName = cmp.Or(t.ClusterName, m.ClusterName)
 	m.Tool, m.HasUnreadParts, m.Complete = t, hasUnread || lost, (m.Complete || t.GeneratesConfig) && !t.IsLayered
 	m.HasOmittedBlocks = isPartial || slices.ContainsFunc(patches, func(p *Patch) bool { return p.missing && len(p.documents) > 0 })
@@ -108,7 +109,8 @@ func withoutDeleteDirectives(documents []*tree.Node) (kept []*tree.Node) {
 // addGeneratedMachine is like addMachine but starts from the default configuration that talosctl generates.
 func (b *Builder) addGeneratedMachine(t model.Tool, at *tree.Node, kind string, endpoint *tree.Node, patches []*Patch) *model.Machine {
 	t.GeneratesConfig = true
-	return b.addMachine(t, at, generateDefaultConfig(at, schema.ParseMinorVersion(t.Version), kind, endpoint), append(patches, b.Patches...))
+	patches = append(patches, b.Patches...)
+	return b.addMachine(t, at, generateDefaultConfig(at, selectLayout(t.Version, patches), kind, endpoint), patches)
 }
 
 // newSubnetsPatch returns a patch that sets the pod and service subnets. A nil value is omitted.

@@ -28,6 +28,7 @@ type Link struct {
 	Alias             bool       // identified by an alias or selector, so the interface may also have another name
 	Selector          *tree.Node
 	VLAN              string // VLAN ID; "" if the link is not a VLAN
+	macVLANParent     string // "" if the link is not a macvlan link
 	DHCP              bool
 	HasVIP            bool
 	Addresses         []Address
@@ -115,7 +116,7 @@ func (l *Link) IsInternal() bool {
 	if l.Name == "lo" || l.Definition.Get("dummy").EqualsBool(true) || l.Definition.Has("wireguard") {
 		return true
 	}
-	return slices.Contains([]string{"DummyLinkConfig", "WireguardConfig", "VethConfig"}, l.Definition.DocumentKind())
+	return slices.Contains([]string{"DummyLinkConfig", "WireguardConfig", "VethConfig", "VXLANConfig"}, l.Definition.DocumentKind())
 }
 
 // HasDHCP reports whether any entry that may describe the interface enables DHCP.
@@ -173,11 +174,14 @@ func (l *Link) SubnetsInFamily(addr netip.Addr) (list []string) {
 
 // MayBeSameInterface reports whether two entries may describe the same interface. This is the case if the
 // names are equal, if either entry uses an alias or a selector, or if the names follow different schemes,
-// such as eth0 and enp3s0. An internal link is identified only by its name.
+// such as eth0 and enp3s0. An internal link is identified only by its name. A macvlan link counts as its parent,
+// because both are on the same network.
 func (l *Link) MayBeSameInterface(other *Link) bool {
 	bySelector := strings.Trim(l.Name, "."+l.VLAN) == "" || strings.Trim(other.Name, "."+other.VLAN) == ""
 	both := func(a, b string) bool { return strings.HasPrefix(l.Name, a) && strings.HasPrefix(other.Name, b) }
 	switch {
+	case l.isMacVLANOf(other) || other.isMacVLANOf(l):
+		return true
 	case l.VLAN != other.VLAN || selectorsConflict(l.Selector, other.Selector):
 		return false
 	case l.IsInternal() || other.IsInternal():
@@ -187,6 +191,10 @@ func (l *Link) MayBeSameInterface(other *Link) bool {
 	}
 	byAlias := (l.Alias && NICNamePattern().MatchString(other.Name)) || (other.Alias && NICNamePattern().MatchString(l.Name))
 	return l.VLAN == "" && (byAlias || both("eth", "en") || both("en", "eth"))
+}
+
+func (l *Link) isMacVLANOf(parent *Link) bool {
+	return l.macVLANParent != "" && l.macVLANParent == parent.Name
 }
 
 // NICNamePattern matches the names that the kernel and Talos assign to physical NICs.

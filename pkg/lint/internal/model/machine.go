@@ -122,6 +122,7 @@ const (
 var DocumentCategories = map[string]string{
 	"LinkConfig": LinkCategory, "BondConfig": LinkCategory, "BridgeConfig": LinkCategory, "VLANConfig": LinkCategory,
 	"DummyLinkConfig": LinkCategory, "WireguardConfig": LinkCategory, "VRFConfig": LinkCategory, "VethConfig": LinkCategory,
+	"MacVLANConfig": LinkCategory, "VXLANConfig": LinkCategory,
 	"DHCPv4Config": DHCPCategory, "DHCPv6Config": DHCPCategory,
 	"Layer2VIPConfig": vipCategory, "HCloudVIPConfig": vipCategory,
 }
@@ -138,6 +139,9 @@ func ReadMachine(at *tree.Node, documents []*tree.Node) *Machine {
 		case LinkCategory:
 			l := m.findOrAddLink(d.TextAt("name"), d)
 			l.VLAN = d.TextAt("vlanID")
+			if d.DocumentKind() == "MacVLANConfig" {
+				l.macVLANParent = d.TextAt("parent")
+			}
 			m.readLink(l, d)
 			m.DefaultDHCPOffAt = m.DefaultDHCPOffAt.Or(d)
 		case DHCPCategory:
@@ -249,8 +253,10 @@ func (m *Machine) readSettings() {
 		m.Subnets[subnetKind] = m.Document("KubeNetworkConfig").Get(key).Or(cluster.Get("network", key)).Items()
 	}
 	m.KubeletSubnets = m.Document("KubeNodeConfig").Get("nodeIP", "validSubnets").Or(machine.Get("kubelet", "nodeIP", "validSubnets"))
-	if etcd := cluster.Get("etcd"); m.Role != schema.Worker {
-		m.EtcdSubnets, m.EtcdArgs = etcd.Get("advertisedSubnets").Or(etcd.Get("subnet")), etcd.Get("extraArgs")
+	if m.Role != schema.Worker {
+		member, legacy := m.Document("EtcdMemberConfig"), cluster.Get("etcd")
+		m.EtcdSubnets = member.Get("advertisedSubnets").Or(legacy.Get("advertisedSubnets")).Or(legacy.Get("subnet"))
+		m.EtcdArgs = member.Get("extraArgs").Or(legacy.Get("extraArgs"))
 	}
 	m.Sysctls = m.Document("SysctlConfig").Get("params").Or(machine.Get("sysctls"))
 	m.APIPort = m.Document("KubeAPIServerConfig").Get("apiPort").Or(cluster.Get("controlPlane", "localAPIServerPort"))
@@ -263,7 +269,10 @@ func (m *Machine) readSettings() {
 			m.Release = max(m.Release, schema.MultiDocumentRelease)
 		}
 		if strings.HasPrefix(kind, "Kube") && !strings.HasPrefix(kind, "KubeSpan") {
-			m.Release = schema.KubeDocumentsRelease
+			m.Release = max(m.Release, schema.KubeDocumentsRelease)
+		}
+		if schema.Latest.Kinds[kind] == schema.Prerelease {
+			m.Release = schema.Prerelease
 		}
 	}
 	for _, device := range machine.Get("network", "interfaces").Items() {
@@ -277,6 +286,11 @@ var installerImagePattern = text.LazyRegexp(`/(?:([a-z]+)-)?installer(?:-secureb
 func ParseInstallerImage(image string) (platform string, minor int) {
 	m := append(installerImagePattern().FindStringSubmatch(image), "", "", "")
 	return m[1], schema.ParseMinorVersion(m[2])
+}
+
+// InstallerTag returns the tag of an installer image reference, or "".
+func InstallerTag(image string) string {
+	return append(installerImagePattern().FindStringSubmatch(image), "", "", "")[2]
 }
 
 // readDevice reads an entry of machine.network.interfaces, and its VLANs.

@@ -13,6 +13,9 @@ type Tool struct {
 	ConvertsInterfaces  bool   // the tool converts interface entries to documents for Talos 1.12 and later
 	KeepsOriginalLayout bool   // a cluster keeps the configuration layout of the Talos release that created it
 	VersionIsLayoutOnly bool   // Version selects the configuration layout, and the machines may run a later release
+	// NewestRelease is the Talos 1.x minor version of Version or else of the installer image, or 0. A prerelease
+	// counts as the minor version that it leads to.
+	NewestRelease int
 	// IsLayered is true if a script is assumed to merge several files for a node. The script may apply further
 	// patches. LayerRole is the machine type of the node.
 	IsLayered bool

@@ -13,6 +13,7 @@ import (
 var linkReferenceKeys = map[string]string{
 	"LinkConfig": "name", "DHCPv4Config": "name", "DHCPv6Config": "name", "VLANConfig": "parent",
 	"Layer2VIPConfig": "link", "HCloudVIPConfig": "link",
+	"MacVLANConfig": "parent", "VXLANConfig": "parent", "NetworkLinkIngressConfig": "name",
 }
 
 // listDefinedLinks returns the names of the links that the machines define.

@@ -42,11 +42,28 @@ func checkKubePrism(c *model.Cluster, report reportFunc) {
 	}
 }
 
+// checkKubePrismReadiness reports a readiness check that kube-apiserver rejects. KubePrism requests /readyz without
+// credentials, and excludes each upstream that does not return status 200.
+func checkKubePrismReadiness(_ *model.Cluster, m *model.Machine, report reportFunc) {
+	check := m.Document("KubePrismConfig").Get("readinessCheck")
+	if !check.EqualsBool(true) {
+		return
+	}
+	anonymous := m.Document("KubeAuthenticationConfig").Get("configuration", "anonymous")
+	paths := anonymous.Get("conditions").Scalars() // without conditions, all paths are allowed
+	mayBeReadyz := func(at *tree.Node) bool { return at.Text() == "/readyz" || at.HasPlaceholder() }
+	omitsReadyz := m.Complete && len(paths) > 0 && !slices.ContainsFunc(paths, mayBeReadyz)
+	if anonymous.Get("enabled").EqualsBool(false) || omitsReadyz {
+		report(anonymous, finding.Warning, "Allow anonymous requests to /readyz, or set readinessCheck to false in KubePrismConfig.",
+			"KubePrism's readiness check will fail for every kube-apiserver, because anonymous requests to /readyz are not allowed")
+	}
+}
+
 // checkEtcdConfigured reports a VIP in a configuration without etcd, such as the output of talosctl gen
 // config --skip-k8s-etcd.
 func checkEtcdConfigured(c *model.Cluster, report reportFunc) {
 	hasCluster := slices.ContainsFunc(c.Machines, func(o *model.Machine) bool {
-		return o.Endpoint.Exists() || o.Document("").Has("cluster", "etcd")
+		return o.Endpoint.Exists() || o.Document("").Has("cluster", "etcd") || o.Document("EtcdMemberConfig") != nil
 	})
 	for _, m := range c.Machines {
 		if hasCluster || m.Role != schema.ControlPlane || !m.Document("").Has("machine", "token") {
@@ -60,6 +77,34 @@ func checkEtcdConfigured(c *model.Cluster, report reportFunc) {
 	}
 }
 
+// checkEtcdMember reports a VIP in a configuration that has an EtcdCAConfig but no EtcdMemberConfig, which is the
+// document that enables etcd.
+func checkEtcdMember(c *model.Cluster, report reportFunc) {
+	setByPatch := slices.ContainsFunc(c.Machines, func(o *model.Machine) bool { return o.IsPatch && o.Document("EtcdMemberConfig") != nil })
+	for _, m := range c.Machines {
+		ca := m.Document("EtcdCAConfig")
+		hasMember := setByPatch || m.Document("EtcdMemberConfig") != nil || m.Document("").Has("cluster", "etcd")
+		if ca == nil || hasMember {
+			continue
+		}
+		if m.Complete && m.Role == schema.ControlPlane && len(c.VIPs) > 0 {
+			reportMissingSetting(m, report, ca, "Add this document:\napiVersion: v1alpha1\nkind: EtcdMemberConfig",
+				m.Name+" cannot acquire the VIP because the node does not run etcd without an EtcdMemberConfig")
+		}
+	}
+}
+
+// withEtcdRestartCaution extends the findings about etcd settings if the machine's release restarts etcd when a
+// setting changes. Nodes do not coordinate these restarts, so a fix on all nodes at once can cost etcd its quorum.
+func withEtcdRestartCaution(m *model.Machine, report reportFunc) reportFunc {
+	if max(m.Release, m.NewestRelease) < schema.EtcdRestartRelease {
+		return report
+	}
+	return func(at *tree.Node, severity finding.Severity, fix, message string, values ...any) {
+		report(at, severity, fix, message+". A change restarts etcd immediately, so apply it to one node at a time", values...)
+	}
+}
+
 // The limits that etcd enforces (see Validate in server/embed/config.go, v3.6.12).
 const (
 	heartbeatsPerElection = 5
@@ -68,6 +113,7 @@ const (
 
 // checkEtcdTimeouts reports etcd timeouts that are invalid or that change the failover time.
 func checkEtcdTimeouts(_ *model.Cluster, m *model.Machine, report reportFunc) {
+	report = withEtcdRestartCaution(m, report)
 	args := m.EtcdArgs
 	election, at := readDurationFlag(args, "election-timeout", vip.ElectionTimeout)
 	heartbeat, heartbeatAt := readDurationFlag(args, "heartbeat-interval", vip.Heartbeat)
@@ -113,6 +159,7 @@ func formatCrashDowntime(election, heartbeat time.Duration) string {
 
 // checkEtcdFlags reports flags that prevent etcd from starting.
 func checkEtcdFlags(_ *model.Cluster, m *model.Machine, report reportFunc) {
+	report = withEtcdRestartCaution(m, report)
 	for key, value := range m.EtcdArgs.Pairs() {
 		for _, at := range value.AsList() {
 			if !at.HasPlaceholder() && !etcdflags.IsValidValue(key.Value, at.RawText()) {

@@ -25,14 +25,16 @@ func CheckTalosVersionSupport(_ *model.Cluster, m *model.Machine, report reportF
 		fix := ""
 		if c.At == m.Hostname {
 			fix = m.RenderHostnameDocument()
+		} else if c.Path == "cluster.etcd" {
+			fix = "Move the CA to EtcdCAConfig and the other settings to EtcdMemberConfig."
 		}
 		report(c.At, severity, fix, "%s cannot be combined with its %s, %s%s",
 			c.Path, text.SingularOrPlural(c.Replacements, "replacement", "replacements"), text.List(c.Replacements), unless)
 	}
 }
 
-// checkDocumentKinds reports documents that are newer than the stated release, or else than the installer image. The
-// image justifies only a warning, because it often dates from the first installation.
+// checkDocumentKinds reports documents and keys that are newer than the stated release, or else than the installer
+// image. The image justifies only a warning, because it often dates from the first installation.
 func checkDocumentKinds(m *model.Machine, report reportFunc) {
 	version, severity, source, unless := m.Version, finding.Error, "configuration", ""
 	if version == "" && !m.IsFromRunningNode() {
@@ -45,6 +47,10 @@ func checkDocumentKinds(m *model.Machine, report reportFunc) {
 	}
 	for _, d := range m.Documents {
 		kind := d.Get("kind")
+		if key := schema.PrereleaseKeys[kind.Text()]; key != "" && d.Has(key) && release < schema.Prerelease {
+			report(d.Get(key), severity, "Upgrade Talos first, or remove the key.",
+				"%s requires Talos 1.%d or later, but the %s is for Talos 1.%d%s", key, schema.Prerelease, source, release, unless)
+		}
 		since := schema.Latest.Kinds[kind.Text()]
 		if since <= max(release, schema.OldestAssumedRelease) {
 			continue

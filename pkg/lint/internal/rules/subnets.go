@@ -69,7 +69,7 @@ func checkAllowedSubnets(c *model.Cluster, report reportFunc) {
 		} else if !m.IsSharedPatch() {
 			network = combineNetworks(c, c.Peers[m]...)
 		}
-		network.checkSubnetList(c, m, "etcd", m.EtcdSubnets, report)
+		network.checkSubnetList(c, m, "etcd", m.EtcdSubnets, withEtcdRestartCaution(m, report))
 		network.checkSubnetList(c, m, "the kubelet", m.KubeletSubnets, report)
 	}
 }

@@ -23,7 +23,7 @@ const (
 	OldestAssumedRelease = 10
 )
 
-// LatestRelease returns the latest Talos 1.x minor version that lint has data for.
+// LatestRelease returns the latest Talos 1.x minor version that lint has generated data for. See also Prerelease.
 func LatestRelease() int { return ParseMinorVersion(Latest.Talos) }
 
 var kubernetesVersionPattern = text.LazyRegexp(`^v?(1\.\d+)\.\d+`)
@@ -48,8 +48,11 @@ func DescribeIncompatibility(talosVersion, kubernetesVersion string) string {
 // order. It returns nil for an unknown release.
 func listKubernetesVersions(release int) (supported []string) {
 	const oldest, newest = 20, 50 // Kubernetes 1.x minor versions beyond the range of every known release
-	if release == LatestRelease() {
+	switch release {
+	case LatestRelease():
 		return strings.Fields(Latest.Kubernetes)
+	case Prerelease:
+		return strings.Fields(prereleaseKubernetes)
 	}
 	talos, talosErr := compatibility.ParseTalosVersion(&machineapi.VersionInfo{Tag: fmt.Sprintf("v1.%d.0", release)})
 	for minor := oldest; minor <= newest; minor++ {
@@ -67,7 +70,7 @@ func listKubernetesVersions(release int) (supported []string) {
 //go:embed talos
 var Data embed.FS
 
-// Latest describes the documents of the latest supported Talos release.
+// Latest describes the documents of the latest generated Talos release, and the additions of Prerelease.
 var Latest struct {
 	Talos      string
 	Kubernetes string            // space-separated minor versions that the release supports
@@ -88,6 +91,7 @@ func loadLatestSchema() []string {
 	if err := json.Unmarshal(text, &Latest); err != nil {
 		panic(err)
 	}
+	addPrerelease()
 	return slices.Sorted(maps.Keys(Latest.Kinds))
 }
 
@@ -97,6 +101,7 @@ const (
 	OldestRelease        = 8  // the oldest release in Data, also used for earlier releases
 	MultiDocumentRelease = 12 // adds Layer2VIPConfig and makes generated configurations multi-document
 	KubeDocumentsRelease = 14 // adds KubeClusterConfig and related documents
+	EtcdRestartRelease   = 15 // restarts etcd as soon as its configuration changes
 )
 
 var minorVersionPattern = text.LazyRegexp(`^v?1\.(\d+)(\.0-(?:alpha|beta|rc))?`)
@@ -113,4 +118,10 @@ func ParseMinorVersion(version string) int {
 		n--
 	}
 	return max(n, 1) // report Talos 1.0 as 1, because 0 means unknown
+}
+
+// ParseSeries is like ParseMinorVersion, but a prerelease counts as the minor version that it leads to.
+func ParseSeries(version string) int {
+	release, _, _ := strings.Cut(version, "-")
+	return ParseMinorVersion(release)
 }

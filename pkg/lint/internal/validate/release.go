@@ -76,7 +76,7 @@ func severityForRelease(found violation, release int, isNamed bool) (_ finding.S
 	case release < rule.since:
 		return finding.Warning, fmt.Sprintf(" (in Talos 1.%d and later)", rule.since)
 	case release > schema.LatestRelease():
-		return finding.Warning, fmt.Sprintf(" (in Talos 1.%d, because vipctl has no data for Talos 1.%d)", schema.LinkedRelease, release)
+		return finding.Warning, fmt.Sprintf(" (in Talos 1.%d, because vipctl lacks the validation code of Talos 1.%d)", schema.LinkedRelease, release)
 	}
 	return finding.Error, ""
 }
