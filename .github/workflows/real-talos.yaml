@@ -18,8 +18,8 @@ jobs:
       matrix:
         include:
           - {from: v1.12.10, to: v1.12.11}
-          - {from: v1.13.8, to: v1.13.9}
-          - {from: v1.14.0, to: v1.14.1}
+          - {from: v1.13.9, to: v1.13.12}
+          - {from: v1.14.1, to: v1.14.5}
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     steps:
