@@ -26,7 +26,7 @@ func (r *Roll) leavesNodeDown() bool {
 // describeSlips returns the likely mistakes in the command.
 func (r *Roll) describeSlips() (warnings []string) {
 	if r.isUpgrade() && len(r.upgradeImages()) == 0 {
-		warnings = append(warnings, "without --image, talosctl installs its own Talos version, which may be older, and no system extensions")
+		warnings = append(warnings, r.describeDefaultImage())
 	}
 	if r.leavesNodeDown() {
 		warnings = append(warnings, "a node does not return automatically from this shutdown or reset. The roll waits until each node is back")
@@ -49,6 +49,14 @@ func (r *Roll) describeSlips() (warnings []string) {
 		warnings = append(warnings, "every node gets the same configuration, including any hostname and addresses in that file")
 	}
 	return warnings
+}
+
+// describeDefaultImage returns the risk of an upgrade without --image. Since 1.15, talosctl keeps the node's schematic.
+func (r *Roll) describeDefaultImage() string {
+	if strings.Contains(scriptOf(r.Command), "--talos-version") {
+		return "without --image, vipctl does not check that Talos supports the upgrade, or that each node runs the requested version"
+	}
+	return "without --image, talosctl installs its own Talos version, which may be older. Before 1.15, talosctl also removes all system extensions"
 }
 
 // Warnings returns the likely mistakes in the command, and the warnings of can-i for the nodes that Plan selected.

@@ -14,6 +14,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+// NewestKnownMinor is the newest minor release of Talos 1 for which vipctl has data.
+const NewestKnownMinor = 15
+
 // ParseRelease parses a Talos version tag. A custom build, such as v1.13.7-3-gabcdef0-dirty, counts as the
 // release that it is based on.
 func ParseRelease(tag string) (semver.Version, bool) {

@@ -13,8 +13,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-const plainInstaller = "ghcr.io/siderolabs/installer:"
-
 func upgradeTo(image string) Action { return Action{Name: Upgrade.Name, Image: image} }
 
 func etcdStarted(i int, ago time.Duration) snap.Change {
@@ -87,6 +85,9 @@ func TestWarningsOfASafeAction(t *testing.T) {
 		"plain installer":     {policyOf(3, schematic(custom)), upgradeTo(plainInstaller + "v1.13.9"), "system extensions"},
 		"same schematic":      {policyOf(3, schematic(custom)), upgradeTo("factory.talos.dev/installer/" + custom + ":v1.13.9"), ""},
 		"empty schematic":     {policyOf(3, schematic(emptySchematic)), upgradeTo(plainInstaller + "v1.13.9"), ""},
+		"unpublished image":   {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.14.0"), "not published"},
+		"unpublished beta":    {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.15.0-beta.0"), "not published"},
+		"own installer":       {policyOf(3, schematic("")), upgradeTo("registry.example/siderolabs/installer:v1.14.0"), ""},
 		"unknown image":       {policyOf(3, schematic(custom)), Upgrade, ""},
 		"downgrade":           {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.12.6"), "downgrades cp-2"},
 		"slow disk":           {policyOf(3, slowDisk(3)), Reboot, "quorum would depend on cp-3"},
@@ -118,11 +119,23 @@ func TestUpgradesToNewerReleases(t *testing.T) {
 	for versions, want := range map[[3]int]bool{
 		{12, 14, 32}: true, {13, 14, 37}: true, {14, 15, 35}: true,
 		{10, 14, 33}: false, {11, 14, 33}: false, {13, 14, 31}: false, {13, 14, 38}: false,
-		{12, 15, 35}: false, {13, 15, 31}: false, {13, 41, 35}: false, {13, 1, 35}: false,
+		{12, 15, 35}: false, {13, 15, 31}: false, {13, 1, 35}: false,
+		{13, 15, 33}: true, {14, 15, 38}: true, {16, 15, 35}: true, {14, 15, 32}: false, {14, 15, 39}: false, {17, 15, 35}: false,
 	} {
 		if got := allowsUpgrade(versions[0], versions[1], versions[2]); got != want {
 			t.Errorf("from, to, Kubernetes = %v: allowed = %t; want %t", versions, got, want)
 		}
+	}
+}
+
+func TestUpgradeToAnUnknownReleaseIsNotChecked(t *testing.T) {
+	for version, wantWarning := range map[string]bool{"v1.15.0-beta.0": false, "v1.15.9": false, "v1.16.0-alpha.0": true, "v1.41.0": true} {
+		if got := UpgradeWarning("registry.example/installer:" + version); (got != "") != wantWarning {
+			t.Errorf("%s: warning = %q; want a warning: %t", version, got, wantWarning)
+		}
+	}
+	if !allowsUpgrade(15, 16, 33) {
+		t.Error("the upgrade to Talos 1.16 is refused, although its Kubernetes versions are unknown")
 	}
 }
 

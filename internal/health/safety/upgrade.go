@@ -22,12 +22,17 @@ var (
 	releasePattern = text.LazyRegexp(`^v?(1\.\d+\.\d+(?:-(?:alpha|beta|rc)\.\d+)?)`)
 )
 
-// The versions that the installer of Talos 1.N accepts, as offsets from N. They match machinery's compatibility package up to
-// lastVerifiedMinor. That package has no limits for later releases.
+// The versions that the installer of Talos 1.N accepts, as offsets from N. They match Talos's compatibility package
+// (pkg/machinery/compatibility) up to analysis.NewestKnownMinor.
 const (
 	oldestHost, newestHost             = -2, 1
 	oldestKubernetes, newestKubernetes = 18, 23
-	lastVerifiedMinor                  = 14
+)
+
+// Talos publishes plainInstaller, the image without system extensions, only up to the minor release lastPlainInstaller.
+const (
+	plainInstaller     = "ghcr.io/siderolabs/installer:"
+	lastPlainInstaller = 13
 )
 
 // emptySchematic is the ID of the Image Factory schematic without customizations.
@@ -65,13 +70,13 @@ func TalosRelease(version string) string {
 func UpgradeWarning(image string) string {
 	version := ParseImage(image).Version
 	release, isKnown := analysis.ParseRelease(version)
-	if !isValidImage(image) || (isKnown && release.Minor <= lastVerifiedMinor) {
+	if !isValidImage(image) || (isKnown && release.Minor <= analysis.NewestKnownMinor) {
 		return ""
 	}
 	if version == "" {
 		return "cannot verify that Talos supports this upgrade, because the image tag is not a Talos version"
 	}
-	return "vipctl has no data for Talos " + version + ", and assumes the version limits of earlier releases"
+	return "vipctl has no data for Talos " + version + ", so the Talos and Kubernetes versions that it requires were not checked"
 }
 
 // checkUpgrade returns the reasons why Talos would reject an upgrade of the node.
@@ -108,6 +113,9 @@ func checkCompatibility(n *cluster.Node, minor int) (blockers []Blocker) {
 	if analysis.IsRequestFailure(n.Version) || analysis.IsRequestFailure(n.StaticPods) {
 		return []Blocker{uncertainBlocker(Upgrade.Name, "cannot read the Talos and Kubernetes versions of %s", n.Name).causedBy(n.Name)}
 	}
+	if minor > analysis.NewestKnownMinor { // see UpgradeWarning
+		return nil
+	}
 	const stepwise = "change the Talos version by one minor release at a time"
 	switch host, isKnown := analysis.ParseRelease(n.Version.Value.Tag); {
 	case isKnown && int(host.Minor) < minor+oldestHost, host.Minor == 7 && minor == 9: // Talos 1.9 requires 1.8
@@ -131,11 +139,16 @@ func checkCompatibility(n *cluster.Node, minor int) (blockers []Blocker) {
 	return blockers
 }
 
-// imageWarnings returns what the node loses by installing an image.
+// imageWarnings returns what the node loses by installing an image, and why the installation may fail.
 func imageWarnings(n *cluster.Node, reference string) (warnings []string) {
 	image := ParseImage(reference)
 	current, _ := analysis.ParseRelease(n.Version.Value.Tag)
-	if target, isKnown := analysis.ParseRelease(image.Version); isKnown && target.LT(current) {
+	target, isKnown := analysis.ParseRelease(image.Version)
+	if strings.HasPrefix(reference, plainInstaller) && target.Minor > lastPlainInstaller { // a registry mirror may have the image
+		warnings = append(warnings, "ghcr.io/siderolabs/installer is not published for Talos 1.14 and later, "+
+			"so copy the installer image from https://factory.talos.dev")
+	}
+	if isKnown && target.LT(current) {
 		warnings = append(warnings, fmt.Sprintf("the image downgrades %s from v%s to v%s", n.Name, current, target))
 	}
 	isComplete := strings.Contains(reference, "/") // a roll's placeholder has only the version
