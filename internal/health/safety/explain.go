@@ -77,6 +77,9 @@ func (p *Policy) nodeWarnings(action Action, n *cluster.Node) (warnings []string
 		warnings = append(warnings, "etcd is not running on "+n.Name+", so talosctl reset requires --graceful=false")
 	}
 	started := analysis.Service(n, "etcd").Since
+	if trustd := analysis.Service(n, "trustd").Since; analysis.RestartsEtcdOnChange(n) && !trustd.IsZero() {
+		started = trustd // etcd may have restarted since the boot
+	}
 	isReconfigured := !started.IsZero() && (n.ConfigChangedAt.Value.After(started) || n.EtcdConfig.Value.ChangedAt.After(started))
 	if isReconfigured && slices.Contains(diagnosis.WithBoot, action.Name) {
 		warnings = append(warnings, n.Name+" has not booted with its latest machine configuration, and some settings fail only during a boot")

@@ -77,28 +77,34 @@ func TestWarningsOfASafeAction(t *testing.T) {
 	}
 	etcdPatched := snap.EditNode(2, func(n *cluster.Node) { n.EtcdConfig.Value.ChangedAt = snap.TestTime.Add(-time.Hour) })
 	patched := snap.EditNode(2, func(n *cluster.Node) { n.ConfigChangedAt = cluster.Got(snap.TestTime.Add(-time.Hour)) })
+	bootedOn115 := snap.EditNode(2, func(n *cluster.Node) {
+		n.Version.Value.Tag = "v1.15.0"
+		trustd := cluster.Service{ID: "trustd", State: cluster.ServiceRunning, Since: snap.TestTime.Add(-2 * time.Hour)}
+		n.Services.Value = append(n.Services.Value, trustd)
+	})
 	for name, tt := range map[string]struct {
 		policy *Policy
 		action Action
 		want   string
 	}{
-		"plain installer":     {policyOf(3, schematic(custom)), upgradeTo(plainInstaller + "v1.13.9"), "system extensions"},
-		"same schematic":      {policyOf(3, schematic(custom)), upgradeTo("factory.talos.dev/installer/" + custom + ":v1.13.9"), ""},
-		"empty schematic":     {policyOf(3, schematic(emptySchematic)), upgradeTo(plainInstaller + "v1.13.9"), ""},
-		"unpublished image":   {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.14.0"), "not published"},
-		"unpublished beta":    {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.15.0-beta.0"), "not published"},
-		"own installer":       {policyOf(3, schematic("")), upgradeTo("registry.example/siderolabs/installer:v1.14.0"), ""},
-		"unknown image":       {policyOf(3, schematic(custom)), Upgrade, ""},
-		"downgrade":           {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.12.6"), "downgrades cp-2"},
-		"slow disk":           {policyOf(3, slowDisk(3)), Reboot, "quorum would depend on cp-3"},
-		"target's slow disk":  {policyOf(3, slowDisk(2)), Reboot, ""},
-		"slow disk of five":   {policyOf(5, slowDisk(3)), Reboot, ""},
-		"two slow disks":      {policyOf(5, slowDisk(3), slowDisk(4)), Reboot, "quorum would depend on cp-3 and cp-4"},
-		"consecutive reboots": {policyOf(3, rebooted(1, 5*time.Minute), rebooted(3, 270*time.Second)), Reboot, "cp-3 rebooted 30s after cp-1"},
-		"etcd patch":          {policyOf(3, etcdStarted(2, 2*time.Hour), etcdPatched), Reboot, "has not booted with"},
-		"other patch":         {policyOf(3, etcdStarted(2, 2*time.Hour), patched), Reboot, "has not booted with"},
-		"patch before a boot": {policyOf(3, etcdStarted(2, time.Minute), patched), Reboot, ""},
-		"patch and reset":     {policyOf(3, etcdStarted(2, 2*time.Hour), patched), Reset, ""},
+		"plain installer":      {policyOf(3, schematic(custom)), upgradeTo(plainInstaller + "v1.13.9"), "system extensions"},
+		"same schematic":       {policyOf(3, schematic(custom)), upgradeTo("factory.talos.dev/installer/" + custom + ":v1.13.9"), ""},
+		"empty schematic":      {policyOf(3, schematic(emptySchematic)), upgradeTo(plainInstaller + "v1.13.9"), ""},
+		"unpublished image":    {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.14.0"), "not published"},
+		"unpublished beta":     {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.15.0-beta.0"), "not published"},
+		"own installer":        {policyOf(3, schematic("")), upgradeTo("registry.example/siderolabs/installer:v1.14.0"), ""},
+		"unknown image":        {policyOf(3, schematic(custom)), Upgrade, ""},
+		"downgrade":            {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.12.6"), "downgrades cp-2"},
+		"slow disk":            {policyOf(3, slowDisk(3)), Reboot, "quorum would depend on cp-3"},
+		"target's slow disk":   {policyOf(3, slowDisk(2)), Reboot, ""},
+		"slow disk of five":    {policyOf(5, slowDisk(3)), Reboot, ""},
+		"two slow disks":       {policyOf(5, slowDisk(3), slowDisk(4)), Reboot, "quorum would depend on cp-3 and cp-4"},
+		"consecutive reboots":  {policyOf(3, rebooted(1, 5*time.Minute), rebooted(3, 270*time.Second)), Reboot, "cp-3 rebooted 30s after cp-1"},
+		"etcd patch":           {policyOf(3, etcdStarted(2, 2*time.Hour), etcdPatched), Reboot, "has not booted with"},
+		"other patch":          {policyOf(3, etcdStarted(2, 2*time.Hour), patched), Reboot, "has not booted with"},
+		"patch before a boot":  {policyOf(3, etcdStarted(2, time.Minute), patched), Reboot, ""},
+		"patch restarted etcd": {policyOf(3, etcdStarted(2, time.Minute), patched, bootedOn115), Reboot, "has not booted with"},
+		"patch and reset":      {policyOf(3, etcdStarted(2, 2*time.Hour), patched), Reset, ""},
 	} {
 		_, got, _ := strings.Cut(tt.policy.WhySafe(tt.action, "cp-2"), "; ")
 		if !strings.Contains(got, tt.want) || (tt.want == "" && got != "") {

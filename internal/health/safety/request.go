@@ -27,7 +27,7 @@ var (
 	Reset       = Action{Name: "reset", Does: "talosctl reset, which removes the node from etcd and wipes it", Leaves: true}
 	Remove      = Action{Name: "remove", Does: "talosctl etcd remove-member, for a permanently lost node", Leaves: true}
 	Failover    = Action{Name: "failover", Does: "vipctl failover"}
-	Reconfigure = Action{Name: "reconfigure", Does: "vipctl roll --no-reboot, which can restart the kubelet and the static pods"}
+	Reconfigure = Action{Name: "reconfigure", Does: "vipctl roll --no-reboot, which can restart the kubelet, the static pods and, since Talos 1.15, etcd"}
 )
 
 // Procedure is the way in which an action is carried out.

@@ -38,7 +38,16 @@ func (p *Policy) checkRoll(r Request) []Blocker {
 // checkReconfiguration returns the blockers of a change without a reboot. The change can restart the kube-apiserver, and a
 // kubelet restart moves the VIP. Quorum counts too, because only the user can rule out that the command stops etcd.
 func (p *Policy) checkReconfiguration(r Request) []Blocker {
-	return slices.DeleteFunc(p.checkDisruption(r), func(b Blocker) bool { return b.ID != BlockerSuccessor && b.ID != BlockerQuorum })
+	blockers := slices.DeleteFunc(p.checkDisruption(r), func(b Blocker) bool { return b.ID != BlockerSuccessor && b.ID != BlockerQuorum })
+	if !analysis.RestartsEtcdOnChange(p.snapshot.Node(r.Node)) {
+		return blockers
+	}
+	for i := range blockers {
+		if blockers[i].ID == BlockerQuorum {
+			blockers[i].Reason += ". Since Talos 1.15, a change to the etcd configuration restarts etcd even without a reboot"
+		}
+	}
+	return blockers
 }
 
 // Failures returns everything that is not known to work now, causes first. Each kubelet, extension and static pod has its

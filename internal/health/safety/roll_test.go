@@ -1,6 +1,7 @@
 package safety
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -51,6 +52,15 @@ func TestReconfigurationRequiresOnlyQuorumAndASuccessor(t *testing.T) {
 			policy: policyOf(3, snap.SetKubeletState(1, "Failed")),
 		},
 	})
+}
+
+func TestReconfigurationWarnsOfAnEtcdRestart(t *testing.T) {
+	for release, wantWarning := range map[string]bool{"v1.14.5": false, "v1.15.0-beta.0": true} {
+		blockers := policyOf(2, snap.SetTalosRelease(1, release)).Blockers(Request{Action: Reconfigure, Procedure: Roll, Node: "cp-1", VIPs: firstVIP})
+		if len(blockers) != 1 || !blockers[0].Overridable || strings.Contains(blockers[0].Reason, "restarts etcd") != wantWarning {
+			t.Errorf("%s: blockers = %+v; want an overridable blocker that warns of a restart: %t", release, blockers, wantWarning)
+		}
+	}
 }
 
 func TestFailuresListEachComponent(t *testing.T) {

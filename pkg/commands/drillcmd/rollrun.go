@@ -218,7 +218,8 @@ func (o *rollOptions) withQuorumHint(err error) error {
 	isOverridable := func(b checks.Blocker) bool { return b.ID == checks.BlockerQuorum && b.Overridable }
 	if blocked, ok := errors.AsType[*checks.BlockedError](err); ok && slices.ContainsFunc(blocked.Blockers, isOverridable) {
 		if o.NoReboot {
-			return usererr.WithHint(err, "accept quorum only if the command neither reboots a node nor stops etcd")
+			return usererr.WithHint(err, "accept quorum only if the command neither reboots a node nor stops etcd. "+
+				"Since Talos 1.15, changing the image, arguments, subnets or CAs of etcd restarts etcd")
 		}
 		return usererr.WithHint(err, "with --accept quorum, the Kubernetes API is down while each node reboots")
 	}
