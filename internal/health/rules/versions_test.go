@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -96,5 +97,16 @@ func TestAdviceFitsTalosVersion(t *testing.T) {
 				t.Errorf("want %q and no %q:\n%s", tt.want, tt.reject, output)
 			}
 		})
+	}
+}
+
+func TestUnknownReleaseIsOneNote(t *testing.T) {
+	for release, wantNotes := range map[string]int{talos115: 0, "v1.15.12": 0, "v1.16.0-alpha.0": 1, "v2.0.0": 1} {
+		a := checks.Assess(snap.Healthy(3, onRelease(release)))
+		results := a.Run(checks.All())
+		problems := a.Problems(results)
+		if verdict := checks.Verdict(results, problems); len(problems) != wantNotes || verdict != checks.Pass {
+			t.Errorf("%s: verdict = %s, problems = %+v; want a pass with %d notes", release, verdict, problems, wantNotes)
+		}
 	}
 }

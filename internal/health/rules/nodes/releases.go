@@ -20,12 +20,13 @@ var VersionsCheck = diagnosis.Check{
 	Title:    "every control plane node runs the same Talos version",
 	Impact:   "A Talos upgrade is incomplete.",
 	Requires: []diagnosis.Requirement{diagnosis.Fact("Talos version", func(n *cluster.Node) cluster.Fact[cluster.Version] { return n.Version })},
-	Rules:    []diagnosis.Rule{checkVersions},
+	Rules:    []diagnosis.Rule{checkVersions, checkUnknownRelease},
 	RunsLast: true,
 	Details: []string{
 		"Talos rolls back to the previous release if the new release fails to boot, for example because its " +
 			"image lacks a system extension. doctor suspects a rollback if a node booted later than an upgraded node " +
 			"but still runs the older release. Different versions are not reported while a node is upgrading.",
+		"A Talos release that is newer than vipctl's data is reported as a note.",
 	},
 }
 
@@ -82,6 +83,12 @@ var (
 			"$ vipctl can-i upgrade",
 		},
 	}
+	unknownRelease = diagnosis.Type{
+		Check: VersionsID, Severity: diagnosis.Note,
+		Summary: "vipctl has no data for Talos {versions}",
+		Impact:  "The checks and the advice assume the behavior of Talos 1.{newest}.",
+		Fix:     []string{"Check for a newer vipctl release."},
+	}
 	releaseHasBugs = diagnosis.Type{
 		Check: VIPReleaseID, Severity: diagnosis.Warn,
 		Summary:  "Talos {version} on {nodes} has {count}",
@@ -133,6 +140,19 @@ func checkVersions(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 				s.Fix = waitWithUpgrade
 			}
 		}
+	}
+}
+
+// checkUnknownRelease adds a single note for all Talos releases that are newer than vipctl.
+func checkUnknownRelease(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	var versions []string
+	for _, n := range d.Nodes.Each() {
+		if analysis.RunsTalosMinorAtLeast(n, analysis.NewestKnownMinor+1) {
+			versions = text.AppendUnique(versions, n.Version.Value.Tag)
+		}
+	}
+	if len(versions) > 0 {
+		found.Add(&unknownRelease).With("versions", versions).With("newest", analysis.NewestKnownMinor)
 	}
 }
 
