@@ -84,6 +84,12 @@ func TestUpgradeAndRollback(t *testing.T) {
 		}},
 		{name: "reboot", want: "v1.14.1", do: func(c *talosclient.Client) error { return c.Reboot(t.Context()) }},
 		{name: "rollback", want: "v1.13.9", schematic: custom, do: func(c *talosclient.Client) error { return c.Rollback(t.Context()) }},
+		{name: "upgrade to v1.15", want: "v1.15.0-beta.0", do: func(c *talosclient.Client) error {
+			return upgradeWithLifecycleAPI(t, c, installer+"v1.15.0-beta.0")
+		}},
+		{name: "downgrade from v1.15", want: "v1.14.5", do: func(c *talosclient.Client) error {
+			return upgradeWithLifecycleAPI(t, c, installer+"v1.14.5")
+		}},
 	} {
 		before := truth.Now()
 		if err := step.do(r.talos(addr, "admin")); err != nil {

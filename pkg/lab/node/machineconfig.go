@@ -63,6 +63,12 @@ func MachineConfig(cfg Config, bundle *secrets.Bundle) (config.Provider, error) 
 	} else {
 		docs = append(docs, networkDocuments(cfg)...)
 	}
+	if cfg.HasChange(EtcdDocuments) && configStyle(cfg) != StyleLegacy {
+		if !cfg.Worker {
+			docs = append(docs, newEtcdDocuments(main.ClusterConfig.EtcdConfig)...)
+		}
+		main.ClusterConfig.EtcdConfig = nil
+	}
 	provider, err := container.New(docs...)
 	if err != nil {
 		return nil, fmt.Errorf("failed to assemble the machine configuration: %w", err)

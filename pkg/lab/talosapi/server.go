@@ -98,10 +98,12 @@ type Config struct {
 	Port uint16
 }
 
-// hasChange reports whether the node's Talos release includes the change.
-func (cfg Config) hasChange(change labnode.Change) bool {
-	return labnode.Config{TalosVersion: cfg.TalosVersion}.HasChange(change)
+func (cfg Config) release() labnode.Release {
+	return labnode.Config{TalosVersion: cfg.TalosVersion}.Release()
 }
+
+// hasChange reports whether the node's Talos release includes the change.
+func (cfg Config) hasChange(change labnode.Change) bool { return cfg.release().HasChange(change) }
 
 // Sequencer starts the machine's sequences. Reboot, Shutdown and Reset run asynchronously and return the
 // actor ID that identifies the sequence's events.

@@ -8,9 +8,11 @@ import (
 	"path"
 	"strings"
 
+	"github.com/cosi-project/runtime/pkg/safe"
+	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -55,11 +57,32 @@ func (cfg Config) install(ctx context.Context, image string) (message string, er
 		version = cfg.TalosVersion
 		message = fmt.Sprintf("the lab keeps Talos %s, because the tag of %s is not a supported version", version, image)
 	}
+	if err := cfg.checkConfigLoads(ctx, version); err != nil {
+		return "", fmt.Errorf("error loading machine configuration: %w", err)
+	}
 	if err := cfg.Sequencer.Install(labnode.Image{Version: version, Schematic: imageSchematic(image)}); err != nil {
 		return "", err
 	}
 	cfg.Logs.AppendKernelLine("[talos] " + message)
 	return message, nil
+}
+
+// checkConfigLoads verifies that a Talos version can load the node's machine configuration, as that version's
+// installer does (cmd/installer/cmd/installer/install.go).
+func (cfg Config) checkConfigLoads(ctx context.Context, version string) error {
+	active, err := safe.StateGetByID[*config.MachineConfig](ctx, cfg.State, config.ActiveID)
+	if state.IsNotFoundError(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	data, err := active.Provider().Bytes()
+	if err != nil {
+		return err
+	}
+	_, err = labnode.Config{TalosVersion: version}.Release().LoadConfig(data)
+	return err
 }
 
 // Upgrade reboots the node into the image's version.
@@ -83,7 +106,7 @@ func (s *machineService) Rollback(context.Context, *machine.RollbackRequest) (*m
 
 // ApplyConfiguration replaces the machine configuration. It reboots the node only if the request's mode is REBOOT.
 func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
-	cfg, err := configloader.NewFromBytes(req.GetData())
+	cfg, err := s.cfg.release().LoadConfig(req.GetData())
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
@@ -99,7 +122,7 @@ func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.Appl
 		if err := s.cfg.Sequencer.ApplyConfig(cfg, mode != machine.ApplyConfigurationRequest_NO_REBOOT); err != nil {
 			return nil, err
 		}
-		message = "The configuration was saved. The lab emulates only the extraArgs of kube-apiserver, the kubelet and etcd, and the kubelet's extraConfig."
+		message = "The configuration was saved. The lab emulates only some settings of kube-apiserver, the kubelet, etcd and time synchronization."
 		if mode == machine.ApplyConfigurationRequest_REBOOT {
 			message += " The node is rebooting as requested."
 			s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)

@@ -21,6 +21,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/background"
 	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/node/services"
+	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
@@ -90,6 +91,9 @@ func (m *machine) publishConfigResources() {
 	m.State.PublishBaseResources(node.MachineType(m.Config.Worker), m.boot.ID, m.clock.TimeServersReachable())
 	m.kubelet.PublishNodeIP()
 	m.State.PublishConfigResources(m.etcd.AdvertisedAddrs())
+	if !m.Config.Worker {
+		m.etcd.SetPhase(talosapi.EtcdPreparing, nil)
+	}
 	if m.secrets == nil { // machines in unit tests have no secrets
 		return
 	}
@@ -138,8 +142,9 @@ func (m *machine) awaitTimeSync(ctx context.Context) bool {
 	if m.clock.TimeServersReachable() {
 		return true
 	}
+	listsEtcd := !m.Config.Worker && !m.Config.HasChange(node.EtcdControllers)
 	for _, id := range []string{"etcd", "kubelet"} {
-		if id == "kubelet" || !m.Config.Worker {
+		if id == "kubelet" || listsEtcd {
 			m.Services.SetState(id, machineapi.ServiceStateEvent_WAITING, "Waiting for time sync", services.Unknown)
 		}
 	}

@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/google/renameio/v2"
 	talosconfig "github.com/siderolabs/talos/pkg/machinery/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 
 	"github.com/vipctl/vipctl/pkg/lab/node"
@@ -21,13 +24,15 @@ const configFile = "machine-config.yaml"
 
 // loadConfig activates the saved machine configuration at boot, or the generated configuration if none was saved.
 func (m *machine) loadConfig(generated talosconfig.Provider) error {
-	cfg, err := configloader.NewFromFile(m.Config.Path(configFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		cfg = generated
-	} else if err != nil {
+	cfg := generated
+	data, err := os.ReadFile(m.Config.Path(configFile))
+	if err == nil {
+		// The lab accepts the documents of every release here, so that a node also boots after a rollback.
+		cfg, err = node.Release{}.LoadConfig(data)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("failed to load the machine configuration: %w", err)
 	}
-	m.etcd.BootArgs = cfg.Cluster().Etcd().ExtraArgs()
 	m.State.PublishMachineConfig(config.PersistentID, cfg)
 	return m.activateConfig(cfg)
 }
@@ -59,6 +64,29 @@ func (m *machine) activateConfig(cfg talosconfig.Provider) error {
 	if m.Config.Worker {
 		return nil
 	}
-	m.State.PublishEtcdArgs(cfg.Cluster().Etcd().ExtraArgs())
-	return m.kubelet.SetAPIServerArgs(cfg.Cluster().APIServer().ExtraArgs())
+	return errors.Join(m.configureEtcd(node.EtcdSettingsOf(cfg)), m.kubelet.SetAPIServerArgs(cfg.Cluster().APIServer().ExtraArgs()))
+}
+
+// configureEtcd applies the etcd settings. The lab cannot replace the issuing CA, so the node keeps that CA and
+// trusts the configured CAs in addition.
+func (m *machine) configureEtcd(settings node.EtcdSettings) error {
+	issuing := m.secrets.Cluster.Bundle().Certs.Etcd
+	accepted := slices.DeleteFunc(settings.CAs, func(ca string) bool {
+		return strings.TrimSpace(ca) == strings.TrimSpace(string(issuing.Crt))
+	})
+	settings.CAs = []string{string(issuing.Crt)}
+	if m.Config.HasChange(node.EtcdDocuments) {
+		settings.CAs = append(settings.CAs, accepted...)
+		dir, name := m.secrets.etcdDir, filepath.Base(m.secrets.Etcd.CA)
+		err := dir.WriteFile(name+".new", settings.CABundle(), 0o600)
+		if err == nil {
+			err = dir.Rename(name+".new", name)
+		}
+		if err != nil {
+			return fmt.Errorf("failed to write the etcd CAs: %w", err)
+		}
+	}
+	m.State.PublishEtcdSettings(settings, issuing)
+	m.etcd.Configure(settings)
+	return nil
 }

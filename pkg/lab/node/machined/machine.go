@@ -101,6 +101,7 @@ func (m *machine) run(ctx context.Context) int {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { m.etcd.Process.Run(ctx) })
+	wg.Go(func() { m.etcd.RestartOnChange(ctx) })
 	wg.Go(func() { m.kubelet.Run(ctx) })
 	wg.Go(func() { m.status.WatchReadiness(ctx) })
 	wg.Go(func() { m.runBootSequence(ctx) })

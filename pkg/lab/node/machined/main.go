@@ -150,6 +150,7 @@ func ignoreSignals() {
 // secretFiles are the node's certificates and keys.
 type secretFiles struct {
 	pki.NodeFiles
+	etcdDir       *os.Root // stays writable after the directory is made read-only
 	apid          *apidCertificate
 	server, proxy *tls.Config // apid's TLS configurations for serving clients and for proxying to other nodes
 }
@@ -185,6 +186,9 @@ func (m *machine) issueCertificates() (*secretFiles, error) {
 		return s, nil
 	}
 	if s.Etcd, err = cluster.WriteEtcdFiles(m.Config.Path("pki", "etcd"), m.Config.Name, append(own, m.Config.ReplacementAddr().Addr())); err != nil {
+		return nil, fmt.Errorf("etcd certificates: %w", err)
+	}
+	if s.etcdDir, err = os.OpenRoot(m.Config.Path("pki", "etcd")); err != nil {
 		return nil, fmt.Errorf("etcd certificates: %w", err)
 	}
 	if m.Config.Agent != "" {

@@ -87,7 +87,7 @@ const leaveTimeout = 5 * time.Second
 func (m *machine) leaveEtcd(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	if err := m.etcd.Leave(ctx); err != nil {
+	if err := m.etcd.LeaveGracefully(ctx); err != nil {
 		m.Log.Printf("leave etcd: %v", err)
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/background"
 	labetcd "github.com/vipctl/vipctl/pkg/lab/etcd"
 	"github.com/vipctl/vipctl/pkg/lab/node"
+	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 )
 
 // On Talos, an etcd member without data either joins the existing cluster or, after "talosctl bootstrap",
@@ -77,31 +78,36 @@ const joinRetryInterval = time.Second
 
 // startJoining adds the node to the etcd cluster in the background, and starts etcd once that succeeds.
 func (e *Member) startJoining() {
+	e.SetPhase(talosapi.EtcdJoining, nil)
 	e.joining.cancel = background.Start(func(ctx context.Context) {
 		for {
 			members, err := e.joinAsLearner(ctx)
 			if err == nil {
-				e.startMember(members)
+				e.startMember(talosapi.EtcdLearner, members)
 				return
 			}
+			e.SetPhase(talosapi.EtcdJoining, err)
 			if !background.Sleep(ctx, joinRetryInterval) {
 				return
 			}
-			e.Journal.Printf("failed to build initial etcd cluster: %v", err)
+			if !e.hasControllers() {
+				e.Journal.Printf("failed to build initial etcd cluster: %v", err)
+			}
 		}
 	})
 }
 
 // startMember starts an empty etcd member with the given initial cluster. A list with a single member
 // bootstraps a new cluster.
-func (e *Member) startMember(cluster []labetcd.Peer) {
+func (e *Member) startMember(phase talosapi.EtcdPhase, cluster []labetcd.Peer) {
 	e.cluster.Store(&cluster)
-	e.Process.RequestStart()
+	e.SetPhase(phase, nil)
+	e.launch()
 }
 
 // startSingleMemberCluster starts an empty etcd member as a new single-member cluster.
 func (e *Member) startSingleMemberCluster() {
-	e.startMember([]labetcd.Peer{{Name: e.Config.Name, Addr: e.Config.Addr.Addr()}})
+	e.startMember(talosapi.EtcdMember, []labetcd.Peer{{Name: e.Config.Name, Addr: e.Config.Addr.Addr()}})
 }
 
 // Bootstrap starts a new cluster, as "talosctl bootstrap" does.

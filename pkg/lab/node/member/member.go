@@ -23,9 +23,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/background"
 	labetcd "github.com/vipctl/vipctl/pkg/lab/etcd"
 	"github.com/vipctl/vipctl/pkg/lab/node"
-	"github.com/vipctl/vipctl/pkg/lab/node/resources"
 	"github.com/vipctl/vipctl/pkg/lab/node/services"
 	"github.com/vipctl/vipctl/pkg/lab/pki"
+	"github.com/vipctl/vipctl/pkg/lab/talosapi"
 )
 
 // etcdRestartDelay is how long Talos waits before restarting a service that exited unexpectedly (v1.13.9
@@ -52,9 +52,7 @@ type Member struct {
 	// RenewPeer issues a new etcd peer certificate. A negative ttl yields an expired certificate.
 	RenewPeer func(ttl time.Duration) error
 
-	// BootArgs holds cluster.etcd.extraArgs as of this boot. Talos does not apply later changes to the service.
-	BootArgs node.Args
-
+	lifecycle    lifecycle
 	joining      joinState
 	cluster      atomic.Pointer[[]labetcd.Peer] // initial cluster for an empty member; nil means all control plane nodes
 	peerOverride atomic.Pointer[netip.Addr]     // wrong peer address set by a fault, or nil
@@ -72,9 +70,9 @@ type Parts struct {
 
 // New returns a Member that has not been started.
 func New(r *services.Runtime) *Member {
-	e := &Member{Runtime: r}
+	e := &Member{Runtime: r, lifecycle: lifecycle{changed: make(chan struct{}, 1)}}
 	e.Process = r.NewUnit("etcd", etcdRestartDelay, func(int) (services.Proc, error) {
-		if flag := e.BootArgs.UnknownFlag(); flag != "" {
+		if flag := e.lifecycle.launchedSettings().Args.UnknownFlag(); flag != "" {
 			fmt.Fprintf(e.Journal.Logs.ServiceWriter("etcd"), "flag provided but not defined: -%s\n", flag)
 			e.exitCode.Store(2)
 			return services.ExitedProc{}, nil
@@ -216,15 +214,22 @@ func (e *Member) syncPeerURLs(ctx context.Context, client *clientv3.Client) erro
 
 // Start starts etcd. If the data directory is empty, the member joins the cluster first.
 func (e *Member) Start() {
-	e.Services.SetState("etcd", machineapi.ServiceStateEvent_PREPARING, "Running pre state", services.Unknown)
+	if !e.hasControllers() { // otherwise, the service is unlisted until etcd can start
+		e.markPreparing()
+	}
 	e.joining.mu.Lock()
 	defer e.joining.mu.Unlock()
 	e.joining.started = true
-	if e.isDataDirEmpty() {
+	switch {
+	case e.isDataDirEmpty():
 		e.startJoining()
-	} else {
-		e.Process.RequestStart()
+		return
+	case node.MarkerFileExists(stalledLearnerMarkerPath(e.Config.Dir)):
+		e.SetPhase(talosapi.EtcdLearner, nil)
+	default:
+		e.SetPhase(talosapi.EtcdMember, nil)
 	}
+	e.launch()
 }
 
 // Stop stops etcd and cancels any attempt to join a cluster.
@@ -268,7 +273,7 @@ func (e *Member) runHealthChecks(ctx context.Context) {
 			}
 		default:
 			if !everUp {
-				e.publishMemberID(id)
+				e.markHealthy(id)
 			}
 			everUp = true
 			e.Services.SetHealth("etcd", services.Good, "Health check successful")
@@ -277,8 +282,4 @@ func (e *Member) runHealthChecks(ctx context.Context) {
 			wait = every
 		}
 	}
-}
-
-func (e *Member) publishMemberID(id uint64) {
-	resources.SetSpec(e.State, "etcd.MemberController", etcd.NewMember(etcd.NamespaceName, etcd.LocalMemberID), etcd.MemberSpec{MemberID: etcd.FormatMemberID(id)})
 }

@@ -196,16 +196,34 @@ func (s *Store) publishEtcd(advertised []netip.Addr) {
 	})
 }
 
-// PublishEtcdArgs replaces the extra arguments in the etcd configuration and spec.
-func (s *Store) PublishEtcdArgs(extra node.Args) {
-	args := map[string]etcd.ArgValues{}
-	for name, values := range extra {
+// EtcdImage returns the configured etcd image, or the image of the etcd release that the lab runs.
+func EtcdImage(settings node.EtcdSettings) string { return cmp.Or(settings.Image, etcdImage) }
+
+// PublishEtcdSettings publishes the etcd CAs, and replaces the image and the extra arguments in the etcd
+// configuration and spec.
+func (s *Store) PublishEtcdSettings(settings node.EtcdSettings, issuing *talosx509.PEMEncodedCertificateAndKey) {
+	s.publishEtcdRoot(issuing, settings.CAs)
+	image, args := EtcdImage(settings), map[string]etcd.ArgValues{}
+	for name, values := range settings.Args {
 		args[name] = etcd.ArgValues{Values: values}
 	}
 	Modify(s, etcdConfigOwner, etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), func(r *etcd.Config) {
-		r.TypedSpec().ExtraArgs = args
+		r.TypedSpec().Image, r.TypedSpec().ExtraArgs = image, args
 	})
-	s.ChangeEtcdSpec(func(spec *etcd.SpecSpec) { spec.ExtraArgs = args })
+	s.ChangeEtcdSpec(func(spec *etcd.SpecSpec) { spec.Image, spec.ExtraArgs = image, args })
+}
+
+func (s *Store) publishEtcdRoot(issuing *talosx509.PEMEncodedCertificateAndKey, accepted []string) {
+	const owner = "secrets.RootEtcdController"
+	if !s.Config.HasChange(node.EtcdDocuments) {
+		SetSpec(s, owner, secrets.NewEtcdRoot(secrets.EtcdRootID), secrets.EtcdRootSpec{EtcdCA: issuing})
+		return
+	}
+	spec := talosapi.EtcdRootSpec{EtcdCA: issuing}
+	for _, ca := range accepted {
+		spec.AcceptedCAs = append(spec.AcceptedCAs, &talosx509.PEMEncodedCertificate{Crt: []byte(ca)})
+	}
+	SetSpec(s, owner, talosapi.NewEtcdRoot(), spec)
 }
 
 // ChangeEtcdSpec updates the etcd spec resource. It does nothing on a worker.
@@ -310,7 +328,6 @@ func (s *Store) PublishClusterInfo(cfg talosconfig.Provider) {
 // PublishSecrets publishes the node's etcd and kube-apiserver certificates. An administrator can use them to
 // read the VIP elections and to query every kube-apiserver.
 func (s *Store) PublishSecrets(node pki.NodeFiles) error {
-	SetSpec(s, "secrets.RootEtcdController", secrets.NewEtcdRoot(secrets.EtcdRootID), secrets.EtcdRootSpec{EtcdCA: node.Cluster.Bundle().Certs.Etcd})
 	files, server := node.Etcd, node.APIServer
 	var pairs [5]*talosx509.PEMEncodedCertificateAndKey
 	for i, names := range [][2]string{

@@ -142,6 +142,12 @@ func (u *Unit) AwaitRunning(ctx context.Context) error {
 	return nil
 }
 
+// AwaitExit waits until the unit has noticed the exit of a stopped process, so that the next start is not
+// mistaken for a restart after a crash. It returns false if ctx is done first.
+func (u *Unit) AwaitExit(ctx context.Context) bool {
+	return u.await(ctx, func() bool { return u.running == nil })
+}
+
 // Run starts and restarts the process as needed until ctx is done. It does not stop a running process when it
 // returns.
 func (u *Unit) Run(ctx context.Context) {
