@@ -20,12 +20,13 @@ func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks
 		return assessment
 	}
 	d := rules.Diagnose(assessment.Snapshot)
-	d.Snapshot.LeaderLeases = o.readLeaderLeases(ctx, d)
+	d.Snapshot.LeaderLeases, d.Snapshot.LeaderLeasesError = o.readLeaderLeases(ctx, d)
 	readsHistory := o.VIPHistory || hasRecentMove(d)
 	if readsHistory {
 		o.recordVIPHistory(ctx, assessment)
 	}
-	readsKubernetes := o.explainMissingAgents(ctx, assessment.Snapshot) || len(d.Snapshot.LeaderLeases) > 0
+	readsLeases := len(d.Snapshot.LeaderLeases) > 0 || d.Snapshot.LeaderLeasesError != ""
+	readsKubernetes := o.explainMissingAgents(ctx, assessment.Snapshot) || readsLeases
 	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) && !readsHistory && !readsKubernetes {
 		return assessment
 	}

@@ -8,19 +8,26 @@ import (
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/logs/logline"
+	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // readLeaderLeases reads the Leases from a kube-apiserver that has just been ready, so that an outage costs no timeout.
-// It adds the component's error to each stale Lease.
-func (o *Observer) readLeaderLeases(ctx context.Context, d *diagnosis.Diagnosis) []cluster.LeaderLease {
+// It adds the component's error to each stale Lease, and returns the reason if a Lease was unreadable.
+func (o *Observer) readLeaderLeases(ctx context.Context, d *diagnosis.Diagnosis) (_ []cluster.LeaderLease, whyUnreadable string) {
 	ready := slices.DeleteFunc(d.Snapshot.Each(), func(n *cluster.Node) bool { return n.APIServer.Value.Status != http.StatusOK })
 	if len(ready) == 0 {
-		return nil
+		if d.Nodes.Any(d.Nodes.APIServers.IsServing) {
+			return nil, "no kube-apiserver confirmed its readiness to this machine, which requires a kubeconfig"
+		}
+		return nil, ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.Talosconfig.Timeout)
 	defer cancel()
-	leases := o.Kube.LeaderLeases(ctx, ready[0].Addr)
+	leases, err := o.Kube.ReadLeaderLeases(ctx, ready[0].Addr)
+	if err != nil {
+		whyUnreadable = redact.Line(err.Error())
+	}
 	for i, lease := range leases {
 		for _, n := range ready {
 			if leases[i].Error == "" && n.Reachable.Known() && kubernetes.IsLeaseStale(d, lease) {
@@ -29,5 +36,5 @@ func (o *Observer) readLeaderLeases(ctx context.Context, d *diagnosis.Diagnosis)
 			}
 		}
 	}
-	return leases
+	return leases, whyUnreadable
 }

@@ -54,6 +54,8 @@ type Snapshot struct {
 	EndpointServer Fact[APIServer] `json:"endpointServer,omitzero"`
 	// LeaderLeases lists the Leases of kube-controller-manager and kube-scheduler that exist and could be read.
 	LeaderLeases []LeaderLease `json:"leaderLeases,omitempty"`
+	// LeaderLeasesError is why a Lease could not be read from a ready kube-apiserver. A Lease that does not exist is no error.
+	LeaderLeasesError string `json:"leaderLeasesError,omitempty"`
 	// CredentialsExpire is the expiry time of the talosconfig's client certificate. It is zero if there is no
 	// certificate or the certificate is short-lived.
 	CredentialsExpire time.Time `json:"credentialsExpire,omitzero"`

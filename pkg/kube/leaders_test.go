@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -25,8 +27,16 @@ func TestLeaderLeasesOmitsUnreadableLeases(t *testing.T) {
 			w.Header().Set("Content-Type", "application/json")
 			fmt.Fprintf(w, `{"kind": "Lease", "apiVersion": "coordination.k8s.io/v1", "spec": %s}`, spec)
 		})
-		if got := newTokenClient(t, at.Port()).LeaderLeases(t.Context(), at.Addr()); !slices.Equal(got, want) {
-			t.Errorf("Leases = %+v; want %+v", got, want)
+		got, err := newTokenClient(t, at.Port()).ReadLeaderLeases(t.Context(), at.Addr())
+		if !slices.Equal(got, want) || !apierrors.IsForbidden(err) {
+			t.Errorf("Leases = %+v, %v; want %+v and the denial", got, err, want)
 		}
+	}
+}
+
+func TestLeaderLeaseThatDoesNotExistIsNoError(t *testing.T) {
+	_, at := serve(t, http.NotFound)
+	if got, err := newTokenClient(t, at.Port()).ReadLeaderLeases(t.Context(), at.Addr()); got != nil || err != nil {
+		t.Errorf("Leases = %+v, %v; want none and no error", got, err)
 	}
 }

@@ -24,6 +24,7 @@ func Snapshot(snap *cluster.Snapshot) {
 		for i, lease := range s.LeaderLeases {
 			s.LeaderLeases[i].Error = Line(lease.Error)
 		}
+		s.LeaderLeasesError = Line(s.LeaderLeasesError)
 		for _, v := range s.VIPs {
 			for i, move := range v.History {
 				v.History[i].Reason = Text(move.Reason)
