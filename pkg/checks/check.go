@@ -104,6 +104,7 @@ type Result struct {
 
 	isMissingFact bool // a required fact is missing, and nothing else is wrong
 	isUnreadable  bool // the check applies, but was skipped because a fact could not be read
+	isPartial     bool // the check was skipped for lack of a fact, but found nothing wrong with the other facts
 }
 
 // Run evaluates the checks against the snapshot and returns their results in the same order.
@@ -123,6 +124,7 @@ func (a *Assessment) Run(list []Check) []Result {
 		outcome := a.diagnosis.Run(c.ID)
 		r.Status, r.Message, r.Nodes = Status(outcome.Status), cmp.Or(outcome.Message, c.Title), outcome.Nodes
 		r.Hint, r.isMissingFact = strings.Join(outcome.Fix, "; "), outcome.IsMissingFact
+		r.isPartial = outcome.IsPartial
 		if outcome.Status == diagnosis.Unreadable {
 			r.Status, r.isUnreadable = Skip, true
 		}
@@ -142,14 +144,14 @@ func Suppress(results []Result, id, reason string) {
 }
 
 // Verdict returns the overall status: Fail or Warn according to the most severe problem, and otherwise Pass.
-// If no check passed, for example because all were skipped, the verdict is Warn.
+// If no check could be evaluated at least in part, the verdict is Warn.
 func Verdict(results []Result, problems []Problem) Status {
 	for _, status := range []Status{Fail, Warn} {
 		if slices.ContainsFunc(problems, func(p Problem) bool { return p.Severity == string(status) }) {
 			return status
 		}
 	}
-	if !slices.ContainsFunc(results, func(r Result) bool { return r.Status == Pass }) {
+	if !slices.ContainsFunc(results, func(r Result) bool { return r.Status == Pass || r.isPartial }) {
 		return Warn
 	}
 	return Pass

@@ -321,7 +321,7 @@ var etcdRows = map[string][]row{
 					n.EtcdConfig = snap.Missing[cluster.EtcdConfig](cluster.Failed)
 				}),
 			),
-			want: Pass,
+			want: Skip,
 		},
 		{
 			name: "not reported",

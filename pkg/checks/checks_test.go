@@ -396,9 +396,9 @@ var kubernetesRows = map[string][]row{
 	},
 	"apiserver-ready": {
 		{
-			name:     "200 needs no pod status",
+			name:     "200, but only the pod status could show restarts",
 			snapshot: snap.Healthy(1, snap.APIServerPodUnknown(1, cluster.Failed)),
-			want:     Pass,
+			want:     Skip,
 		},
 		{name: "401, and the pod is ready", snapshot: snap.Healthy(1, apiServerReturns(1, 401)), want: Pass},
 		{
@@ -416,7 +416,7 @@ var kubernetesRows = map[string][]row{
 		{
 			name:     "401, and Talos has no pod status yet",
 			snapshot: snap.Healthy(1, apiServerReturns(1, 401), snap.APIServerPodUnknown(1, cluster.Absent)),
-			want:     Pass,
+			want:     Skip,
 		},
 		{
 			name:      "401, and the pod status query fails",

@@ -56,7 +56,28 @@ func (a *Assessment) Summary(results []Result) []Line {
 			lines[i].Text += " (any one node can fail)"
 		}
 	}
+	for i := range lines {
+		lines[i].Text += describeUnchecked(lines[i], results)
+	}
 	return appendFastFailoverLine(a, lines, results)
+}
+
+// describeUnchecked returns the suffix of a passing line whose category has checks that could not be decided.
+func describeUnchecked(line Line, results []Result) string {
+	var ids []string
+	for _, r := range results {
+		if r.Category == line.Category && r.isUnchecked() {
+			ids = append(ids, r.ID)
+		}
+	}
+	switch {
+	case line.Status != Pass || len(ids) == 0:
+		return ""
+	case len(ids) == 1:
+		return "; " + ids[0] + " not checked"
+	default:
+		return fmt.Sprintf("; %d checks undecided", len(ids))
+	}
 }
 
 // nameProblem returns the text of a line. If the line is degraded but would read like that of a healthy cluster, its

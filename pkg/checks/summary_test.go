@@ -59,7 +59,7 @@ func TestRowsThatAreNotOKNameTheirProblem(t *testing.T) {
 	for name, s := range savedAndFaultySnapshots(t) {
 		a := Assess(s)
 		for _, row := range a.Summary(a.Run(All())) {
-			if slices.ContainsFunc(vague, func(phrase string) bool { return strings.Contains(row.Text, phrase) }) {
+			if row.Status != Pass && slices.ContainsFunc(vague, func(phrase string) bool { return strings.Contains(row.Text, phrase) }) {
 				t.Errorf("%s: %+v refers to a check instead of naming the problem", name, row)
 			}
 			if row.Status != Pass && row.Status != Skip && looksHealthy(row.Text) {

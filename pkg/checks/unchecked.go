@@ -16,7 +16,7 @@ type Unchecked struct {
 // omits checks that do not apply, suppressed checks, and data that was not requested.
 func (a *Assessment) Unchecked(results []Result) (list []Unchecked) {
 	for _, r := range results {
-		if r.isUnreadable && r.Status == Skip && r.Suppressed == "" {
+		if r.isUnchecked() {
 			list = append(list, Unchecked{Check: r.ID, Reason: r.Message})
 		}
 	}
@@ -34,3 +34,5 @@ func (a *Assessment) Unchecked(results []Result) (list []Unchecked) {
 	}
 	return list
 }
+
+func (r Result) isUnchecked() bool { return r.isUnreadable && r.Status == Skip && r.Suppressed == "" }

@@ -36,8 +36,8 @@ func (d *DoctorReport) describeRecentEvents() string {
 	return strings.Join(clauses, ", and ")
 }
 
-// describeUnchecked returns a line that names the checks and logs that could not be read, or nothing.
-func (d *DoctorReport) describeUnchecked() []string {
+// describeUnchecked returns sentences that name the checks and logs that could not be read, or "".
+func (d *DoctorReport) describeUnchecked() string {
 	var names, logs []string
 	nodesByLog := map[string][]string{}
 	for _, u := range d.Unchecked {
@@ -52,7 +52,7 @@ func (d *DoctorReport) describeUnchecked() []string {
 		names = append(names, fmt.Sprintf("the %s log of %s", checks.LogName(log), text.List(nodesByLog[log])))
 	}
 	if len(names) == 0 {
-		return nil
+		return ""
 	}
-	return []string{"Could not check " + text.List(names) + `. Run "vipctl doctor --all" for the reasons.`}
+	return "Could not check " + text.List(names) + `. See "vipctl doctor --all".`
 }

@@ -35,8 +35,8 @@ func (d *DoctorReport) Grids(wide bool) []Grid {
 		grids = append(grids, g)
 	}
 	closing := Grid{Title: d.closingSummary(listsChecks)}
-	if !listsChecks && d.Verdict != checks.Fail {
-		closing.Footer = d.describeUnchecked()
+	if unchecked := d.describeUnchecked(); unchecked != "" && !listsChecks {
+		closing.Title = strings.TrimSuffix(closing.Title, listChecksHint) + " " + unchecked
 	}
 	closing.addFooter(d.Hint...)
 	grids = append(grids, closing)
@@ -55,12 +55,14 @@ func statusLabel(status checks.Status) string {
 	}
 }
 
+const listChecksHint = ` Run "vipctl doctor --all" to list every check.`
+
 // closingSummary counts the problems and names the command to run next.
 func (d *DoctorReport) closingSummary(listsChecks bool) string {
 	isNote := func(p checks.Problem) bool { return p.Severity == string(checks.Note) }
 	isNotOK := func(l checks.Line) bool { return l.Status != checks.Pass && l.Status != checks.Skip }
 	isHealthyVIP := func(l checks.Line) bool { return l.Category == checks.VIPs && l.Status == checks.Pass }
-	listHint := ` Run "vipctl doctor --all" to list every check.`
+	listHint := listChecksHint
 	if listsChecks {
 		listHint = ""
 	}
@@ -76,7 +78,7 @@ func (d *DoctorReport) closingSummary(listsChecks bool) string {
 		return fmt.Sprintf("No check failed, but %s.%s", recent, d.timelineHint())
 	case recent != "":
 		return fmt.Sprintf("No problems found now, but %s.%s", recent, d.timelineHint())
-	case d.Timeline == nil && slices.ContainsFunc(d.summary, isHealthyVIP):
+	case d.Timeline == nil && len(d.Unchecked) == 0 && slices.ContainsFunc(d.summary, isHealthyVIP):
 		return `No problems found. Run "vipctl owner --history" to list past failovers.`
 	default:
 		return "No problems found."

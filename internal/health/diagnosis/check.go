@@ -20,6 +20,9 @@ type Check struct {
 	// Requires lists the conditions under which the check can be evaluated. If one is unmet, the check is unknown or
 	// skipped, and never passes.
 	Requires []Requirement
+	// Inputs lists the other facts without which the rules can miss a fault. If one is missing and the rules find
+	// nothing, the check is skipped. TestMissingFactsNeverImproveAResult finds the inputs that a check omits.
+	Inputs []Input
 	// Rules find symptoms. A rule can also report symptoms of related checks, which then do not list the rule.
 	Rules []Rule
 	// RunsLast defers the rules until all others have run, so that they can read those symptoms.
@@ -63,11 +66,14 @@ type Outcome struct {
 	Fix []string
 	// IsMissingFact is true if a required fact is missing, and nothing else is wrong.
 	IsMissingFact bool
+	// IsPartial is true if the check is skipped only because an input is missing. Its rules ran and found nothing.
+	IsPartial bool
 }
 
 // Run evaluates the check with the given ID.
 func (d *Diagnosis) Run(id string) Outcome {
-	unmet := d.unmetRequirement(d.Check(id))
+	check := d.Check(id)
+	unmet := d.unmetRequirement(check)
 	outcome := Outcome{Check: id, Status: unmet.Status}
 	var messages []string
 	for _, s := range d.Symptoms() {
@@ -77,17 +83,22 @@ func (d *Diagnosis) Run(id string) Outcome {
 		if s.IsExemption && unmet.Status == Pass {
 			unmet = Skipped(s.Describe())
 		}
-		if s.Severity == Note {
+		severity := s.Severity
+		if s.IsDeferred {
+			severity = Warn
+		}
+		if severity == Note {
 			continue
 		}
-		if s.Severity.isWorseThan(outcome.Status) {
-			outcome.Status = s.Severity
+		if severity.isWorseThan(outcome.Status) {
+			outcome.Status = severity
 		}
 		messages = append(messages, s.Describe())
 		outcome.Nodes = text.AppendUnique(outcome.Nodes, s.Nodes...)
 		outcome.Fix = text.AppendUnique(outcome.Fix, s.FixText()...)
 	}
 	if len(messages) == 0 {
+		unmet = d.withMissingInputs(check, unmet)
 		unmet.Check, unmet.IsMissingFact = id, unmet.Status == Unknown
 		return unmet
 	}
@@ -105,6 +116,19 @@ func (d *Diagnosis) unmetRequirement(check *Check) Outcome {
 		}
 	}
 	return Met
+}
+
+// withMissingInputs corrects the outcome of a check without symptoms. A check that lacks an input does not pass, and
+// may only appear not to apply.
+func (d *Diagnosis) withMissingInputs(check *Check, outcome Outcome) Outcome {
+	var missing nodesByReason
+	for _, gap := range d.Gaps(check.Inputs...) {
+		missing.add(gap.Node, gap.Description())
+	}
+	if len(missing.all) == 0 || (outcome.Status != Pass && outcome.Status != Skip) {
+		return outcome
+	}
+	return Outcome{Status: Unreadable, Message: missing.String(), IsPartial: outcome.Status == Pass}
 }
 
 func (s Status) isWorseThan(other Status) bool {

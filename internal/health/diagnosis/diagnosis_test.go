@@ -125,7 +125,7 @@ func TestCheckNeverPassesWithoutItsFact(t *testing.T) {
 	for reason, want := range map[cluster.Reason]diagnosis.Status{
 		cluster.Known:        diagnosis.Pass,
 		cluster.NotAsked:     diagnosis.Skip,
-		cluster.Unsupported:  diagnosis.Skip,
+		cluster.Unsupported:  diagnosis.Unreadable,
 		cluster.Unauthorized: diagnosis.Unreadable,
 		cluster.Silent:       diagnosis.Unknown,
 		cluster.Failed:       diagnosis.Unknown,

@@ -20,26 +20,35 @@ var Met = Outcome{Status: Pass}
 // Skipped returns the result of a requirement that makes a check not apply.
 func Skipped(reason string) Outcome { return Outcome{Status: Skip, Message: reason} }
 
+// NotChecked returns the result of a check that applies but cannot be decided, although no fault is known.
+func NotChecked(reason string) Outcome { return Outcome{Status: Unreadable, Message: reason} }
+
 // Missing returns the result of a requirement whose fact is missing on the given nodes, or in the whole cluster.
 func Missing(reason string, nodes ...string) Outcome {
 	return Outcome{Status: Unknown, Message: reason, Nodes: nodes}
 }
 
-// Fact requires a fact from every control plane node. A node on which the fact is cluster.Unsupported skips the check.
+// Fact requires a fact from every control plane node. A fact that is denied or unsupported makes the check Unreadable.
 func Fact[T any](name string, of func(*cluster.Node) cluster.Fact[T]) Requirement {
 	return func(d *Diagnosis) Outcome { return RequireFact(d.Nodes.Each(), name, of) }
 }
 
-// OptionalFact is like Fact, but skips the check if no node reported the fact, or if a reachable node could not report
-// it. The absence of such a fact is not a problem of the cluster.
+// OptionalFact is like Fact, but makes the check Unreadable if a reachable node could not report the fact, and skips
+// it if no node did. The absence of such a fact is not a problem of the cluster.
 func OptionalFact[T any](name string, of func(*cluster.Node) cluster.Fact[T]) Requirement {
 	return func(d *Diagnosis) Outcome {
 		outcome := Fact(name, of)(d)
 		reported := d.Nodes.Count(func(n *cluster.Node) bool { return of(n).Known() })
-		if outcome.Status == Unknown && (reported == 0 || d.IsAnyReachable(outcome.Nodes)) {
+		switch {
+		case outcome.Status != Unknown:
+			return outcome
+		case d.IsAnyReachable(outcome.Nodes):
+			return NotChecked(outcome.Message)
+		case reported == 0:
 			return Skipped(outcome.Message)
+		default:
+			return outcome
 		}
-		return outcome
 	}
 }
 
@@ -60,10 +69,8 @@ func RequireFact[T any](nodes []*cluster.Node, name string, of func(*cluster.Nod
 			missing.add(n.Name, isUnreachable)
 		case fact.Reason == cluster.NotAsked && n.Reachable.Known():
 			skipped.add(n.Name, ": "+name+" not collected")
-		case fact.Reason == cluster.Unauthorized:
+		case fact.Reason == cluster.Unauthorized, fact.Reason == cluster.Unsupported:
 			skipStatus = Unreadable
-			skipped.add(n.Name, reason)
-		case fact.Reason == cluster.Unsupported:
 			skipped.add(n.Name, reason)
 		default:
 			missing.add(n.Name, reason)
@@ -93,7 +100,7 @@ func (g *nodesByReason) add(node, reason string) {
 	if g.nodes == nil {
 		g.nodes = map[string][]string{}
 	}
-	g.all, g.reasons = append(g.all, node), text.AppendUnique(g.reasons, reason)
+	g.all, g.reasons = text.AppendUnique(g.all, node), text.AppendUnique(g.reasons, reason)
 	g.nodes[reason] = append(g.nodes[reason], node)
 }
 

@@ -99,6 +99,8 @@ type Symptom struct {
 	Consequences Symptoms
 	// IsMissingFact marks the symptom of a check that cannot be evaluated.
 	IsMissingFact bool
+	// IsDeferred marks a warning that is shown as a note until other problems are fixed. Its check still warns.
+	IsDeferred bool
 
 	d      *Diagnosis
 	origin *Type

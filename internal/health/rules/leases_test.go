@@ -34,17 +34,18 @@ func TestLeaderLeases(t *testing.T) {
 		change snap.Change
 		want   diagnosis.Status
 	}{
-		{name: "an election", age: 20 * time.Second, want: diagnosis.Skip},
+		{name: "an election", age: 20 * time.Second, want: diagnosis.Unreadable},
 		{name: "no successor", age: 50 * time.Second, want: diagnosis.Fail},
-		{name: "a failover after a crash", age: 70 * time.Second, change: leaderDown, want: diagnosis.Skip},
+		{name: "a failover after a crash", age: 70 * time.Second, change: leaderDown, want: diagnosis.Unreadable},
 		{name: "no successor after a crash", age: 2 * time.Minute, change: leaderDown, want: diagnosis.Fail},
 		{name: "a longer lease duration", age: 2 * time.Minute, change: longLeases, want: diagnosis.Pass},
-		{name: "the cluster has just started", age: time.Hour, change: justStarted, want: diagnosis.Skip},
+		{name: "the cluster has just started", age: time.Hour, change: justStarted, want: diagnosis.Unreadable},
 		{name: "the components are disabled", age: time.Hour, change: disabled, want: diagnosis.Skip},
 		{name: "leader election is disabled", age: time.Hour, change: noElection, want: diagnosis.Skip},
 		{name: "the local clock is ahead", age: time.Hour, change: nodesAhead(-3600), want: diagnosis.Pass},
 		{name: "the local clock is behind", change: nodesAhead(60), want: diagnosis.Fail},
 		{name: "the leader's clock is behind", age: time.Hour, change: snap.SetClockOffset(1, -3600, 0), want: diagnosis.Pass},
+		{name: "the Leases are denied", change: func(s *cluster.Snapshot) { s.LeaderLeasesError = "forbidden" }, want: diagnosis.Unreadable},
 		{name: "no Leases", change: func(s *cluster.Snapshot) { s.LeaderLeases = nil }, want: diagnosis.Skip},
 	} {
 		s := snap.Healthy(3, snap.StopLeaseRenewal(tt.age, ""))

@@ -46,6 +46,7 @@ func (p *Policy) Warnings(action Action, name string) (warnings []string) {
 			warnings = append(warnings, "moving "+v.Addr.String()+" requires a valid cloud API token, which vipctl cannot verify")
 		}
 	}
+	warnings = append(warnings, p.uncheckedConditions(action, n)...)
 	if action.Name == Upgrade.Name {
 		warnings = slices.Concat(warnings, imageWarnings(n, action.Image), preUpgradeSteps(n))
 	}

@@ -46,7 +46,7 @@ func (p *Policy) requiredCheckBlockers() []Blocker {
 			}
 		}
 		isSkipped := outcome.Status == diagnosis.Skip || outcome.Status == diagnosis.Unreadable
-		if isSkipped && outcome.Check != etcd.PeersID { // older Talos releases do not report connections
+		if isSkipped && !outcome.IsPartial && outcome.Check != etcd.PeersID { // older Talos releases do not report connections
 			blockers = append(blockers, uncertainBlocker(outcome.Check, "%s", outcome.Message))
 		}
 	}

@@ -20,6 +20,7 @@ var BootstrappedCheck = diagnosis.Check{
 	Title:    "etcd is bootstrapped",
 	Impact:   "Kubernetes and the VIP are unavailable until etcd is bootstrapped.",
 	Requires: []diagnosis.Requirement{requireServices, requireEtcdState},
+	Inputs:   []diagnosis.Input{diagnosis.Stage},
 	Rules:    []diagnosis.Rule{checkBootstrapped},
 	Details: []string{
 		"vipctl cannot tell a new cluster from a cluster that has lost its etcd data.",

@@ -24,7 +24,11 @@ var LeaderCheck = diagnosis.Check{
 	Title:    "all etcd members report the same leader and Raft term",
 	Impact:   "The VIP can fail over only while a quorum of etcd members agrees on the leader.",
 	Requires: []diagnosis.Requirement{requireStatus},
-	Rules:    []diagnosis.Rule{checkLeaderAgreement, checkElections, checkPastElections},
+	Inputs: []diagnosis.Input{
+		diagnosis.Addresses, diagnosis.Interfaces, diagnosis.EachEtcdMemberList, diagnosis.APIServerPod,
+		diagnosis.FromEachEtcd("etcd log", func(n *cluster.Node) cluster.Fact[[]cluster.Event] { return n.Past }),
+	},
+	Rules: []diagnosis.Rule{checkLeaderAgreement, checkElections, checkPastElections},
 }
 
 var (

@@ -20,6 +20,7 @@ var StaleMembersCheck = diagnosis.Check{
 	Title:    "etcd has no stale members",
 	Impact:   "A stale member counts toward the quorum size but cannot vote.",
 	Requires: []diagnosis.Requirement{requireMembers},
+	Inputs:   []diagnosis.Input{diagnosis.EtcdStatus},
 	Rules:    []diagnosis.Rule{checkMembers},
 	Details: []string{
 		"A node that is reinstalled with a different address or name leaves a stale member behind. A three-node " +
@@ -39,6 +40,7 @@ var LearnersCheck = diagnosis.Check{
 	Title:    "every etcd member is a voting member",
 	Impact:   "A learner does not count toward quorum.",
 	Requires: []diagnosis.Requirement{requireMembers},
+	Inputs:   []diagnosis.Input{diagnosis.EtcdStatus, diagnosis.Services},
 	Details: []string{
 		"A new member is a learner until it has caught up with the leader, which usually takes less than three minutes.",
 		"*Source:* [siderolabs/talos#13710](https://github.com/siderolabs/talos/issues/13710).",

@@ -26,7 +26,8 @@ var MemberListsCheck = diagnosis.Check{
 		requireMembers,
 		requireFromVoters("etcd member list", func(n *cluster.Node) cluster.Fact[[]cluster.Member] { return n.Members }),
 	},
-	Rules: []diagnosis.Rule{checkNonMembers, checkMemberLists},
+	Inputs: []diagnosis.Input{diagnosis.EtcdStatus},
+	Rules:  []diagnosis.Rule{checkNonMembers, checkMemberLists},
 	Details: []string{
 		"Reset a node only if doctor recommends it and the other members have quorum. If etcd has its own " +
 			"partition (Talos v1.14), wipe `ETCD` instead of `EPHEMERAL`. *Source:* " +

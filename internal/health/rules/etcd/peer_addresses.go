@@ -23,7 +23,8 @@ var PeerAddressesCheck = diagnosis.Check{
 		requireMembers,
 		diagnosis.Fact("addresses", func(n *cluster.Node) cluster.Fact[[]cluster.Address] { return n.Addresses }),
 	},
-	Rules: []diagnosis.Rule{checkPeerSubnets, checkPeerAddresses},
+	Inputs: []diagnosis.Input{diagnosis.EtcdConfig},
+	Rules:  []diagnosis.Rule{checkPeerSubnets, checkPeerAddresses},
 	Details: []string{
 		"Reboot a node only when `vipctl can-i reboot NODE` allows it. A member with a wrong peer address can still " +
 			"connect to the other members, but two such members cannot reach each other.",

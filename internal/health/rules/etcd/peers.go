@@ -20,7 +20,8 @@ var PeersCheck = diagnosis.Check{
 	Requires: []diagnosis.Requirement{
 		diagnosis.Fact("etcd peer connections", func(n *cluster.Node) cluster.Fact[[]cluster.Connection] { return n.Peers }),
 	},
-	Rules: []diagnosis.Rule{checkPeerConnections, checkDialedAddresses},
+	Inputs: []diagnosis.Input{diagnosis.Addresses, diagnosis.EtcdStatus, diagnosis.EtcdMembers},
+	Rules:  []diagnosis.Rule{checkPeerConnections, checkDialedAddresses},
 	Details: []string{
 		"The check is skipped if your role or the Talos version does not allow vipctl to list a node's " +
 			"connections. If a node is unreachable or the request fails, the result is unknown.",

@@ -42,6 +42,7 @@ var QuorumCheck = diagnosis.Check{
 	Title:    "etcd keeps quorum if any one node fails",
 	Impact:   "The VIP cannot fail over without etcd quorum.",
 	Requires: []diagnosis.Requirement{requireMembers, requireSeveralVoters},
+	Inputs:   []diagnosis.Input{diagnosis.Addresses, diagnosis.EtcdPeers, diagnosis.Stage},
 	Rules:    []diagnosis.Rule{checkQuorum},
 	Details: []string{
 		"A member counts toward quorum only if it can reach the leader. The check is skipped for a single-node " +

@@ -24,7 +24,13 @@ var VotersCheck = diagnosis.Check{
 	Title:    "every voting etcd member is healthy",
 	Impact:   "An unhealthy member cannot vote, and cannot serve the kube-apiserver on its node.",
 	Requires: []diagnosis.Requirement{requireMembers, requireStatus},
-	Rules:    []diagnosis.Rule{checkRaftProgress, checkSlowDisks, checkExits},
+	Inputs: []diagnosis.Input{
+		diagnosis.Services, diagnosis.Stage, diagnosis.EtcdStatus,
+		diagnosis.FromEachEtcd("first etcd status", func(n *cluster.Node) cluster.Fact[cluster.EtcdStatus] { return n.Etcd }).If(hasSecondSample),
+		diagnosis.FromEachEtcd("etcd response time", func(n *cluster.Node) cluster.Fact[float64] { return n.EtcdTook }),
+		diagnosis.FromEachNode("network latency", func(n *cluster.Node) cluster.Fact[cluster.Clock] { return n.Clock }).If(hasSlowResponse),
+	},
+	Rules: []diagnosis.Rule{checkRaftProgress, checkSlowDisks, checkExits},
 	Details: []string{
 		"If etcd has exited, doctor quotes the error from etcd or Talos. If doctor recognizes the error, it also " +
 			"suggests a specific fix.",
@@ -275,3 +281,12 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 
 const useSameSecrets = "The etcd members reject each other's certificates. Generate every node's machine configuration from the same secrets, " +
 	"so that {etcdCASetting} matches. Apply it to one node at a time."
+
+func hasSecondSample(d *diagnosis.Diagnosis) bool { return d.Snapshot.EtcdLaterAfter > 0 }
+
+// hasSlowResponse reports whether a member responded so slowly that only the network latency tells whether it is at fault.
+func hasSlowResponse(d *diagnosis.Diagnosis) bool {
+	isSlow := func(n *cluster.Node) bool { return n.EtcdTook.Value >= analysis.SlowResponseSeconds/2 }
+	wasSlow := d.Snapshot.Earlier != nil && slices.ContainsFunc(d.Snapshot.Earlier.Each(), isSlow)
+	return wasSlow || d.Nodes.Any(isSlow)
+}

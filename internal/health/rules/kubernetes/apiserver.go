@@ -19,6 +19,7 @@ var APIServerCheck = diagnosis.Check{
 	Title:    "every control plane node runs a kube-apiserver with no sign of failure",
 	Impact:   "Requests to the VIP can fail whenever such a node owns it. Talos does not move the VIP away from a failed kube-apiserver.",
 	Requires: []diagnosis.Requirement{diagnosis.Fact("kube-apiserver pod status", podStatus)},
+	Inputs:   []diagnosis.Input{diagnosis.APIServerProbe, diagnosis.APIServerPod},
 	Rules:    []diagnosis.Rule{checkAPIServers, checkRestarts},
 	Details: []string{
 		"Only HTTP 200 from `/readyz` proves readiness. Where Talos disables anonymous authentication, vipctl " +
@@ -85,7 +86,8 @@ var (
 func podStatus(n *cluster.Node) cluster.Fact[cluster.APIServerPod] {
 	server := n.APIServer.Value
 	isFailing := server.Answered && !analysis.IsServingStatus(server.Status)
-	if analysis.IsAPIServerReady(n.APIServer) || isFailing || n.StaticPod.Reason == cluster.Absent {
+	hasNoPod := n.StaticPod.Reason == cluster.Absent && analysis.TalosAPIResponds(n)
+	if analysis.IsAPIServerReady(n.APIServer) || isFailing || hasNoPod {
 		return cluster.Got(n.StaticPod.Value)
 	}
 	return n.StaticPod

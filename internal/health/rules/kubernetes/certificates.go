@@ -20,6 +20,7 @@ var CertificateNamesCheck = diagnosis.Check{
 	Title:    "the kube-apiserver certificate is valid for the VIP",
 	Impact:   "Clients reject the certificate and cannot connect.",
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.IsNotProxied, RequireVIPCertificate},
+	Inputs:   []diagnosis.Input{diagnosis.APIServerProbe, diagnosis.Endpoint, diagnosis.Addresses},
 	Rules:    []diagnosis.Rule{checkVIPCertificates},
 	Details: []string{
 		"Talos adds the VIP to a node's certificate automatically once the node has owned the VIP.",

@@ -23,7 +23,11 @@ var KubeletCheck = diagnosis.Check{
 	Title:    "the kubelet is running on every control plane node",
 	Impact:   "Without a kubelet, the node's static pods cannot start, and Kubernetes marks the node NotReady.",
 	Requires: []diagnosis.Requirement{diagnosis.Fact("kubelet status", kubeletStatus)},
-	Rules:    []diagnosis.Rule{checkKubelets, checkSubnetFilters},
+	Inputs: []diagnosis.Input{
+		diagnosis.Addresses,
+		diagnosis.FromEachNode("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs }),
+	},
+	Rules: []diagnosis.Rule{checkKubelets, checkSubnetFilters},
 	Details: []string{
 		"Talos releases the VIP when it stops the kubelet, but a node whose kubelet crashes can still own the " +
 			"VIP.",

@@ -46,15 +46,28 @@ const (
 )
 
 func hasCurrentLeases(d *diagnosis.Diagnosis) diagnosis.Outcome {
+	if reason := d.Snapshot.LeaderLeasesError; reason != "" {
+		return diagnosis.NotChecked("cannot read the leader Leases: " + reason)
+	}
 	if len(d.Snapshot.LeaderLeases) == 0 {
 		return diagnosis.Skipped("no leader Leases were read")
 	}
 	for _, lease := range d.Snapshot.LeaderLeases {
-		if leaseAge(d, lease).Seconds() > lease.Duration { // a stale Lease still fails the check
-			return diagnosis.Skipped("the " + lease.Name + " Lease has expired, but its election may be in progress or disabled")
+		switch {
+		case leaseAge(d, lease).Seconds() <= lease.Duration:
+		case d.Nodes.Any(func(n *cluster.Node) bool { return mayCampaign(n, lease.Name) }): // a stale Lease still fails the check
+			return diagnosis.NotChecked("the " + lease.Name + " Lease has expired, but its election may be in progress or disabled")
+		default:
+			return diagnosis.Skipped("no node runs " + lease.Name + " with leader election")
 		}
 	}
 	return diagnosis.Met
+}
+
+// mayCampaign reports whether the node may run the component with leader election.
+func mayCampaign(n *cluster.Node, component string) bool {
+	isElected := func(pod cluster.StaticPod) bool { return pod.Name == component && !pod.NoLeaderElection }
+	return !n.StaticPods.Known() || slices.ContainsFunc(n.StaticPods.Value, isElected)
 }
 
 func checkLeases(d *diagnosis.Diagnosis, found *diagnosis.Report) {

@@ -41,6 +41,7 @@ var TimeServersCheck = diagnosis.Check{
 	Title:    "every control plane node can reach a time server",
 	Impact:   "After a reboot, the node will not start etcd or the kubelet until its clock is synchronized.",
 	Requires: []diagnosis.Requirement{diagnosis.Fact("time sync status", timeServerQuery)},
+	Inputs:   []diagnosis.Input{TimeServerResponse},
 	Rules:    []diagnosis.Rule{checkTimeServers},
 	Details: []string{
 		"A running node keeps working without a time server, so the check only warns. However, `vipctl can-i " +
@@ -98,7 +99,7 @@ func requireClocks(d *diagnosis.Diagnosis) diagnosis.Outcome {
 		return n.Clock
 	})
 	if d.IsAnyReachable(outcome.Nodes) {
-		return diagnosis.Outcome{Status: diagnosis.Unreadable, Message: outcome.Message}
+		return diagnosis.NotChecked(outcome.Message)
 	}
 	return outcome
 }
@@ -111,10 +112,19 @@ func timeServerQuery(n *cluster.Node) cluster.Fact[cluster.Clock] {
 	return n.Clock
 }
 
+// TimeServerResponse is missing if vipctl could not have a node query the time servers that it needs.
+var TimeServerResponse = diagnosis.FromEachNode("time server response", func(n *cluster.Node) cluster.Fact[cluster.Clock] {
+	if n.TimeSync.Value.Disabled || slices.ContainsFunc(n.TimeSync.Value.Servers, isDevice) {
+		return cluster.Got(n.Clock.Value)
+	}
+	return n.Clock
+})
+
+func isDevice(server string) bool { return strings.HasPrefix(server, "/dev/") }
+
 // checkTimeServers reports nodes that could not synchronize their clock after a reboot.
 func checkTimeServers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	notQueried := []cluster.Reason{cluster.NotAsked, cluster.Unauthorized, cluster.Unsupported}
-	isDevice := func(server string) bool { return strings.HasPrefix(server, "/dev/") }
 	for _, n := range d.Nodes.Each() {
 		switch timeSync, isTimeSyncKnown := n.TimeSync.Get(); {
 		case timeSync.Disabled:

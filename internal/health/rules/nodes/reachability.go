@@ -21,7 +21,13 @@ var ReachableCheck = diagnosis.Check{
 	Title:    "every control plane node is reachable",
 	Impact:   "vipctl cannot verify the state of an unreachable node, which may still own the VIP.",
 	Requires: []diagnosis.Requirement{diagnosis.Fact("reachability", func(n *cluster.Node) cluster.Fact[bool] { return n.Reachable })},
-	Rules:    []diagnosis.Rule{checkReachability, checkAddressConflicts, checkLatency},
+	Inputs: []diagnosis.Input{
+		diagnosis.Addresses,
+		diagnosis.Interfaces,
+		diagnosis.EtcdPeers,
+		diagnosis.FromEachNode("ARP replies", func(n *cluster.Node) cluster.Fact[[]cluster.ARPReply] { return n.ARP }).IfOnLink(),
+	},
+	Rules: []diagnosis.Rule{checkReachability, checkAddressConflicts, checkLatency},
 	Details: []string{
 		"If a node is unreachable only from this machine, vipctl queries it through another node and reports a note.",
 		"Packet loss is reported only if connections fail or stall. TCP retransmissions can hide moderate loss. " +

@@ -40,6 +40,7 @@ var VIPReleaseCheck = diagnosis.Check{
 	Title:    "no control plane node runs a Talos release with a known VIP bug",
 	Impact:   "Depending on the bug, a failover takes longer or the Kubernetes API is interrupted.",
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.Fact("Talos release", recognizedRelease)},
+	Inputs:   []diagnosis.Input{diagnosis.Input(diagnosis.APIServerPod).If(mayKillAPIServers)},
 	Rules:    []diagnosis.Rule{checkReleaseBugs},
 	RunsLast: true,
 	Details: []string{
@@ -108,6 +109,13 @@ func recognizedRelease(n *cluster.Node) cluster.Fact[cluster.Version] {
 		return cluster.Fact[cluster.Version]{Reason: cluster.Failed, Detail: n.Version.Value.Tag + " is not a recognized Talos release"}
 	}
 	return n.Version
+}
+
+// mayKillAPIServers reports whether a node's release has a bug that only the status of its kube-apiserver pod reveals.
+func mayKillAPIServers(d *diagnosis.Diagnosis) bool {
+	return d.Nodes.Any(func(n *cluster.Node) bool {
+		return analysis.RunsTalosMinorAtLeast(n, 12) && !analysis.RunsTalosMinorAtLeast(n, 14)
+	})
 }
 
 // checkVersions reports incomplete upgrades. An upgrade was probably rolled back if the node booted later than another
@@ -186,7 +194,7 @@ func checkReleaseBugs(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if killsAPIServer && d.Nodes.Any(isUnstable) { // the bug may be the cause
 			continue
 		}
-		s.Severity, s.Evidence = diagnosis.Note, ""
+		s.Severity, s.IsDeferred, s.Evidence = diagnosis.Note, true, ""
 		if obstacle != nil {
 			deferUpgrade(d, s, obstacle)
 		}

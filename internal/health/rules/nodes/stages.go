@@ -21,6 +21,7 @@ var UpCheck = diagnosis.Check{
 	Title:    "no control plane node is rebooting, upgrading, or waiting for time sync or the network",
 	Impact:   "The node cannot join the VIP election until it is up.",
 	Requires: []diagnosis.Requirement{requireStage},
+	Inputs:   []diagnosis.Input{diagnosis.Services},
 	Rules:    []diagnosis.Rule{checkStages, checkSimultaneousBoots, checkCrashes, checkFollowUpReboots, checkDisks},
 	Details: []string{
 		"`talosctl reboot --mode force` requires Talos 1.12 or later. The command can end a stuck reboot, but " +

@@ -24,6 +24,9 @@ var AgentsCheck = diagnosis.Check{
 		requireAgents,
 		diagnosis.Fact("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent }),
 	},
+	Inputs: []diagnosis.Input{
+		diagnosis.FromEachNode("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent }),
+	},
 	Rules: []diagnosis.Rule{checkAgents},
 	Details: []string{
 		"If the VIP owner crashes, the agent on the etcd leader's node moves the VIP. The failover usually takes " +

@@ -20,7 +20,13 @@ var UsedCheck = diagnosis.Check{
 	Title:    "the cluster endpoint is the VIP",
 	Impact:   "Clients lose the Kubernetes API while the endpoint's node is down, even if the VIP fails over.",
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, requireEndpointAddress},
-	Rules:    []diagnosis.Rule{checkKubePrism, checkClusterEndpoint, checkKubeconfigServer},
+	Inputs: []diagnosis.Input{
+		diagnosis.Endpoint, diagnosis.Addresses, diagnosis.APIServerProbe,
+		diagnosis.Stage.If(usesOtherHost), diagnosis.EtcdStatus.If(usesOtherHost), diagnosis.EtcdMembers.If(usesOtherHost),
+		diagnosis.FromAnyNode("kube-apiserver port", func(n *cluster.Node) cluster.Fact[uint16] { return n.APIServerPort }),
+		diagnosis.FromEachNode("KubePrism", func(n *cluster.Node) cluster.Fact[bool] { return n.KubePrism }),
+	},
+	Rules: []diagnosis.Rule{checkKubePrism, checkClusterEndpoint, checkKubeconfigServer},
 	Details: []string{
 		"If the cluster endpoint is a DNS name, vipctl checks the addresses that it resolves to on this machine. " +
 			"If vipctl finds no problem with them, the result is skip instead of pass, because the name can resolve " +
@@ -98,6 +104,11 @@ func requireEndpointAddress(d *diagnosis.Diagnosis) diagnosis.Outcome {
 		return diagnosis.Met
 	}
 	return diagnosis.Skipped("the IP address of the cluster endpoint is unknown")
+}
+
+// usesOtherHost reports whether the cluster endpoint may be a load balancer or a DNS name in front of the nodes.
+func usesOtherHost(d *diagnosis.Diagnosis) bool {
+	return len(d.VIPs) == 0 || bypassesVIPs(d, ResolvedClusterEndpoint(d))
 }
 
 // checkClusterEndpoint checks the endpoint that kubelets and worker nodes use.

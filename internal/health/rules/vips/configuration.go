@@ -43,7 +43,13 @@ var SegmentCheck = diagnosis.Check{
 	Title:    "the VIP is configured on a layer 2 network that all control plane nodes share",
 	Impact:   "Gratuitous ARP does not cross routers, so the VIP becomes unreachable if it moves to another network.",
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.Fact("subnets", subnets)},
-	Rules:    []diagnosis.Rule{checkKubeSpan},
+	Inputs: []diagnosis.Input{
+		diagnosis.Interfaces,
+		diagnosis.FromEachNode("configured VIPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.VIPs }),
+		diagnosis.FromEachNode("KubeSpan", func(n *cluster.Node) cluster.Fact[cluster.KubeSpan] { return n.KubeSpan }),
+		arpReplies,
+	},
+	Rules: []diagnosis.Rule{checkKubeSpan},
 	Details: []string{
 		"Talos announces a new VIP owner with gratuitous ARP, which does not cross routers.",
 		"The check fails if a node has no address in the VIP's subnet. For an IPv6 VIP, that is only a warning, " +

@@ -25,6 +25,7 @@ var ResponseCheck = diagnosis.Check{
 	Title:    "a kube-apiserver responds on the VIP with no sign of failure",
 	Impact:   "kubectl and all other clients that use the VIP fail.",
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.IsNotProxied, requireResponse},
+	Inputs:   []diagnosis.Input{diagnosis.VIPProbe},
 	Rules:    []diagnosis.Rule{checkResponses},
 	Details: []string{
 		"vipctl requests `/readyz` on the VIP. HTTP 401 and 403 count as responses, but do not [prove " +
@@ -47,6 +48,7 @@ var ResponderCheck = diagnosis.Check{
 	Title:    "connections to the VIP reach the owner's kube-apiserver",
 	Impact:   "Connections from this machine reach a host other than the VIP owner.",
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.IsNotProxied, kubernetes.RequireVIPCertificate},
+	Inputs:   []diagnosis.Input{diagnosis.APIServerProbe},
 	Rules:    []diagnosis.Rule{checkResponders},
 }
 
@@ -109,7 +111,7 @@ func requireResponse(d *diagnosis.Diagnosis) diagnosis.Outcome {
 		case server.HandshakeOnly():
 			return diagnosis.Skipped(v.Addr.String() + " presented a certificate, but its readiness was not checked")
 		case analysis.IsPortBlocked(v.APIServer, v.Apid.Known()):
-			return diagnosis.Outcome{Status: diagnosis.Unreadable, Message: d.APIServerAddress(v.Addr) + " is unreachable from this machine"}
+			return diagnosis.NotChecked(d.APIServerAddress(v.Addr) + " is unreachable from this machine")
 		}
 	}
 	return diagnosis.Met

@@ -10,8 +10,11 @@ import (
 	"github.com/vipctl/vipctl/internal/health/evidence"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
+
+var arpReplies = diagnosis.FromEachVIP("ARP replies", func(v *cluster.VIP) cluster.Fact[[]cluster.ARPReply] { return v.ARP }).IfOnLink()
 
 // SourcesID is the ID of SourcesCheck.
 const SourcesID = "vip-witnesses-agree"
@@ -23,7 +26,16 @@ var SourcesCheck = diagnosis.Check{
 	Title:    "all available sources report the same VIP owner",
 	Impact:   "Some clients may connect to the wrong host.",
 	Requires: []diagnosis.Requirement{diagnosis.HasVIP, requireSecondSource},
-	Rules:    []diagnosis.Rule{checkFindings},
+	Inputs: []diagnosis.Input{
+		diagnosis.Addresses,
+		diagnosis.Interfaces,
+		diagnosis.VIPProbe,
+		arpReplies,
+		diagnosis.FromEachNode("address specs", func(n *cluster.Node) cluster.Fact[[]cluster.Layered] { return n.Layers }),
+		diagnosis.FromEachNode("proxy ARP settings", func(n *cluster.Node) cluster.Fact[[]string] { return n.ProxyARP }),
+		diagnosis.FromEachVIP("neighbor entry", func(v *cluster.VIP) cluster.Fact[cluster.Neighbour] { return v.Neighbour }).IfOnLink(),
+	},
+	Rules: []diagnosis.Rule{checkFindings},
 	Details: []string{
 		"The check compares the [sources](#find-the-vip-owner) that `vipctl owner -o wide` lists. It is skipped " +
 			"if the nodes' address lists are the only available source.",

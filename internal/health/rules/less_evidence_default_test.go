@@ -1,0 +1,5 @@
+//go:build !integration && !slow
+
+package rules_test
+
+const reasonsPerFact = 1
