@@ -5,6 +5,7 @@ package cli
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -19,20 +20,26 @@ func TestCompareRolesReportsOnlyNewDenials(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, tt := range []struct {
-		release, output string
-		code            int
-	}{
-		{release: "v1.14.5", output: "New differences: 0."},
-		{release: "v1.15.0", output: "New differences: 0."},
-		{release: "v1.10.0", output: "new: etcd-alarms ", code: 1}, // denies the etcd status and alarms to os:reader
-	} {
-		t.Run(tt.release, func(t *testing.T) {
+	compare := func(l *e2etest.Lab, known ...string) e2etest.Result {
+		return l.Run(append([]string{"bash", "-c", string(script), "compare-roles", l.T.TempDir()}, known...)...)
+	}
+	for _, release := range []string{"v1.14.5", "v1.15.0"} {
+		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			l := e2etest.NewLab(t, "--talos-version", tt.release)
-			l.Run("bash", "-c", string(script), "compare-roles", t.TempDir()).AssertOutput(t, tt.code, tt.output)
+			compare(e2etest.NewLab(t, "--talos-version", release)).AssertOutput(t, 0, "New differences: 0.")
 		})
 	}
+	t.Run("etcd status denied", func(t *testing.T) {
+		t.Parallel()
+		l := e2etest.NewLab(t, "--talos-version", "v1.10.0") // denies the etcd status and alarms to os:reader
+		r := compare(l)
+		r.AssertOutput(t, 1, "new: etcd-alarms ")
+		var denied []string
+		for _, match := range regexp.MustCompile(`(?m)^new: (\S+)`).FindAllStringSubmatch(r.Stdout, -1) {
+			denied = append(denied, match[1])
+		}
+		compare(l, denied...).AssertOutput(t, 0, "known: etcd-alarms ")
+	})
 }
 
 func TestNewestRelease(t *testing.T) {
