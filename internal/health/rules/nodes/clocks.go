@@ -117,6 +117,9 @@ var TimeServerResponse = diagnosis.FromEachNode("time server response", func(n *
 	if n.TimeSync.Value.Disabled || slices.ContainsFunc(n.TimeSync.Value.Servers, isDevice) {
 		return cluster.Got(n.Clock.Value)
 	}
+	if n.Clock.Known() && !n.TimeSync.Known() && n.TimeSync.Reason != cluster.NotAsked { // the node may not use the server that responded
+		return cluster.Fact[cluster.Clock]{Reason: n.TimeSync.Reason, Detail: "cannot list the time servers: " + n.TimeSync.Detail}
+	}
 	return n.Clock
 })
 
