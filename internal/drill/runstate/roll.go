@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -39,6 +40,9 @@ type Attempt struct {
 	Node *cluster.Node `json:"node"`
 	// Problems are those that the cluster already had. A repeated attempt must not tolerate what the first attempt broke.
 	Problems checks.Scope `json:"problems,omitempty"`
+	// Calls are the calls of talosctl that the roll observed in the latest attempt. Calls is empty if the command bypassed the
+	// shim, or an earlier release saved the roll.
+	Calls []talosctl.Call `json:"calls,omitempty"`
 }
 
 // NodeVersions are the Talos versions of a node before and after a roll.

@@ -1,0 +1,119 @@
+package talosctl
+
+import (
+	"cmp"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+// Parse returns the call with the given arguments, which exclude the name of the program.
+func Parse(args []string) Call {
+	verb, rest := cutVerb(args)
+	if s, isListed := syntaxes[verb]; isListed {
+		return parseFlags(verb, s, rest)
+	}
+	if slices.Contains(readOnlyVerbs, verb) || slices.Contains(otherVerbs, verb) {
+		return Call{Verb: verb, Understood: true}
+	}
+	return Call{}
+}
+
+// cutVerb returns the command, including its subcommand, and the remaining arguments.
+func cutVerb(args []string) (verb Verb, rest []string) {
+	rest = slices.Clone(args)
+	for verb == "" || slices.Contains(groups, verb) {
+		i := indexOfCommand(rest)
+		if i < 0 {
+			break
+		}
+		verb = Verb(strings.TrimPrefix(string(verb)+" "+rest[i], " "))
+		verb, rest = cmp.Or(aliases[verb], verb), slices.Delete(rest, i, i+1)
+	}
+	return verb, rest
+}
+
+// indexOfCommand returns the index of the first argument that belongs to no flag, or -1. Like cobra, it assumes that each
+// flag before the command has a value.
+func indexOfCommand(args []string) int {
+	for i := 0; i < len(args) && args[i] != "--"; i++ {
+		switch arg := args[i]; {
+		case arg == "" || arg == "-h" || arg == "--help":
+		case arg[0] != '-':
+			return i
+		case !strings.Contains(arg, "=") && (len(arg) == 2 || strings.HasPrefix(arg, "--")):
+			i++
+		}
+	}
+	return -1
+}
+
+func parseFlags(verb Verb, s syntax, args []string) Call {
+	flags := pflag.NewFlagSet(string(verb), pflag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	commonSyntax.define(flags)
+	s.define(flags)
+	if err := flags.Parse(args); err != nil {
+		return Call{Verb: verb}
+	}
+	// A flag that the command lacks has the zero value.
+	isSet := func(name string) bool { value, _ := flags.GetBool(name); return value }
+	all := func(name string) []string {
+		if !flags.Changed(name) {
+			return nil
+		}
+		return flags.Lookup(name).Value.(pflag.SliceValue).GetSlice() //nolint:errcheck,forcetypeassert // see define
+	}
+	last := func(name string) (value string) {
+		if values := all(name); len(values) > 0 {
+			value = values[len(values)-1]
+		}
+		return value
+	}
+	if !isSet("help") && (flags.NArg() < s.minArgs || flags.NArg() > s.maxArgs) {
+		return Call{Verb: verb}
+	}
+	c := Call{
+		Verb: verb, Understood: true, Help: isSet("help"), DryRun: isSet("dry-run"),
+		Nodes: splitLists(all("nodes")), Endpoints: splitLists(all("endpoints")),
+		Talosconfig: last("talosconfig"), Context: last("context"), Cluster: last("cluster"), Insecure: isSet("insecure"),
+		Mode:  cmp.Or(last("mode"), last("reboot-mode")),
+		Image: last("image"), TalosVersion: last("talos-version"), SchematicID: last("schematic-id"),
+		NoReboot: isSet("no-reboot"), Stage: isSet("stage"),
+		Graceful: isSet("graceful") || (verb == Reset && !flags.Changed("graceful")), Reboot: isSet("reboot"),
+		WipeMode: last("wipe-mode"), WipeLabels: splitLists(all("system-labels-to-wipe")),
+		File: last("file"), HasPatch: flags.Changed("config-patch"),
+	}
+	if verb == Service {
+		c.Service, c.ServiceAction = flags.Arg(0), flags.Arg(1)
+	}
+	if verb == EtcdRemoveMember {
+		c.Member = flags.Arg(0)
+	}
+	return c
+}
+
+func (s syntax) define(flags *pflag.FlagSet) {
+	for flag := range strings.FieldsSeq(s.switches) {
+		name, shorthand, _ := strings.Cut(flag, ",")
+		flags.BoolP(name, shorthand, false, "")
+	}
+	for flag := range strings.FieldsSeq(s.values) {
+		name, shorthand, _ := strings.Cut(flag, ",")
+		flags.StringArrayP(name, shorthand, nil, "")
+	}
+}
+
+// splitLists returns the items of comma-separated lists.
+func splitLists(lists []string) (items []string) {
+	for _, list := range lists {
+		for item := range strings.SplitSeq(list, ",") {
+			if item = strings.Trim(item, `" `); item != "" {
+				items = append(items, item)
+			}
+		}
+	}
+	return items
+}
