@@ -28,6 +28,8 @@ type ModeChange struct {
 	After  Typical `json:"after"`
 	// Change is unclear if the measurements are insufficient to decide.
 	Change outage.Change `json:"change" jsonschema:"enum=better,enum=same,enum=worse,enum=unclear"`
+
+	growth float64 // see the function of that name
 }
 
 // Typical summarizes the rounds of one mode. LowerSeconds and UpperSeconds bound the expected downtime of the
@@ -52,14 +54,34 @@ func NewComparison(before, after *DrillReport) *Comparison {
 		case len(outagesBefore) == 0 || len(outagesAfter) == 0:
 			c.Missing = append(c.Missing, mode)
 		default:
-			change := outage.Compare(before.estimateTypicalDowntime(mode), after.estimateTypicalDowntime(mode))
-			if change != outage.Worse && (before.hasUnmeasuredRound(mode) || after.hasUnmeasuredRound(mode)) {
-				change = outage.Unclear
-			}
-			c.Modes = append(c.Modes, ModeChange{Mode: mode, Before: before.typical(mode), After: after.typical(mode), Change: change})
+			c.Modes = append(c.Modes, compareMode(before, after, mode))
 		}
 	}
 	return c
+}
+
+// compareMode compares a mode that has measured rounds in both runs. Overlapping confidence intervals do not show that the
+// runs are the same, because a single fast round widens the interval of six.
+func compareMode(before, after *DrillReport, mode string) ModeChange {
+	old, recent := before.measuredRounds(mode), after.measuredRounds(mode)
+	m := ModeChange{Mode: mode, Before: before.typical(mode), After: after.typical(mode), growth: growth(old, recent)}
+	m.Change = outage.Compare(before.estimateTypicalDowntime(mode), after.estimateTypicalDowntime(mode))
+	switch {
+	case m.Change == outage.Worse, m.growth > 1 && ranksHigher(old, recent):
+		m.Change = outage.Worse
+	case before.hasUnmeasuredRound(mode), after.hasUnmeasuredRound(mode), medianGrowth(old, recent) > maxSpreadAcrossRoles:
+		m.Change = outage.Unclear
+	}
+	return m
+}
+
+// ApplyLimit marks a mode as unclear if its downtime grew by more than percent, but the rounds do not confirm the growth.
+func (c *Comparison) ApplyLimit(percent float64) {
+	for i, m := range c.Modes {
+		if m.Change != outage.Worse && m.growth > 1+percent/100 {
+			c.Modes[i].Change = outage.Unclear
+		}
+	}
 }
 
 // typical summarizes a mode that has at least one measured round.
@@ -83,7 +105,8 @@ func (r *DrillReport) hasUnmeasuredRound(mode string) bool {
 // WorseBy reports whether the failover time of any mode increased by more than percent.
 func (c *Comparison) WorseBy(percent float64) bool {
 	return slices.ContainsFunc(c.Modes, func(m ModeChange) bool {
-		return m.Change == outage.Worse && m.After.LowerSeconds > m.Before.UpperSeconds*(1+percent/100)
+		limit := 1 + percent/100
+		return m.Change == outage.Worse && (m.growth > limit || m.After.LowerSeconds > m.Before.UpperSeconds*limit)
 	})
 }
 
@@ -105,7 +128,7 @@ func (c *Comparison) Grids(wide bool) []Grid {
 	}
 	if !wide {
 		g = g.withoutColumns("BOUNDS BEFORE", "BOUNDS AFTER")
-		g.addFooter("Downtimes are medians. CHANGE is based on their lower and upper bounds (-o wide).")
+		g.addFooter("Downtimes are medians. CHANGE also considers their bounds (-o wide) and ranks.")
 	}
 	for _, mode := range c.Missing {
 		g.addFooter("Mode " + mode + " was measured in only one of the runs.")

@@ -242,6 +242,9 @@ more rounds, compare evaluates the median.`,
 				}
 			}
 			c := report.NewComparison(docs[0], docs[1])
+			if maxRegression != "" {
+				c.ApplyLimit(percent)
+			}
 			if err := f.WriteDocument(c); err != nil {
 				return err
 			}
