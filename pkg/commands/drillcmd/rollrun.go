@@ -145,7 +145,7 @@ func (o *rollOptions) loadProgress(ctx context.Context, f *factory.Factory) (*ru
 		return nil, err
 	}
 	ids := runs.All()
-	if len(o.runIDs) > 0 {
+	if len(o.runIDs) > 0 && o.runIDs[0] != runs.Last { // the newest run may be a drill, or an attempt that was refused
 		ids = o.runIDs
 	}
 	if err := checkLatestRollReadable(ids, runstate.ClusterID(snapshot)); err != nil {

@@ -32,7 +32,7 @@ func newRunsCommand(f *factory.Factory) *cobra.Command {
 		Short: "List, show and compare past drills and rolls",
 		Long: `runs shows the drills and rolls recorded on this host. Without a subcommand,
 it lists them. RUN is a run ID, the path of a run directory, or "last": the
-newest run, even if it was refused. "last" skips dry runs.`,
+newest run, even if it was refused or could not connect. "last" skips dry runs.`,
 		Example: `  vipctl runs list
   vipctl runs show last -o markdown
   vipctl runs compare 01KTE2TTB1M9WZKXWGD4FDF6VN last`,

@@ -1,11 +1,14 @@
 package drillcmd
 
 import (
+	"context"
 	"errors"
 	"iter"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/adrg/xdg"
@@ -14,6 +17,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
+	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
 // TestRuns reads runs that were recorded in the lab: a power cut and a kubelet restart by an older
@@ -69,6 +73,35 @@ func TestRuns(t *testing.T) {
 		if code != tt.code || !strings.Contains(stdout, tt.out) || !strings.Contains(stderr, tt.err) {
 			t.Errorf("vipctl runs %s = %d\n%s\n%s\nwant %d, %q and %q", tt.line, code, stdout, stderr, tt.code, tt.out, tt.err)
 		}
+	}
+}
+
+// A job that publishes "last" must not show the result of an earlier drill.
+func TestLastIsTheDrillThatFailedToConnect(t *testing.T) {
+	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+	xdg.StateHome = t.TempDir()
+	runsDir := filepath.Join(xdg.StateHome, "vipctl", "runs")
+	if err := errors.Join(os.MkdirAll(runsDir, 0o700), os.CopyFS(runsDir, os.DirFS("testdata/runs"))); err != nil {
+		t.Fatal(err)
+	}
+	withFault := latestRunWithFault()
+	h := newHarness(t)
+	h.SetUpCluster()
+	talosconfig, _ := h.F.Talosconfig()
+	talosconfig.Dial = func(context.Context, string) (net.Conn, error) {
+		return nil, talostest.NewDialError(syscall.EHOSTUNREACH)
+	}
+	if _, stderr, code := h.RunLine("failover-test --mode graceful --yes"); code == cli.ExitOK || !strings.Contains(stderr, "no route to host") {
+		t.Fatalf("failover-test = %d\n%s\nwant a connection error", code, stderr)
+	}
+	for _, format := range []string{"table", "junit", "json", "markdown", "html"} {
+		stdout, _, _ := newHarness(t).RunLine("runs show last -o " + format)
+		if !strings.Contains(strings.Join(strings.Fields(stdout), " "), "no route to host") {
+			t.Errorf("runs show last -o %s lacks the error:\n%s", format, stdout)
+		}
+	}
+	if got := latestRunWithFault(); got != withFault {
+		t.Errorf("recover last selects %s; want %s", got, withFault)
 	}
 }
 

@@ -65,6 +65,7 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 	env, err := connectEnv(ctx, f, opts.IsRoll)
 	stop()
 	if err != nil {
+		recordFailedStart(f, opts.DryRun, err)
 		return err
 	}
 	env.Options = opts
@@ -90,6 +91,21 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 	f.Interrupts.Stop() // nothing is left to undo, so signals may terminate the process again
 	flush()
 	return finishDrills(f, run, doc, err)
+}
+
+// recordFailedStart stores a run that could not connect to the cluster, so that "last" does not refer to an older result.
+func recordFailedStart(f *factory.Factory, dryRun bool, cause error) {
+	run, err := runs.Begin()
+	if err == nil {
+		defer func() { _ = run.Close() }()
+		doc := report.NewDrillReport("", run.ID, run.Path, dryRun, report.Anchor{Wall: run.Began()})
+		doc.Version, doc.FinishedAt, doc.Result = f.Version, time.Now(), statusForError(cause).result
+		doc.Error, doc.Hint = cause.Error(), usererr.HintOf(cause)
+		err = run.Report(doc)
+	}
+	if err != nil {
+		f.Streams.Errorf("warning: %v", runstate.WrapSaveError(err))
+	}
 }
 
 // withClusterLock calls do while holding the cluster lock.

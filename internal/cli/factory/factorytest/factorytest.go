@@ -29,7 +29,7 @@ func Main(m *testing.M) {
 		panic(err)
 	}
 	for name, value := range map[string]string{
-		"HOME": home, "XDG_CONFIG_HOME": filepath.Join(home, "config"),
+		"HOME": home, "XDG_CONFIG_HOME": filepath.Join(home, "config"), "XDG_STATE_HOME": filepath.Join(home, "state"),
 		"TALOSCONFIG": "", "TALOS_HOME": "", "KUBECONFIG": "", "VIPCTL_CONFIG": "", "VIPCTL_LAB": "", "VIPCTL_NOTIFY": "", "VIPCTL_HEARTBEAT": "",
 	} {
 		_ = os.Setenv(name, value)
