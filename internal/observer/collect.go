@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -64,8 +65,10 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 			return nil, err
 		}
 	}
-	if o.Facts.HasDetails() {
+	if o.Facts.HasDetails() || analysis.HasVIPOnOtherNetwork(snap) { // such a VIP is failing if the kubeconfig uses it
 		snap.Kubeconfig = o.Kube.Server(ctx)
+	}
+	if o.Facts.HasDetails() {
 		if !o.NodesOnly {
 			o.Kube.AskEndpoint(ctx, snap)
 		}

@@ -8,11 +8,12 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/vipctl/vipctl/internal/health/rules/vips"
 	"github.com/vipctl/vipctl/internal/testutil/property"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 )
 
-// Every command reports the doctor's first cause, or no cause at all.
+// Every command that reports a cause reports the doctor's first cause. A command that finds a failure must report a cause.
 func TestAllCommandsReportSameCause(t *testing.T) {
 	if testing.Short() {
 		t.Skip("evaluates every saved snapshot")
@@ -29,11 +30,21 @@ func TestAllCommandsReportSameCause(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
 		a := Assess(snapshot(t, name))
 		doctor := slices.DeleteFunc(a.Problems(a.Run(All())), func(p Problem) bool { return p.Severity == string(Note) })
+		owner := Assess(snap.ReduceToOwnerCommandFacts(snapshot(t, name)))
+		etcd := Assess(snap.ReduceToEtcdCommandFacts(snapshot(t, name)))
+		needsCause := map[string]bool{
+			"owner": slices.ContainsFunc(doctor, explainsVIPResponse),
+			"etcd":  a.Etcd().Verdict == EtcdNoQuorum,
+			"can-i": a.Etcd().Verdict == EtcdNoQuorum,
+		}
 		for command, problems := range map[string][]Problem{
-			"owner": Assess(snap.ReduceToOwnerCommandFacts(snapshot(t, name))).Concerning(VIPs),
-			"etcd":  Assess(snap.ReduceToEtcdCommandFacts(snapshot(t, name))).Concerning(Etcd),
+			"owner": owner.Concerning(VIPs),
+			"etcd":  etcd.Concerning(Etcd),
 			"can-i": a.Concerning(Etcd),
 		} {
+			if len(problems) == 0 && needsCause[command] {
+				t.Errorf("%s: %s reports no cause\ndoctor reports %s", name, command, formatProblems(doctor))
+			}
 			if len(problems) > 0 && slices.Contains(withUnrelatedFaults, name) && hasProblem(doctor, problems[0]) {
 				continue
 			}
@@ -43,6 +54,10 @@ func TestAllCommandsReportSameCause(t *testing.T) {
 			}
 		}
 	}
+}
+
+func explainsVIPResponse(p Problem) bool {
+	return p.ID == vips.ResponseID || slices.Contains(p.Explains, vips.ResponseID)
 }
 
 // In clusters with several faults, every problem that a command reports must also be one of the doctor's

@@ -15,8 +15,12 @@ import (
 type VIP struct {
 	Addr    netip.Addr    `json:"vip"`
 	Verdict vip.Ownership `json:"verdict" jsonschema:"enum=owned,enum=unowned,enum=disputed,enum=splitBrain,enum=unknown"`
-	// Reachable is whether the VIP responds to this machine. It is nil if the VIP was not probed.
+	// Reachable is whether the VIP responds to this machine, if only on the Talos API port. It is nil if the VIP was
+	// not probed.
 	Reachable *bool `json:"reachable,omitempty"`
+	// API is whether the Kubernetes API is up at the VIP. APIReason explains every state other than "serving".
+	API       APIState `json:"api,omitempty" jsonschema:"enum=serving,enum=failing,enum=notObservable"`
+	APIReason string   `json:"apiReason,omitempty"`
 	// Owner is the owning node if the verdict is "owned", and otherwise "". Owners lists all nodes that have
 	// the address.
 	Owner  string   `json:"owner"`
@@ -48,6 +52,23 @@ type VIP struct {
 	LookAgain bool `json:"-"`
 }
 
+// APIState is whether the Kubernetes API is up at a VIP.
+type APIState string
+
+// The values of APIState.
+const (
+	APIServing APIState = "serving"
+	APIFailing APIState = "failing"
+	// APINotObservable means that this machine cannot determine the state. The API may be up or down.
+	APINotObservable APIState = "notObservable"
+)
+
+var apiStates = map[analysis.APIState]APIState{
+	analysis.APIServing:       APIServing,
+	analysis.APIFailing:       APIFailing,
+	analysis.APINotObservable: APINotObservable,
+}
+
 // VIPFinding is a problem with a VIP, and its suggested fix.
 type VIPFinding struct {
 	// Kind is the problem type.
@@ -73,6 +94,7 @@ type Sighting struct {
 func newVIP(a *Assessment, v *analysis.VIP) VIP {
 	out := VIP{Addr: v.Addr, Verdict: v.Ownership, Reachable: v.Reachable, Owners: append([]string{}, v.Owners...), Last: v.LastOwner, Reason: v.Reason,
 		Witnesses: v.Observations, Claims: v.Observations, Findings: []VIPFinding{}, Silent: v.Silent, LookAgain: v.NeedsConfirmation}
+	out.API, out.APIReason = apiStates[v.API.State()], v.API.Reason
 	if n := a.Snapshot.Node(v.SoleOwner()); n != nil {
 		out.Link, _ = n.Holds(v.Addr)
 	}
@@ -96,8 +118,12 @@ func newSighting(at time.Time, v vip.Verdict) Sighting {
 	return Sighting{TakenAt: at, Verdict: v.Ownership, Owners: append([]string{}, v.Owners...), Reason: v.Reason}
 }
 
-// IsDown reports whether the VIP is unreachable, or its kube-apiserver is not serving.
+// IsDown reports whether the Kubernetes API at the VIP is failing.
 func (v VIP) IsDown() bool {
+	if v.API != "" {
+		return v.API == APIFailing
+	}
+	// The document is from a release that did not write the state.
 	isUnreachable := v.Reachable != nil && !*v.Reachable
 	isOutage := func(f VIPFinding) bool { return f.Kind == vip.Unreachable || f.Kind == vip.OwnerNotServing }
 	return isUnreachable || slices.ContainsFunc(v.Findings, isOutage)

@@ -83,11 +83,11 @@ func newProblem(cause *diagnosis.Symptom) Problem {
 	return p
 }
 
-// AreVIPsHealthy reports whether every VIP has an undisputed owner and is able to move.
+// AreVIPsHealthy reports whether every VIP has an undisputed owner, shows no sign of a failing API, and is able to move.
 func (a *Assessment) AreVIPsHealthy() bool {
-	isUnhealthy := func(v VIP) bool { return v.Verdict != vip.Owned || len(v.Findings)+len(v.Silent) > 0 }
+	isUnhealthy := func(v VIP) bool { return v.Verdict != vip.Owned || v.IsDown() || len(v.Findings)+len(v.Silent) > 0 }
 	canMove := len(a.Snapshot.Alarms()) == 0
-	return len(a.VIPs) > 0 && canMove && !slices.ContainsFunc(a.VIPs, isUnhealthy)
+	return len(a.VIPs) > 0 && canMove && !slices.ContainsFunc(a.VIPs, isUnhealthy) && !isInconclusive(a, VIPs)
 }
 
 // Concerning returns the problems that currently affect the category VIPs or Etcd: the problems that its

@@ -66,7 +66,7 @@ func (a *Assessment) Summary(results []Result) []Line {
 func describeUnchecked(line Line, results []Result) string {
 	var ids []string
 	for _, r := range results {
-		if r.Category == line.Category && r.isUnchecked() {
+		if r.Category == line.Category && r.isUnchecked() && r.ID != vips.ResponseID { // the line names each such VIP
 			ids = append(ids, r.ID)
 		}
 	}
@@ -247,7 +247,7 @@ func isInconclusive(a *Assessment, category Category) bool {
 	d := a.diagnosis
 	switch category {
 	case VIPs:
-		return slices.ContainsFunc(d.VIPs, func(v analysis.VIP) bool { return d.Nodes.APIServers.IsOwnerEtcdFailing(&v) })
+		return slices.ContainsFunc(d.VIPs, func(v analysis.VIP) bool { return v.API.Cause == analysis.APIEtcdFailing })
 	case Kubernetes:
 		return d.Nodes.Any(a.isServerEtcdFailing)
 	case Etcd:
@@ -302,20 +302,19 @@ func (a *Assessment) vipsLine() string {
 
 // describeVIP returns the text that follows the address of a VIP in the summary.
 func describeVIP(d *diagnosis.Diagnosis, v VIP, analyzed *analysis.VIP) string {
-	rejectsClients := slices.ContainsFunc(v.Findings, func(f VIPFinding) bool { return f.Kind == vip.Unreachable })
-	isUnreachable := rejectsClients || (v.Reachable != nil && !*v.Reachable)
+	isUnreachable := v.IsDown() && v.Reachable != nil && !*v.Reachable
 	switch {
 	case len(v.Owners) > 1:
 		return "has multiple owners (" + text.List(v.Owners) + ")"
 	case len(v.Owners) == 1:
-		return "on " + v.Owners[0] + describeOwnerState(d, v, analyzed, isUnreachable)
+		return "on " + v.Owners[0] + describeOwnerState(d, analyzed)
 	case isUnreachable && (d.Etcd.Liveness.IsClusterUnreachable() || len(d.Etcd.Liveness.PossibleOwners(analyzed)) > 0):
 		return "is unreachable from this host"
 	case isUnreachable:
 		return "is down"
 	case v.Last == "":
 		return "is not on any reachable node"
-	case v.Reachable != nil:
+	case v.Reachable != nil && *v.Reachable:
 		return "is reachable, possibly on " + v.Last
 	default:
 		return "possibly on " + v.Last
@@ -323,16 +322,22 @@ func describeVIP(d *diagnosis.Diagnosis, v VIP, analyzed *analysis.VIP) string {
 }
 
 // describeOwnerState returns a clause about the only owner of a VIP, or "" if the owner serves.
-func describeOwnerState(d *diagnosis.Diagnosis, v VIP, analyzed *analysis.VIP, isUnreachable bool) string {
-	switch servers, owner := d.Nodes.APIServers, d.Nodes.Node(v.Owners[0]); {
-	case isUnreachable && !servers.HasFailed(owner), servers.State(owner) == analysis.ServerPortFiltered:
-		return ", but unreachable"
-	case v.IsDown():
-		return ", whose kube-apiserver is failing"
-	case servers.IsOwnerEtcdFailing(analyzed):
-		return ", whose kube-apiserver may be failing"
-	default:
+func describeOwnerState(d *diagnosis.Diagnosis, v *analysis.VIP) string {
+	ownerState := d.Nodes.APIServers.State(d.Nodes.Node(v.SoleOwner()))
+	isPathFailing := !ownerState.HasFailed() || ownerState == analysis.ServerPortFiltered
+	switch api := v.API; {
+	case api.State() == analysis.APIServing:
 		return ""
+	case api.Cause == analysis.APIEtcdFailing:
+		return ", whose kube-apiserver may be failing"
+	case api.State() == analysis.APINotObservable:
+		return ", API not checked"
+	case api.Cause == analysis.APILosesRequests && isPathFailing:
+		return ", but some connections fail"
+	case api.Cause == analysis.APINoResponse && isPathFailing:
+		return ", but unreachable"
+	default:
+		return ", whose kube-apiserver is failing"
 	}
 }
 

@@ -195,9 +195,9 @@ func filterNodes(g *factory.Flags, rows []report.Node) []report.Node {
 	return shown
 }
 
-// ownerExitCode returns the exit code for the most severe verdict. A VIP that has an owner but is
-// unreachable, or whose kube-apiserver is not serving, counts as unowned. A cluster without a VIP is also a
-// problem, but the result is inconclusive if the VIP configuration of any node is unknown.
+// ownerExitCode returns the exit code for the most severe verdict. A VIP whose API is failing counts as unowned. An
+// API that is not observable does not affect the exit code, because the owner is still known. A cluster without a VIP
+// is also a problem, but the result is inconclusive if the VIP configuration of any node is unknown.
 func ownerExitCode(a *checks.Assessment) cli.ExitCode {
 	codes := []cli.ExitCode{}
 	for _, v := range a.VIPs {

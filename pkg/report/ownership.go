@@ -76,36 +76,49 @@ func (n Node) status() string {
 
 // describeVIPStatus summarizes the state of a VIP.
 func describeVIPStatus(v checks.VIP) string {
-	unreachable := v.Reachable != nil && !*v.Reachable
-	found := func(kind vip.Trouble) bool {
-		return slices.ContainsFunc(v.Findings, func(f checks.VIPFinding) bool { return f.Kind == kind })
-	}
 	switch {
 	case v.Verdict == vip.SplitBrain:
 		return statusSplitBrain
 	case v.Verdict == vip.Unowned:
 		return statusUnowned
-	case unreachable && v.Last != "":
-		return fmt.Sprintf("Down: last owner %s is unreachable", v.Last)
-	case unreachable:
-		return "Down: unreachable from this host"
-	case found(vip.Unreachable):
-		return "Down: Kubernetes API connections are refused"
-	case found(vip.OwnerNotServing):
-		return fmt.Sprintf("Down: kube-apiserver on %s is not serving", v.Owners[0])
+	case v.IsDown():
+		return "Down: " + describeOutage(v)
 	case v.Verdict == vip.Disputed:
 		return "Disputed: conflicting evidence about the VIP owner"
 	case v.Verdict == vip.Unknown:
 		return describeUnknownVIPStatus(v)
-	case found(vip.NoMajority):
+	case hasFinding(v, vip.NoMajority):
 		return fmt.Sprintf("Degraded: etcd has no quorum, so %s will release the VIP soon", v.Owner)
 	case len(v.Findings) > 0:
 		return "Degraded: " + v.Findings[0].Message
-	case v.Reachable == nil:
-		return "Owned (reachability not checked)"
+	case v.API == checks.APINotObservable:
+		return "Owned, API not checked: " + v.APIReason
+	case v.API == "" && v.Reachable == nil: // the document is from a release that did not write the state
+		return "Owned, API not checked"
 	default:
 		return "Healthy"
 	}
+}
+
+// describeOutage returns the most specific description of a VIP whose API is failing.
+func describeOutage(v checks.VIP) string {
+	isUnreachable := v.Reachable != nil && !*v.Reachable
+	switch {
+	case isUnreachable && v.Last != "":
+		return fmt.Sprintf("last owner %s is unreachable", v.Last)
+	case isUnreachable:
+		return "unreachable from this host"
+	case hasFinding(v, vip.Unreachable):
+		return "Kubernetes API connections are refused"
+	case hasFinding(v, vip.OwnerNotServing):
+		return fmt.Sprintf("kube-apiserver on %s is not serving", v.Owners[0])
+	default:
+		return v.APIReason
+	}
+}
+
+func hasFinding(v checks.VIP, kind vip.Trouble) bool {
+	return slices.ContainsFunc(v.Findings, func(f checks.VIPFinding) bool { return f.Kind == kind })
 }
 
 func describeUnknownVIPStatus(v checks.VIP) string {

@@ -49,6 +49,8 @@ type VIPStatus struct {
 	Owner string `json:"owner"`
 	// IsDown is true if the VIP is unreachable or its kube-apiserver is not serving.
 	IsDown bool `json:"isDown"`
+	// API is whether the Kubernetes API is up at the VIP. IsDown is false if the API is not observable.
+	API checks.APIState `json:"api,omitempty" jsonschema:"enum=serving,enum=failing,enum=notObservable"`
 }
 
 // NewStatus returns a StatusReport. It sorts clusters in place.
@@ -84,7 +86,7 @@ func NewClusterStatus(context string, assessment *checks.Assessment, problems []
 		}
 	}
 	for _, v := range assessment.VIPs {
-		s.VIPs = append(s.VIPs, VIPStatus{v.Addr.String(), strings.Join(v.Owners, ","), v.IsDown()})
+		s.VIPs = append(s.VIPs, VIPStatus{VIP: v.Addr.String(), Owner: strings.Join(v.Owners, ","), IsDown: v.IsDown(), API: v.API})
 	}
 	for _, p := range problems {
 		if p.Severity == string(checks.Note) {
@@ -157,6 +159,8 @@ func (c ClusterStatus) Cells() []string {
 		owner := v.Owner
 		if v.IsDown {
 			owner = "DOWN"
+		} else if owner != "" && v.API == checks.APINotObservable {
+			owner += " (API not checked)"
 		}
 		owners = text.AppendUnique(owners, cmp.Or(owner, "?"))
 	}

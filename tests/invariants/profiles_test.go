@@ -65,6 +65,7 @@ var labProfiles = map[string]labProfile{
 
 // unbuildableProfiles holds the reason for each row of profile.All that the lab cannot build.
 var unbuildableProfiles = map[string]string{
+	"private-vip":       "a history must reach every VIP, so tests/drill covers this profile",
 	"dns-endpoint":      "hostnames do not resolve in the lab",
 	"stale-sysctl":      "lab nodes do not apply the sysctls of the machine configuration",
 	"duplicate-route":   "lab nodes do not apply the routes of the machine configuration",

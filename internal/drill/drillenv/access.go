@@ -16,16 +16,11 @@ func (e *Env) DescribeUnmeasured(snapshot *cluster.Snapshot) (caveats []string) 
 			"To measure it, pass --kubeconfig with a valid client certificate or token.")
 	}
 	for _, addr := range e.AllVIPs() {
-		if !isVIPReachable(snapshot.VIP(addr)) {
+		if !analysis.APIAt(snapshot, addr).IsMeasurable {
 			caveats = append(caveats, "The VIP "+addr.String()+" is not measured while it is unreachable from this host.")
 		}
 	}
 	return caveats
-}
-
-// isVIPReachable reports whether this host reached a kube-apiserver at the VIP. v may be nil.
-func isVIPReachable(v *cluster.VIP) bool {
-	return v != nil && analysis.KubeAPILayerReached(v.APIServer) >= analysis.CertificateReceived
 }
 
 // isAPIServerFiltered reports whether a firewall drops or rejects this host's connections to the node's kube-apiserver.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -77,7 +78,7 @@ func (e *Env) checkOtherVIPs(before, now *checks.Assessment) error {
 			return fmt.Errorf("%w %s: %s", chaos.ErrSplitBrain, v.Addr, v.Reason)
 		case v.Verdict != vip.Owned:
 			return fmt.Errorf("the other VIP %s: %s", v.Addr, v.Reason)
-		case isVIPReachable(before.Snapshot.VIP(v.Addr)) && !isVIPReachable(now.Snapshot.VIP(v.Addr)):
+		case analysis.APIAt(before.Snapshot, v.Addr).IsMeasurable && !analysis.APIAt(now.Snapshot, v.Addr).IsMeasurable:
 			return fmt.Errorf("the other VIP %s is unreachable on %s", v.Addr, v.Owner)
 		}
 	}

@@ -71,6 +71,8 @@ func (a *APIServers) evaluate(n *cluster.Node) ServerState {
 		return ServerDown
 	case IsAPIServerPodUnready(n):
 		return ServerNotReady
+	case probe.Answered && IsLocalEtcdFailing(n): // a kube-apiserver that is starting needs its etcd member, too
+		return ServerEtcdFailing
 	case a.mayBeStarting(n):
 		return ServerUnverified
 	case IsLocalEtcdFailing(n):
@@ -139,10 +141,4 @@ func (a *APIServers) AreAllPodsUnreported() bool {
 	}
 	hasJustBooted := func(n *cluster.Node) bool { return nodes.Boots.HasBootedWithin(StartingLimit, n) }
 	return nodes.hasLeader && nodes.Count(hasJustBooted) == 0
-}
-
-// IsOwnerEtcdFailing reports whether the kube-apiserver on a VIP did not confirm its readiness, and depends on an etcd
-// member that is failing.
-func (a *APIServers) IsOwnerEtcdFailing(v *VIP) bool {
-	return a.State(a.cluster.Node(v.SoleOwner())) == ServerEtcdFailing && !IsAPIServerReady(a.cluster.VIP(v.Addr).APIServer)
 }

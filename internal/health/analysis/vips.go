@@ -20,8 +20,10 @@ type VIP struct {
 	// LastOwner is the last known owner. It is "" if the VIP has an owner now, or if no previous owner is
 	// known.
 	LastOwner string
-	// Reachable is whether the VIP responds to this machine. It is nil if the VIP could not be probed.
+	// Reachable is whether a host presented a certificate on any port of the VIP. It is nil if the VIP could not be
+	// probed. Only API shows whether clients are served.
 	Reachable *bool
+	API       API
 	// NeedsConfirmation is true if the snapshot may have been taken during a handover.
 	NeedsConfirmation bool
 	// Queue is the VIP election in etcd, with the owner's key first. It is empty if the election was not
@@ -29,8 +31,9 @@ type VIP struct {
 	Queue []Key
 }
 
-// NewVIP determines the ownership of a VIP. It combines both snapshots if there are two.
-func NewVIP(s *cluster.Snapshot, facts *cluster.VIP) VIP {
+// NewVIP determines the ownership of a VIP and the state of its API. It combines both snapshots if there are two.
+func NewVIP(nodes *Nodes, facts *cluster.VIP) VIP {
+	s := nodes.Snapshot
 	v := VIP{Addr: facts.Addr, Observations: Observations(s, facts)}
 	v.Verdict = vip.Evaluate(v.Observations)
 	if s.Earlier != nil {
@@ -55,6 +58,7 @@ func NewVIP(s *cluster.Snapshot, facts *cluster.VIP) VIP {
 	if (facts.APIServer.Known() || facts.Apid.Known()) && !IsTunneled(s) {
 		v.Reachable = new(PresentsCertificate(facts.APIServer, facts.Apid))
 	}
+	v.API = nodes.evaluateAPI(&v, facts)
 	return v
 }
 

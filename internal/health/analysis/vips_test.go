@@ -76,7 +76,7 @@ func TestVIPOwnership(t *testing.T) {
 			wantOwner: "",
 		},
 	} {
-		v := NewVIP(tt.snapshot, &tt.snapshot.VIPs[0])
+		v := NewVIP(newNodes(tt.snapshot), &tt.snapshot.VIPs[0])
 		if v.SoleOwner() != tt.wantOwner {
 			t.Errorf("%s: SoleOwner() = %q; want %q", tt.name, v.SoleOwner(), tt.wantOwner)
 		}

@@ -50,7 +50,7 @@ func New(s *cluster.Snapshot, checks []*Check) *Diagnosis {
 	d.Symptoms = sync.OnceValue(d.runRules)
 	d.Logs = sync.OnceValue(func() *evidence.Logs { return evidence.NewLogs(s) })
 	for i := range s.VIPs {
-		d.VIPs = append(d.VIPs, analysis.NewVIP(s, &s.VIPs[i]))
+		d.VIPs = append(d.VIPs, analysis.NewVIP(d.Nodes, &s.VIPs[i]))
 	}
 	return d
 }

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
@@ -48,12 +47,16 @@ func (p *Policy) checkElections(addrs []netip.Addr) []Blocker {
 func (p *Policy) checkVIPsRespond(addrs []netip.Addr) []Blocker {
 	var blockers []Blocker
 	for _, addr := range addrs {
-		v := p.snapshot.VIP(addr)
-		if v == nil || !v.APIServer.Known() || analysis.KubeAPILayerReached(v.APIServer) >= analysis.CertificateReceived {
+		v := p.findVIP(addr)
+		if v == nil || v.API.IsMeasurable || !p.snapshot.VIP(addr).APIServer.Known() {
 			continue
 		}
 		at := p.diagnosis.APIServerAddress(addr)
-		b := certainBlocker(vips.ResponseID, "%s is unreachable from this machine: %s", at, v.APIServer.Value.Error)
+		b := certainBlocker(vips.ResponseID, "%s is unreachable from this machine: %s", at, v.API.Reason)
+		if v.API.LacksPath() {
+			b.Reason = "the downtime of " + at + " cannot be measured: " + v.API.Reason
+		}
+		b.faults = addr.String() // a VIP that was never reachable must not excuse the failure of another VIP
 		blockers = append(blockers, b.WithFix("to measure the downtime, run the command from a machine that can reach "+at))
 	}
 	return blockers

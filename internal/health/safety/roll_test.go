@@ -1,6 +1,8 @@
 package safety
 
 import (
+	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -162,5 +164,19 @@ func TestQuorumSymptomIsOmittedOnlyIfItAddsNothing(t *testing.T) {
 		})
 		current, _ := p.checkSymptoms(Request{Action: Reboot, Node: "cp-1"}, []Blocker{tt.existing})
 		expectBlockers(t, name, current, tt.want)
+	}
+}
+
+// A roll tolerates the failures that it found at its start, and recognizes them by their faults.
+func TestPrivateVIPDoesNotExcuseFailureOfOtherVIP(t *testing.T) {
+	policy := policyOf(3, snap.VIPUnreachable, snap.PrivateSecondVIP)
+	blockers := policy.checkVIPsRespond([]netip.Addr{snap.TestVIP, snap.PrivateVIP})
+	if len(blockers) != 2 {
+		t.Fatalf("blockers = %v; want one for each VIP", blockers)
+	}
+	first, _ := FaultsOf(blockers[0])
+	second, _ := FaultsOf(blockers[1])
+	if slices.Equal(first, second) {
+		t.Errorf("both blockers have the faults %q; want different faults", first)
 	}
 }

@@ -14,7 +14,8 @@ import (
 // notFaults lists the functions of package snap that no fault needs. They build a healthy state or a part of a snapshot.
 var notFaults = strings.Fields(`
 	AccessedThroughProxy AddEstablishedConnection AddLogGroups BootedAfterShutdown DropClosingConnections EnableNDISCNotify
-	IPv6VIP Load MoveVIP NewLogGroup OwnershipFactsOnly PeersConnectedTo Reconnected ReduceToEtcdCommandFacts
+	IPv6VIP Load MoveVIP NewLogGroup OwnershipFactsOnly PeersConnectedTo PrivateSecondVIP
+	Reconnected ReduceToEtcdCommandFacts
 	ReduceToOwnerCommandFacts SetDiscoveredNodeCount SetTalosReleaseOnMetal SetUptimeOnAll TwoVIPs UniqueClusterID`)
 
 func TestEveryFaultOfSnapIsCrossed(t *testing.T) {

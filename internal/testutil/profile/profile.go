@@ -40,6 +40,7 @@ var All = []Profile{
 	{Name: "api-only-at-vip", Area: Access, change: apiOnlyAtVIP},
 	{Name: "etcd-port-closed", Area: Access, change: etcdPortClosed},
 	{Name: "routed", Area: Access, change: routed},
+	{Name: "private-vip", Area: Access, change: snap.PrivateSecondVIP},
 	{Name: "latency", Area: Access, change: latency},
 
 	{Name: "five-nodes", Area: Shape, nodes: 5},

@@ -148,7 +148,9 @@ func ReduceToOwnerCommandFacts(s *cluster.Snapshot) *cluster.Snapshot {
 		n.Endpoint, n.Advertise = cluster.Fact[string]{}, cluster.Fact[[]netip.Addr]{}
 		n.KubePrism, n.NDISCNotify = cluster.Fact[bool]{}, cluster.Fact[bool]{}
 	}
-	s.Kubeconfig = nil
+	if s.VIP(PrivateVIP) == nil { // owner reads the kubeconfig only to classify a VIP on another network
+		s.Kubeconfig = nil
+	}
 	if s.Earlier != nil {
 		ReduceToOwnerCommandFacts(s.Earlier)
 	}

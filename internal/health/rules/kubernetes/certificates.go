@@ -86,6 +86,8 @@ func RequireVIPCertificate(d *diagnosis.Diagnosis) diagnosis.Outcome {
 		switch {
 		case v.APIServer.Reason == cluster.NotAsked, analysis.IsPortBlocked(v.APIServer, v.Apid.Known()):
 			return diagnosis.Skipped("the certificate on " + v.Addr.String() + " was not checked")
+		case d.VIPs[i].API.LacksPath():
+			return diagnosis.NotChecked(v.Addr.String() + ": " + d.VIPs[i].API.Reason)
 		case v.APIServer.Value.Certificate.Fingerprint == "":
 			return diagnosis.Missing(v.Addr.String() + " presented no certificate")
 		case len(d.VIPs[i].Owners) == 0:

@@ -56,7 +56,8 @@ func addOwnerFindings(d *diagnosis.Diagnosis, v *analysis.VIP, facts *cluster.VI
 				"duplicate address: %s has the VIP on %s, but the kernel disabled it because another host uses the same address", owner.Name, address.Link)
 		}
 	}
-	if why := whyUnreachable(d, facts, owner); why != "" && v.Ownership == vip.Owned && v.Reachable != nil {
+	hasFailedRequests := v.API.Cause == analysis.APINoResponse || v.API.Cause == analysis.APILosesRequests
+	if why := whyUnreachable(d, facts, owner); why != "" && v.Ownership == vip.Owned && hasFailedRequests {
 		v.AddFinding(vip.Unreachable, owner.Name, "unreachable: %s", why)
 	}
 	if owner.Reachable.Known() && d.Nodes.APIServers.HasFailed(owner) {

@@ -124,11 +124,8 @@ func reportMissingOwner(d *diagnosis.Diagnosis, found *diagnosis.Report, v *anal
 
 // describeOutage sets the loss of a VIP without a known owner, unless the VIP is reachable or nothing shows an outage.
 func describeOutage(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP) {
-	isDown := v.Ownership == vip.Unowned
-	if v.Reachable != nil {
-		isDown = !*v.Reachable
-	}
-	if !isDown || d.Etcd.Liveness.IsClusterUnreachable() {
+	isHostResponding := v.Reachable != nil && *v.Reachable // the outage then has another cause than the missing owner
+	if v.API.State() != analysis.APIFailing || isHostResponding || d.Etcd.Liveness.IsClusterUnreachable() {
 		return
 	}
 	s.Loss = apiDownLoss

@@ -24,17 +24,15 @@ var ResponseCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "a kube-apiserver responds on the VIP with no sign of failure",
 	Impact:   "kubectl and all other clients that use the VIP fail.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.IsNotProxied, requireResponse},
+	Requires: []diagnosis.Requirement{diagnosis.HasVIP, requireResponse},
 	Inputs:   []diagnosis.Input{diagnosis.VIPProbe},
 	Rules:    []diagnosis.Rule{checkResponses},
 	Details: []string{
 		"vipctl requests `/readyz` on the VIP. HTTP 401 and 403 count as responses, but do not [prove " +
-			"readiness](#apiserver-ready). After a 401, the result is therefore unknown if the VIP owner's etcd " +
+			"readiness](#apiserver-ready). After either, the result is therefore unknown if the VIP owner's etcd " +
 			"member is failing.",
-		"The check is skipped if vipctl reaches the nodes through a proxy or tunnel. It is also skipped if " +
-			"connections to the kube-apiserver port time out although the Talos API responds on the VIP, which " +
-			"indicates a firewall. However, the check fails if that port is blocked on the VIP owner and open on " +
-			"other nodes.",
+		"The check is skipped if the API is [not observable](#find-the-vip-owner). It fails if the kube-apiserver port " +
+			"is blocked on the VIP owner and open on other nodes.",
 	},
 }
 
@@ -102,16 +100,11 @@ var (
 	}
 )
 
-// requireResponse requires that the kube-apiserver on each VIP was probed.
+// requireResponse requires that this machine has a path to each VIP, and has probed each VIP.
 func requireResponse(d *diagnosis.Diagnosis) diagnosis.Outcome {
-	for _, v := range d.Snapshot.VIPs {
-		switch server, probed := v.APIServer.Get(); {
-		case !probed:
-			return diagnosis.Skipped(v.Addr.String() + " was not probed")
-		case server.HandshakeOnly():
-			return diagnosis.Skipped(v.Addr.String() + " presented a certificate, but its readiness was not checked")
-		case analysis.IsPortBlocked(v.APIServer, v.Apid.Known()):
-			return diagnosis.NotChecked(d.APIServerAddress(v.Addr) + " is unreachable from this machine")
+	for _, v := range d.VIPs {
+		if v.API.LacksPath() || v.API.Cause == analysis.APINotProbed {
+			return diagnosis.NotChecked(v.Addr.String() + ": " + v.API.Reason)
 		}
 	}
 	return diagnosis.Met
@@ -135,46 +128,37 @@ func checkResponses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 
 // diagnoseResponse reports and returns what is wrong with the response on a VIP, or nil if nothing is known to be.
 func diagnoseResponse(d *diagnosis.Diagnosis, found *diagnosis.Report, v *analysis.VIP) *diagnosis.Symptom {
-	facts, owner := d.Snapshot.VIP(v.Addr), d.Nodes.Node(v.SoleOwner())
-	server, wasProbed := facts.APIServer.Get()
+	server, owner := d.Snapshot.VIP(v.Addr).APIServer.Value, d.Nodes.Node(v.SoleOwner())
 	addNotServing := func(evidence string) *diagnosis.Symptom {
 		return found.Add(&notServing, v.SoleOwnerAsList()...).On(v.Addr).With("evidence", evidence)
 	}
-	ownerState := d.Nodes.APIServers.State(owner)
-	switch {
-	case analysis.IsTunneled(d.Snapshot) || !wasProbed || server.HandshakeOnly():
-		return nil
-	case isPartiallyReachable(v, server):
-		return found.Add(&losesConnections, possibleOwners(v)...).On(v.Addr).With("lost", server.Lost).With("tried", server.Tried)
-	case analysis.IsPortBlocked(facts.APIServer, facts.Apid.Known()) && ownerState != analysis.ServerPortFiltered: // the check is skipped
-		if owner == nil || !owner.APIServer.Value.Answered {
-			return nil
+	switch v.API.Cause {
+	case analysis.APIResponded, analysis.APINotProbed, analysis.APITunneled, analysis.APIOtherNetwork:
+	case analysis.APIPortBlocked:
+		if owner != nil && owner.APIServer.Value.Answered {
+			s := found.Add(&unreachable).On(v.Addr)
+			s.Severity, s.Evidence = diagnosis.Note, "The Talos API responds on {vip}, so a firewall blocks port {port} from this machine."
+			return s
 		}
-		s := found.Add(&unreachable).On(v.Addr)
-		s.Severity, s.Evidence = diagnosis.Note, "The Talos API responds on {vip}, so a firewall blocks port {port} from this machine."
-		return s
-	case !server.Answered && ownerState == analysis.ServerDown:
-		return addNotServing("The request failed: " + server.Error)
-	case !server.Answered:
-		return reportUnreachableVIP(d, found, v)
-	case d.Nodes.Clocks.HasExpired(server.Certificate):
-		return addNotServing("Its certificate has expired.")
-	case !analysis.IsServingStatus(server.Status):
-		return addNotServing(fmt.Sprintf("/readyz returned HTTP %d.", server.Status))
-	case d.Nodes.APIServers.IsOwnerEtcdFailing(v):
+	case analysis.APIEtcdFailing:
 		return found.Add(&mayNotBeReady, owner.Name).On(v.Addr)
-	default:
-		return nil
+	case analysis.APILosesRequests:
+		return found.Add(&losesConnections, possibleOwners(v)...).On(v.Addr).With("lost", server.Lost).With("tried", server.Tried)
+	case analysis.APINoResponse:
+		if d.Nodes.APIServers.State(owner) == analysis.ServerDown {
+			return addNotServing("The request failed: " + server.Error)
+		}
+		return reportUnreachableVIP(d, found, v)
+	case analysis.APIExpired:
+		return addNotServing("Its certificate has expired.")
+	case analysis.APINotReady:
+		return addNotServing(fmt.Sprintf("/readyz returned HTTP %d.", server.Status))
+	case analysis.APIOwnerFailed:
+		return addNotServing("The kube-apiserver on the VIP owner has failed.")
+	case analysis.APIUnowned:
+		return addNotServing("No node owns the VIP.")
 	}
-}
-
-// isPartiallyReachable reports whether only some connections reach a VIP. In older snapshots, a connection that is not
-// counted as lost may not have arrived either: it may have failed locally or with "no route to host".
-func isPartiallyReachable(v *analysis.VIP, server cluster.APIServer) bool {
-	if len(v.Owners) == 0 && server.Reason == cluster.NoConnection {
-		return false
-	}
-	return server.Lost >= analysis.PacketLossThreshold && server.Lost < server.Tried
+	return nil
 }
 
 // reportUnreachableVIP reports a VIP that does not respond, although its owner's kube-apiserver is not known to be down.
@@ -274,10 +258,7 @@ func checkResponders(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 // if there is none. It prefers a VIP other than the excluded one to a node.
 func workingServer(d *diagnosis.Diagnosis, excluded netip.Addr) string {
 	for i, v := range d.Snapshot.VIPs {
-		if v.Addr == excluded || d.Nodes.APIServers.IsOwnerEtcdFailing(&d.VIPs[i]) {
-			continue
-		}
-		if analysis.IsServingStatus(v.APIServer.Value.Status) && !analysis.IsForeignServer(v.APIServer.Value) {
+		if v.Addr != excluded && d.VIPs[i].API.State() == analysis.APIServing && !analysis.IsForeignServer(v.APIServer.Value) {
 			return d.APIServerAddress(v.Addr)
 		}
 	}
