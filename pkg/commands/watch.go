@@ -34,6 +34,11 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 		if len(first.VIPs) == 0 {
 			f.Streams.Errorf("warning: no VIP found yet; use --vip ADDRESS to specify one")
 		}
+		for _, v := range first.VIPs {
+			if v.API == checks.APINotObservable {
+				f.Streams.Errorf("warning: the API at %s is not checked: %s", v.Addr, v.APIReason)
+			}
+		}
 		write := newEventWriter(f, format, first)
 		err = ownerwatch.New(o, func(e report.OwnershipEvent) error {
 			// A full pipe must not block Ctrl-C.

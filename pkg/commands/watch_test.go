@@ -22,6 +22,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
+// proxyWarning is what "owner --watch" prints for the cluster of the harness, which is behind a proxy.
+const proxyWarning = "warning: the API at 10.5.0.50 is not checked: the nodes are accessed through a proxy or tunnel\n"
+
 // startWatch runs "vipctl owner --watch args...". Calling end interrupts the command like Ctrl-C.
 func startWatch(t *testing.T, h *factorytest.Harness, args ...string) (end func() cli.ExitCode) {
 	ctx, cancel := context.WithCancel(t.Context())
@@ -128,8 +131,8 @@ func TestWatch(t *testing.T) {
 				t.Errorf("%s: got\n%s\nwant one line\n%s", step.name, text, step.want)
 			}
 		}
-		if code := end(); code != 130 || h.Err.String() != "" {
-			t.Errorf("Ctrl-C: exit code %d, stderr %q; want 130 and no stderr", code, h.Err)
+		if code := end(); code != 130 || h.Err.String() != proxyWarning {
+			t.Errorf("Ctrl-C: exit code %d, stderr %q; want 130 and only the warning about the proxy", code, h.Err)
 		}
 	})
 }
@@ -187,8 +190,8 @@ func TestWatchWithoutAReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = r.Close()
-	if code := <-end; code != 0 || h.Err.String() != "" {
-		t.Errorf("after the pipe was closed: exit code %d, stderr %q; want 0 and no stderr", code, h.Err)
+	if code := <-end; code != 0 || h.Err.String() != proxyWarning {
+		t.Errorf("after the pipe was closed: exit code %d, stderr %q; want 0 and only the warning about the proxy", code, h.Err)
 	}
 }
 

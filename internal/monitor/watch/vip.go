@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -10,8 +11,10 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/vipctl/vipctl/internal/failover/watchdog"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/util/neterror"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -39,6 +42,9 @@ type watchedVIP struct {
 	// the event that records the untestable period.
 	untestable string
 	gap        monitor.Event
+	// noPath is why this machine has no path to the VIP, or "". hasResponded is true once a poll has reached the VIP.
+	noPath       string
+	hasResponded bool
 	// owner is the node that reports owning the VIP, or "". holders maps the address of each node that
 	// reports the VIP to the time of its first report.
 	owner   string
@@ -101,8 +107,9 @@ func (vr *vipRegistry) syncVIPs() {
 			}
 			vr.vips[v.addr] = v
 		}
+		v.updatePath(seen, analysis.APIAt(vr.lastPoll.Snapshot, v.addr))
 		if !isForwarded {
-			vr.setUntestable(v, vr.untestable(v.addr))
+			vr.setUntestable(v, cmp.Or(vr.untestable(v.addr), v.noPath))
 		}
 		v.at = netip.AddrPortFrom(seen.Addr, cluster.APIServerPort(vr.lastPoll.Snapshot.Nodes, seen.Addr))
 		v.isProbed = !isForwarded && v.untestable == ""
@@ -123,6 +130,17 @@ func (vr *vipRegistry) syncVIPs() {
 		vr.record(unfinished)
 	}
 	vr.unfinished = nil
+}
+
+// updatePath records that a VIP is on a network that this machine does not reach. A VIP that has ever responded has an
+// outage instead.
+func (v *watchedVIP) updatePath(seen checks.VIP, api analysis.API) {
+	if seen.Reachable != nil && *seen.Reachable {
+		v.hasResponded, v.noPath = true, ""
+	}
+	if !v.hasResponded && api.Cause == analysis.APIOtherNetwork {
+		v.noPath = api.Reason
+	}
 }
 
 // isAwaitingBootstrap reports whether etcd still waits to be bootstrapped on every node, so that there is no VIP yet.

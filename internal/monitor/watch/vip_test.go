@@ -14,6 +14,7 @@ import (
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/failover/watchdog"
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -180,5 +181,22 @@ func TestForeignHostIsBlamedOnlyIfRecentlyDetected(t *testing.T) {
 		if reported := tracker.handle(began, start.Add(time.Hour), shutdown{})[0]; (reported.Cause == monitor.ForeignHost) != (want == monitor.ForeignHost) {
 			t.Errorf("%v after the start the cause reported at shutdown is %s", began, reported.Cause)
 		}
+	}
+}
+
+func TestPrivateVIPIsProbedOnlyAfterItHasResponded(t *testing.T) {
+	tracker := newTracker("prod", new(atomic.Int32), alwaysTestable)
+	poll := func(s *cluster.Snapshot) *watchedVIP {
+		tracker.handle(0, start, pollResult{Observation: Observation{Assessment: checks.Assess(s)}})
+		return tracker.vips[snap.PrivateVIP]
+	}
+	if v := poll(snap.Healthy(3, snap.PrivateSecondVIP)); v.isProbed || v.untestable == "" || !tracker.vips[snap.TestVIP].isProbed {
+		t.Errorf("private VIP: probed %t, untestable %q; want a reason, and probes only for the other VIP", v.isProbed, v.untestable)
+	}
+	connected := snap.Healthy(3, snap.PrivateSecondVIP)
+	connected.VIPs[1].APIServer = connected.VIPs[0].APIServer
+	poll(connected)
+	if v := poll(snap.Healthy(3, snap.PrivateSecondVIP)); !v.isProbed {
+		t.Errorf("a VIP that has responded is untestable: %s", v.untestable)
 	}
 }

@@ -98,7 +98,7 @@ func (w *Watch) syncNodes(ctx context.Context, snap *cluster.Snapshot, at time.T
 	w.loop.RetainNodes(func(name string) bool { return w.nodes[name] != nil })
 	for _, v := range snap.VIPs {
 		if w.vips[v.Addr] == nil && len(w.observer.NamedVIPs) == 0 {
-			w.addVIP(ctx, v.Addr)
+			w.addVIP(ctx, snap, v.Addr)
 		}
 	}
 	return append(events, w.evaluate(at)...)

@@ -14,9 +14,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -71,7 +73,7 @@ func (w *Watch) Run(ctx context.Context, initial *checks.Assessment) error {
 	w.contextName = initial.Snapshot.Context
 	w.nextDiscovery = time.Now().Add(DiscoveryInterval)
 	for _, v := range initial.VIPs {
-		w.addVIP(ctx, v.Addr)
+		w.addVIP(ctx, initial.Snapshot, v.Addr)
 	}
 	w.syncNodes(ctx, initial.Snapshot, time.Now()) // discard the events, which would repeat the initial state
 	if err := w.emit(report.NewInitialEvents(report.NewOwnership(initial))); err != nil {
@@ -159,10 +161,10 @@ func (w *Watch) isDegraded() bool {
 	return false
 }
 
-func (w *Watch) addVIP(ctx context.Context, addr netip.Addr) {
+func (w *Watch) addVIP(ctx context.Context, snap *cluster.Snapshot, addr netip.Addr) {
 	w.vips[addr] = &vip.Tracker{}
 	if w.Probe != nil {
-		go w.runProbes(ctx, addr)
+		go w.runProbes(ctx, addr, analysis.APIAt(snap, addr).LacksPath())
 	}
 }
 

@@ -2,11 +2,10 @@ package ownerwatch
 
 import (
 	"context"
-	"fmt"
-	"net/http"
 	"net/netip"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -20,15 +19,12 @@ const (
 
 // probeAPIServer returns why the kube-apiserver on a VIP is not serving, or "" if it is.
 func (w *Watch) probeAPIServer(ctx context.Context, addr netip.Addr) string {
-	server := w.observer.Kube.Look(ctx, w.observer.Kube.At(addr))
-	if server.Status >= http.StatusInternalServerError {
-		return fmt.Sprintf("kube-apiserver is not ready (HTTP %d)", server.Status)
-	}
-	return server.Error
+	return analysis.EvaluateResponse(w.observer.Kube.Look(ctx, w.observer.Kube.At(addr))).Reason
 }
 
-// runProbes sends an event when a VIP goes down and when it recovers.
-func (w *Watch) runProbes(ctx context.Context, addr netip.Addr) {
+// runProbes sends an event when a VIP goes down and when it recovers. If this machine lacks a path to the VIP, failures
+// count only after a probe has succeeded.
+func (w *Watch) runProbes(ctx context.Context, addr netip.Addr, lacksPath bool) {
 	var lastSuccess time.Time
 	failures := 0
 	for ctx.Err() == nil {
@@ -37,7 +33,7 @@ func (w *Watch) runProbes(ctx context.Context, addr netip.Addr) {
 		cancel()
 		wasDown := failures >= failureThreshold
 		failures++
-		if reason == "" {
+		if reason == "" || (lacksPath && lastSuccess.IsZero()) {
 			failures = 0
 		}
 		if isDown := failures >= failureThreshold; isDown != wasDown {
