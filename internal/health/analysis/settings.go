@@ -38,8 +38,10 @@ func RunsTalosMinorAtLeast(n *cluster.Node, release int) bool {
 
 // RestartsEtcdOnChange reports whether Talos restarts the node's etcd as soon as the etcd image, arguments, listen subnets
 // or trusted CAs change. The nodes do not coordinate these restarts (internal/app/machined/pkg/controllers/etcd/service.go).
-// Releases before 1.15 apply such a change at the next boot.
-func RestartsEtcdOnChange(n *cluster.Node) bool { return RunsTalosMinorAtLeast(n, 15) }
+// Releases before 1.15 apply such a change at the next boot. The controllers that do so also report the etcd membership.
+func RestartsEtcdOnChange(n *cluster.Node) bool {
+	return n.EtcdMembership.Known() || RunsTalosMinorAtLeast(n, 15)
+}
 
 // RunsNewerTalos reports whether the node is known to run a newer Talos release than the other node.
 func RunsNewerTalos(n, other *cluster.Node) bool {
