@@ -1,0 +1,108 @@
+//go:build unix
+
+package shim
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// The exit codes of a call that does not reach talosctl.
+const (
+	exitRefused   = 1   // as for any error of talosctl
+	exitCannotRun = 127 // as in a shell
+)
+
+// init takes over a process that was started through a shim. It cannot be left to main, because a program that embeds
+// vipctl's commands may print, or parse its arguments, before it calls them.
+func init() {
+	directory := findOwnDirectory()
+	if directory == "" {
+		return
+	}
+	if refusal := report(directory); refusal != "" {
+		fmt.Fprintln(os.Stderr, "error: vipctl refused this talosctl call:", refusal)
+		os.Exit(exitRefused)
+	}
+	fmt.Fprintln(os.Stderr, "error: cannot run talosctl:", forward(directory))
+	os.Exit(exitCannotRun)
+}
+
+// findOwnDirectory returns the directory of the shim through which this process was started, or "".
+func findOwnDirectory() string {
+	if len(os.Args) == 0 || filepath.Base(os.Args[0]) != programName {
+		return ""
+	}
+	directory := filepath.Dir(os.Args[0])
+	if os.Args[0] == programName {
+		directories := filepath.SplitList(os.Getenv("PATH"))
+		if i := slices.IndexFunc(directories, containsThisProgram); i >= 0 {
+			directory = directories[i]
+		}
+	}
+	if !strings.HasPrefix(filepath.Base(directory), directoryPrefix) {
+		return ""
+	}
+	return directory
+}
+
+func containsThisProgram(directory string) bool {
+	path, _ := os.Executable()
+	self, selfErr := os.Stat(path)
+	found, err := os.Stat(filepath.Join(directory, programName))
+	return selfErr == nil && err == nil && os.SameFile(self, found)
+}
+
+// report sends the call to the roll, and returns the roll's refusal. It returns "" if the roll has been killed.
+func report(directory string) (refusal string) {
+	conn, err := net.Dial("unix", filepath.Join(directory, socketName))
+	if err != nil {
+		return ""
+	}
+	defer conn.Close()
+	call := Invocation{Args: os.Args[1:], Env: map[string]string{}}
+	call.Directory, _ = os.Getwd() // a deleted directory contains no talosconfig
+	for _, name := range []string{"TALOSCONFIG", "TALOS_HOME", "HOME"} {
+		call.Env[name] = os.Getenv(name)
+	}
+	var result response
+	if json.NewEncoder(conn).Encode(call) != nil || json.NewDecoder(conn).Decode(&result) != nil {
+		return ""
+	}
+	return result.Refusal
+}
+
+// forward replaces this process with the talosctl that would have run without the shim. It returns only after an error.
+func forward(directory string) error {
+	directories := filepath.SplitList(os.Getenv("PATH"))
+	position := slices.Index(directories, directory)
+	if position >= 0 {
+		// A version manager's talosctl can search PATH for another talosctl, and must not find the shim again.
+		directories = slices.DeleteFunc(directories, func(d string) bool { return d == directory })
+		_ = os.Setenv("PATH", strings.Join(directories, string(filepath.ListSeparator))) // the name is valid
+	}
+
+	args, path := slices.Clone(os.Args), ""
+	if args[0] == programName && position >= 0 {
+		path = findProgram(directories[position:], "")
+	}
+	if path == "" {
+		var err error
+		if path, err = os.Readlink(filepath.Join(directory, originalName)); err != nil {
+			return err
+		}
+		args[0] = path
+	}
+	err := syscall.Exec(path, args, os.Environ())
+	if errors.Is(err, syscall.ENOEXEC) { // a shell also runs a script that has no #! line
+		err = syscall.Exec("/bin/sh", append([]string{"sh", path}, args[1:]...), os.Environ())
+	}
+	return fmt.Errorf("%s: %w", path, err)
+}

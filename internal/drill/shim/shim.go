@@ -1,0 +1,167 @@
+// Package shim lets a roll see each talosctl call of its command before the call runs.
+//
+// The shim is a symbolic link named talosctl that points to this program, so it also works on a file system that is mounted
+// noexec. A process that was started through the link sends its arguments to the roll, and then replaces itself with the
+// real talosctl. If the roll is unreachable, the call runs unchecked. The shim catches mistakes, and is no security boundary.
+package shim
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"time"
+)
+
+// The shim's directory identifies the shim, because a script can clear the environment.
+const (
+	directoryPrefix = "vipctl-shim-"
+	programName     = "talosctl"
+	socketName      = ".socket"
+	originalName    = ".original" // a link to the talosctl that the shim hides
+)
+
+// acceptRetryDelay is how long the shim waits after an error such as too many open files.
+const acceptRetryDelay = 50 * time.Millisecond
+
+// Invocation is one call of talosctl.
+type Invocation struct {
+	Args      []string // without the program name
+	Directory string   // the working directory
+	// Env has the variables that select a talosconfig.
+	Env map[string]string
+}
+
+type response struct {
+	Refusal string // "" if the call may run
+}
+
+// Handler returns an error to refuse a call. Calls run concurrently. ctx is done when the caller has exited, or the shim is
+// being closed.
+type Handler func(ctx context.Context, call Invocation) error
+
+// Shim is an installed shim.
+type Shim struct {
+	directory string
+	listener  net.Listener
+	cancel    context.CancelFunc
+	serving   sync.WaitGroup
+}
+
+// Find returns the talosctl that a process in the working directory would find in PATH, or "" if there is none.
+func Find(workingDirectory string) string {
+	return findProgram(filepath.SplitList(os.Getenv("PATH")), workingDirectory)
+}
+
+func findProgram(directories []string, workingDirectory string) string {
+	for _, directory := range directories {
+		if !filepath.IsAbs(directory) {
+			directory = filepath.Join(workingDirectory, directory)
+		}
+		if path, err := filepath.Abs(filepath.Join(directory, programName)); err == nil && isExecutable(path) {
+			return path
+		}
+	}
+	return ""
+}
+
+func isExecutable(path string) bool {
+	_, err := exec.LookPath(path)
+	return err == nil
+}
+
+// Install creates a shim for the talosctl at an absolute path, in a directory that only this user can access.
+func Install(original string, handle Handler) (*Shim, error) {
+	if runtime.GOOS == "windows" { // Windows cannot replace a process
+		return nil, errors.New("not supported on Windows")
+	}
+	s := &Shim{}
+	err := s.create(os.TempDir(), original)
+	if err != nil { // for example, a socket path is limited to about 100 bytes
+		err = s.create("/tmp", original)
+	}
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel = cancel
+	s.serving.Go(func() { s.accept(ctx, handle) })
+	return s, nil
+}
+
+func (s *Shim) create(parent, original string) error {
+	if !filepath.IsAbs(parent) || strings.ContainsRune(parent, filepath.ListSeparator) {
+		return fmt.Errorf("%s cannot be part of PATH", parent)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	if s.directory, err = os.MkdirTemp(parent, directoryPrefix); err != nil {
+		return err
+	}
+	err = cmp.Or(os.Symlink(self, s.Path()), os.Symlink(original, filepath.Join(s.directory, originalName)))
+	if err == nil {
+		_, err = exec.LookPath(s.Path())
+	}
+	if err == nil {
+		s.listener, err = net.Listen("unix", filepath.Join(s.directory, socketName))
+	}
+	if err != nil {
+		_ = os.RemoveAll(s.directory)
+	}
+	return err
+}
+
+// Path returns the path of the shim. The shim's directory belongs first in the command's PATH.
+func (s *Shim) Path() string { return filepath.Join(s.directory, programName) }
+
+// Close waits for the handlers, and removes the shim.
+func (s *Shim) Close() {
+	s.cancel()
+	_ = s.listener.Close()
+	s.serving.Wait()
+	_ = os.RemoveAll(s.directory)
+}
+
+func (s *Shim) accept(ctx context.Context, handle Handler) {
+	for ctx.Err() == nil {
+		conn, err := s.listener.Accept()
+		if err == nil {
+			s.serving.Go(func() { serve(ctx, conn, handle) })
+		} else if ctx.Err() == nil {
+			time.Sleep(acceptRetryDelay)
+		}
+	}
+}
+
+// serve responds to one call. It sets no timeout, because the roll can pause the caller.
+func serve(ctx context.Context, conn net.Conn, handle Handler) {
+	defer conn.Close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })
+
+	var call Invocation
+	if err := json.NewDecoder(conn).Decode(&call); err != nil {
+		return
+	}
+	go func() {
+		_, _ = io.Copy(io.Discard, conn) // returns when the caller exits
+		cancel()
+	}()
+	var result response
+	if err := handle(ctx, call); err != nil {
+		result.Refusal = err.Error()
+	}
+	_ = json.NewEncoder(conn).Encode(result) // the caller may have exited
+}

@@ -1,0 +1,167 @@
+//go:build unix
+
+package shim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+// writeTalosctl returns the path of a new talosctl with the given content.
+func writeTalosctl(t testing.TB, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), programName)
+	if err := os.WriteFile(path, []byte(content), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func install(t testing.TB, original string, handle Handler) *Shim {
+	t.Helper()
+	s, err := Install(original, handle)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Close)
+	return s
+}
+
+func allow(context.Context, Invocation) error { return nil }
+
+// shell runs a script whose PATH starts with the directories of the programs, and returns its output and exit status.
+func shell(t testing.TB, script string, programs ...string) string {
+	t.Helper()
+	path := ""
+	for _, program := range programs {
+		path += filepath.Dir(program) + ":"
+	}
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
+	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "PATH="+path+"/usr/bin:/bin")
+	output, err := cmd.CombinedOutput()
+	return fmt.Sprint(string(output), err)
+}
+
+func TestShimIsInvisible(t *testing.T) {
+	for name, tt := range map[string]struct{ talosctl, script string }{
+		"arguments":         {`printf '[%s]' "$@"`, `talosctl '' 'a b' '*' "$(printf '\377\n.')" --help`},
+		"standard streams":  {`cat; echo error >&2`, `echo input | talosctl 2>&1 >out | tr a-z A-Z; cat out`},
+		"open files":        {`cat <&7`, `echo text >file; talosctl 7<file`},
+		"exit code":         {`exit 42`, `talosctl`},
+		"signal":            {`kill -TERM $$`, `exec talosctl`},
+		"ignored signal":    {`kill -HUP $$; echo survived`, `trap '' HUP; talosctl`},
+		"process ID":        {`test $$ = $1`, `exec talosctl $$`},
+		"environment":       {`echo "$PATH $NAME"`, `NAME=value talosctl`},
+		"empty environment": {`echo ran`, `env -i "$(command -v talosctl)"`},
+		"only PATH":         {`echo ran`, `env -i PATH="$PATH" talosctl`},
+		"other directory":   {`pwd`, `cd /; talosctl`},
+		"parallel calls":    {`echo ran`, `talosctl & talosctl & talosctl & wait`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var isReported atomic.Bool
+			original := writeTalosctl(t, "#!/bin/sh\n"+tt.talosctl)
+			s := install(t, original, func(context.Context, Invocation) error {
+				isReported.Store(true)
+				return nil
+			})
+			got, want := shell(t, tt.script, s.Path(), original), shell(t, tt.script, original)
+			if got != want || !isReported.Load() {
+				t.Errorf("result = %q, reported: %t; want %q and a report", got, isReported.Load(), want)
+			}
+		})
+	}
+}
+
+func TestShimRunsTheHiddenTalosctl(t *testing.T) {
+	original := writeTalosctl(t, "#!/bin/sh\necho original")
+	other := writeTalosctl(t, "echo other") // without a #! line
+	wrapper := writeTalosctl(t, "#!/bin/sh\n"+`PATH=$(echo "$PATH" | sed "s|${0%/*}:||") exec talosctl`)
+	outer := install(t, original, allow).Path()
+	inner := install(t, outer, allow).Path()
+	for name, tt := range map[string]struct {
+		path []string
+		want string
+	}{
+		"PATH was changed":        {[]string{outer, other, original}, "other"},
+		"PATH repeats the shim":   {[]string{outer, outer, original}, "original"},
+		"wrapper searches PATH":   {[]string{outer, wrapper, original}, "original"},
+		"roll inside of a roll":   {[]string{inner, outer, original}, "original"},
+		"PATH lacks the original": {[]string{outer}, "original"},
+	} {
+		if got := shell(t, "talosctl", tt.path...); got != tt.want+"\n<nil>" {
+			t.Errorf("%s: result = %q; want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestRefusedCallDoesNotRun(t *testing.T) {
+	original := writeTalosctl(t, "#!/bin/sh\necho ran")
+	s := install(t, original, func(_ context.Context, call Invocation) error {
+		if !slices.Equal(call.Args, []string{"-n", "a b", "reboot"}) || call.Directory != "/" || call.Env["TALOSCONFIG"] != "file" {
+			t.Errorf("call = %+v; want its arguments, directory and talosconfig", call)
+		}
+		return errors.New("unsafe")
+	})
+	got := shell(t, "cd /; TALOSCONFIG=file talosctl -n 'a b' reboot", s.Path(), original)
+	if want := "error: vipctl refused this talosctl call: unsafe\nexit status 1"; got != want {
+		t.Errorf("result = %q; want %q", got, want)
+	}
+}
+
+func TestCallRunsWithoutTheRoll(t *testing.T) {
+	original := writeTalosctl(t, "#!/bin/sh\necho ran")
+	s := install(t, original, func(context.Context, Invocation) error { return errors.New("unsafe") })
+	s.cancel()
+	_ = s.listener.Close()
+	if got := shell(t, "talosctl reboot", s.Path(), original); got != "ran\n<nil>" {
+		t.Errorf("result = %q; want the call to run", got)
+	}
+}
+
+func TestHandlerLearnsThatTheCallerHasExited(t *testing.T) {
+	received, canceled := make(chan struct{}), make(chan struct{})
+	s := install(t, "/bin/false", func(ctx context.Context, _ Invocation) error {
+		close(received)
+		<-ctx.Done()
+		close(canceled)
+		return ctx.Err()
+	})
+	cmd := exec.CommandContext(t.Context(), s.Path())
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	<-received
+	_, _ = cmd.Process.Kill(), cmd.Wait()
+	<-canceled
+}
+
+func TestInstallAvoidsUnusableTemporaryDirectories(t *testing.T) {
+	original, base := writeTalosctl(t, "#!/bin/sh\necho ran"), t.TempDir()
+	for _, name := range []string{strings.Repeat("long", 30), "a:b"} {
+		parent := filepath.Join(base, name)
+		if err := os.Mkdir(parent, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("TMPDIR", parent)
+		s := install(t, original, func(context.Context, Invocation) error { return errors.New("unsafe") })
+		if got := shell(t, "talosctl", s.Path(), original); !strings.Contains(got, "unsafe") {
+			t.Errorf("TMPDIR=%s: result = %q; want a refusal", name, got)
+		}
+		if info, err := os.Stat(s.directory); err != nil || info.Mode().Perm() != 0o700 {
+			t.Errorf("the directory is not private: %v, %v", info, err)
+		}
+		s.Close()
+		left, _ := os.ReadDir(parent)
+		if _, err := os.Stat(s.directory); err == nil || len(left) > 0 {
+			t.Errorf("TMPDIR=%s: a directory still exists after Close", name)
+		}
+	}
+}
