@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/shim"
 	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/internal/util/child"
 	"github.com/vipctl/vipctl/internal/util/statefile"
@@ -26,6 +27,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
+// NodeNameVariable holds the name of the node in progress in the command's environment.
+const NodeNameVariable = "VIPCTL_NODE_NAME"
+
 // Command runs the user's command against the cluster that vipctl selected.
 type Command struct {
 	Args         []string
@@ -36,7 +40,8 @@ type Command struct {
 	// Kubeconfig is a list of files, as in $KUBECONFIG. If Kubeconfig is set, kubectl defaults to KubeContext.
 	Kubeconfig, KubeContext string
 
-	started *exec.Cmd // the most recent process
+	started *exec.Cmd  // the most recent process
+	shim    *shim.Shim // nil unless Intercept has succeeded
 }
 
 // Start starts the command for the node. The command is terminated when ctx is done, but keeps running if this process is
@@ -56,6 +61,7 @@ func (c *Command) Start(ctx context.Context, node cluster.Node) (<-chan error, e
 	}
 	cmd := child.Command(ctx, argv[0], argv[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = c.Directory, log, log
+	c.useShim(cmd)
 	if err = cmp.Or(c.setEnvironment(cmd, node), c.Lock.LendTo(cmd)); err == nil {
 		err = cmd.Start()
 	}
@@ -89,7 +95,7 @@ func (c *Command) setEnvironment(cmd *exec.Cmd, node cluster.Node) error {
 		return err
 	}
 	talosconfig := runstate.CommandTalosconfigPath(c.RunDirectory)
-	cmd.Env = append(cmd.Environ(), "TALOSCONFIG="+talosconfig, clusterlock.RollVariable+"=1")
+	cmd.Env = append(cmd.Environ(), "TALOSCONFIG="+talosconfig, clusterlock.RollVariable+"=1", NodeNameVariable+"="+node.Name)
 	if err := statefile.Write(talosconfig, config, 0o600); err != nil || c.Kubeconfig == "" {
 		return err
 	}

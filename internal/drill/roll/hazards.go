@@ -102,6 +102,9 @@ func (s *step) findHazard() error {
 	if !s.isUndisrupted(n) || (s.exited == nil && s.NoReboot) {
 		return nil // the other nodes may only be electing a new etcd leader, and requireNoNewFailure waits for them
 	}
+	if s.gate.isWaitingForOwnRestarts() {
+		return nil
+	}
 	vital := []string{nodes.ReachableID, nodes.UpID, etcd.VotersID, etcd.PeersID, kubernetes.APIServerID}
 	for _, b := range s.withoutKnown(n, s.latest.policy.Failures(s.Env.VIPs)) {
 		isNewOnOtherNode := func(name string) bool {

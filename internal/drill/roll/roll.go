@@ -1,7 +1,7 @@
 // Package roll reboots control plane nodes, or runs a command for each, one at a time. Each node passes through four steps:
 //
 //	check     the safety policy allows the reboot, upgrade or reconfiguration
-//	act       the command has exited, and no other node has failed in the meantime
+//	act       the policy has allowed each disruptive talosctl call, the command has exited, and no other node has failed
 //	converge  the node runs what was requested: a new boot, the image, and pods from the current manifests
 //	verify    the node serves, the cluster has no new failure, and the node would survive its next boot
 //
@@ -49,6 +49,8 @@ type Env struct {
 	StartCommand func(ctx context.Context, node cluster.Node) (exited <-chan error, err error)
 	// SuspendCommand pauses or resumes the running command.
 	SuspendCommand func(isSuspended bool)
+	// Calls receives the command's talosctl calls before they run. It is nil if the roll has no command.
+	Calls <-chan *PendingCall
 	// Save stores the progress for --continue.
 	Save func(runstate.Progress) error
 	// OnOutcome receives the outcome for each node after Progress was updated. caveats state what a pass does not cover.

@@ -27,6 +27,7 @@ type step struct {
 	node   *cluster.Node // the target in before
 	known  checks.Scope  // the problems in before
 
+	gate        gate
 	probes      chaos.Observation
 	exited      <-chan error // receives the command's result; nil unless the command is running
 	exitedAt    time.Time
@@ -80,6 +81,7 @@ func (s *step) run(ctx context.Context) {
 		s.refuse(err)
 	} else {
 		s.finish(s.await(detached, ctx.Done()))
+		s.caveats = append(s.caveats, s.closeGate()...)
 	}
 	if release != nil && s.out.Phase != chaos.NotRecovered {
 		release()
@@ -174,6 +176,8 @@ func (s *step) await(ctx context.Context, interrupt <-chan struct{}) *condition 
 			_ = s.record(chaos.KindInterrupted, "Interrupted. Stopping after this node (press Ctrl-C again to exit now)")
 		case err := <-s.exited:
 			s.recordExit(err)
+		case call := <-s.Env.Calls:
+			s.hold(call)
 		case <-time.After(pollInterval):
 		}
 		unmet := s.poll(ctx)
@@ -203,7 +207,7 @@ func (s *step) await(ctx context.Context, interrupt <-chan struct{}) *condition 
 func (s *step) recordExit(err error) {
 	s.exited, s.exitedAt = nil, time.Now()
 	s.failure = cmp.Or(s.failure, err)
-	if err == nil {
+	if err == nil && !s.gate.hasRefused {
 		s.Current = s.node
 		_ = s.save() // Run saves again, and reports the error
 	}
@@ -212,7 +216,9 @@ func (s *step) recordExit(err error) {
 // poll queries the cluster, and returns the first condition that is not met.
 func (s *step) poll(ctx context.Context) *condition {
 	s.probes.Compact(s.out, s.Limits, s.elapsed())
-	if err := s.watchOtherNodes(ctx); err != nil {
+	err := s.watchOtherNodes(ctx)
+	s.decideCalls(err == nil)
+	if err != nil {
 		s.out.SplitBrain = s.out.SplitBrain || errors.Is(err, chaos.ErrSplitBrain)
 		return &condition{stage: awaitingRecovery, err: err, isOutage: true}
 	}

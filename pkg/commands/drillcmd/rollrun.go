@@ -42,7 +42,10 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) (err error) {
 	o.IsRoll = true
 	return runSession(ctx, f, o.Options, func(ctx context.Context, d *session) error {
 		defer d.progress.stopTimer()
-		warnings := o.connect(ctx, d)
+		command := &roll.Command{Args: o.Command, Directory: o.Directory, RunDirectory: d.run.Path, Talosconfig: d.env.Observer.Talosconfig}
+		defer command.Close()
+		warnings := o.connect(ctx, d, command)
+		warnings = append(warnings, o.intercept(command)...)
 		if err := o.confirm(ctx, d, warnings); err != nil {
 			return err
 		}
@@ -62,8 +65,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) (err error) {
 const noKubeContext = "vipctl-found-no-context-for-this-cluster"
 
 // connect sets the environment of the roll. It returns a warning if the command's kubectl has no context for this cluster.
-func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []string) {
-	command := &roll.Command{Args: o.Command, Directory: o.Directory, RunDirectory: d.run.Path, Talosconfig: d.env.Observer.Talosconfig}
+func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Command) (warnings []string) {
 	if !o.DryRun {
 		command.Lock = d.env.Lock.Host
 	}
@@ -92,6 +94,18 @@ func (o *rollOptions) connect(ctx context.Context, d *session) (warnings []strin
 		return []string{fmt.Sprintf("warning: cannot verify that the context %q, which kubectl in the command would use, is for this cluster.", unverified)}
 	case command.Kubeconfig == "":
 		return []string{"warning: cannot verify that kubectl in the command would use this cluster."}
+	}
+	return nil
+}
+
+// intercept lets the roll check the command's talosctl calls. It returns a warning if that fails.
+func (o *rollOptions) intercept(command *roll.Command) (warnings []string) {
+	if len(o.Command) == 0 {
+		return nil
+	}
+	var err error
+	if o.Env.Calls, err = command.Intercept(); err != nil {
+		return []string{fmt.Sprintf("warning: cannot check the command's talosctl calls before they run: %v.", err)}
 	}
 	return nil
 }

@@ -1,0 +1,179 @@
+package roll
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// script is a command for cp-2 that ignores the failures of its talosctl calls.
+type script struct {
+	*simulation
+	ctx   context.Context
+	calls chan *PendingCall
+	ran   []string // the verbs of the calls that reached talosctl
+}
+
+// talosctl makes a call, and applies its effect unless the roll refuses the call.
+func (s *script) talosctl(args string, effects ...func()) {
+	call := talosctl.Parse(strings.Fields(args))
+	if submit(s.calls, &PendingCall{Call: call, hosts: call.Nodes, ctx: s.ctx, verdict: make(chan error, 1)}) != nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ran = append(s.ran, string(call.Verb))
+	for _, apply := range effects {
+		apply()
+	}
+}
+
+func (s *script) rebootTarget() { s.reboot(2) }
+
+func (s *script) rebootWith(args string) { s.talosctl(args, s.rebootTarget) }
+
+func (s *script) cause(until time.Duration, change snap.Change) func() {
+	return func() { s.during(0, until, change) }
+}
+
+func calling(args string) func(*script) { return func(s *script) { s.rebootWith(args) } }
+
+var (
+	secondAddress = snap.EditNode(3, func(n *cluster.Node) {
+		n.Addresses.Value = append(n.Addresses.Value, cluster.Address{Prefix: netip.MustParsePrefix("fd00::3/64"), Link: "eth1"})
+	})
+	badEtcdFlag = snap.EditNode(2, func(n *cluster.Node) {
+		n.EtcdConfig = cluster.Got(cluster.EtcdConfig{ExtraArgs: map[string]string{"election-timeuot": "5000"}})
+	})
+)
+
+var gateTests = map[string]struct {
+	run      func(*script)
+	fault    snap.Change
+	noReboot bool
+	accept   []string
+
+	wantRan, wantError, wantCaveat string
+}{
+	"second node":     {run: calling("-n cp-2,cp-3 reboot"), wantError: "would take down cp-3 while cp-2"},
+	"another address": {run: calling("-n fd00::3 shutdown"), fault: secondAddress, wantError: "would take down cp-3"},
+	"VIP":             {run: calling("-n " + snap.TestVIP.String() + " patch mc -m reboot"), wantError: "would take down cp-1"},
+	"another member":  {run: calling("-n cp-2 etcd remove-member a3"), wantError: "would take down cp-3"},
+	"call after a refusal": {
+		run:       func(s *script) { s.talosctl("-n cp-1 etcd leave"); s.rebootWith("-n cp-2 reboot") },
+		wantError: "would take down cp-1",
+	},
+	"unsupported image":  {run: calling("-n cp-2 upgrade -i ghcr.io/siderolabs/installer:v1.9.0"), wantError: "too new to downgrade"},
+	"unsupported number": {run: calling("-n cp-2 upgrade --talos-version 1.9.0"), wantError: "too new to downgrade"},
+	"accepted image": {
+		run: func(s *script) {
+			s.talosctl("-n cp-2 upgrade -i ghcr.io/siderolabs/installer:v1.9.0", func() {
+				s.reboot(2, snap.EditNode(2, func(n *cluster.Node) { n.Version.Value.Tag = "v1.9.0" }))
+			})
+		},
+		accept: []string{"upgrade"}, wantRan: "upgrade",
+	},
+	"unannounced reboot of a node that would not return": {
+		run: calling("-n cp-2 reboot"), fault: badEtcdFlag, noReboot: true, wantError: "add --accept return",
+	},
+	"patch after which the node would not return": {
+		run: func(s *script) {
+			s.talosctl("-n cp-2 patch mc", s.cause(forever, badEtcdFlag))
+			s.rebootWith("-n cp-2 reboot")
+		},
+		accept: []string{"return"}, wantRan: "patch", wantError: "return (not overridable)",
+	},
+	"failure just before the call": {
+		run: func(s *script) {
+			s.talosctl("etcd defrag", s.cause(time.Minute, snap.PoweredOff(3)))
+			s.rebootWith("-n cp-2 reboot")
+		},
+		wantRan: "etcd defrag", wantError: "cp-3",
+	},
+	"patch of all nodes": {
+		run: func(s *script) {
+			s.talosctl("-n cp-1,cp-2,cp-3 patch mc", func() { s.patchAPIServer(3, 0) })
+			s.rebootWith("-n cp-2 reboot")
+		},
+		wantRan: "patch reboot", wantCaveat: "also changed the configuration of cp-1 and cp-3",
+	},
+	"patch that restarts the node's kube-apiserver": {
+		run: func(s *script) {
+			s.talosctl("-n cp-2 patch mc", func() { s.patchAPIServer(2, 0) })
+			s.rebootWith("-n cp-2 reboot")
+		},
+		wantRan: "patch reboot",
+	},
+	"worker and unknown flag": {
+		run: func(s *script) {
+			s.talosctl("-n worker-1 reboot")
+			s.rebootWith("-n cp-2 reboot --later")
+		},
+		wantRan: "reboot reboot", wantCaveat: "not checked in advance",
+	},
+	"retries during and after the reboot": {
+		run: func(s *script) {
+			s.rebootWith("-n cp-2 reboot")
+			for range 8 {
+				begun := time.Now()
+				if s.talosctl("-n cp-2 reboot"); time.Since(begun) > 2*pollInterval {
+					return
+				}
+				time.Sleep(9 * time.Second)
+			}
+		},
+		wantRan: "reboot" + strings.Repeat(" reboot", 8),
+	},
+}
+
+func TestRollChecksEachCall(t *testing.T) {
+	for name, tt := range gateTests {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			if tt.fault != nil {
+				c.during(0, forever, tt.fault)
+			}
+			s := &script{simulation: c, calls: make(chan *PendingCall)}
+			r := c.newRoll("./script {}", tt.accept...)
+			r.All, r.Left, r.NoReboot, r.Env.Calls = false, []string{"cp-2"}, tt.noReboot, s.calls
+			r.Env.StartCommand = func(ctx context.Context, _ cluster.Node) (<-chan error, error) {
+				s.ctx = ctx
+				exited := make(chan error, 1)
+				go func() {
+					tt.run(s)
+					exited <- ctx.Err()
+				}()
+				return exited, nil
+			}
+			result, err := c.run(t.Context(), r)
+
+			if got := strings.Join(s.ran, " "); got != tt.wantRan {
+				t.Errorf("calls that ran = %q; want %q", got, tt.wantRan)
+			}
+			if tt.wantError == "" && result != chaos.ResultPass {
+				t.Errorf("result = %s, %v; want a pass", result, err)
+			}
+			if tt.wantError != "" && (result != chaos.ResultStopped || !strings.Contains(err.Error(), tt.wantError) || r.Current != nil) {
+				t.Errorf("result = %s, %v; want a stop with %q, and an incomplete action", result, err, tt.wantError)
+			}
+			caveats := strings.Join(c.caveats, "\n")
+			if !strings.Contains(caveats, tt.wantCaveat) || (tt.wantCaveat == "" && strings.Contains(caveats, "in advance")) {
+				t.Errorf("caveats = %q; want %q", caveats, tt.wantCaveat)
+			}
+			isWarning := func(line string) bool { return strings.HasPrefix(line, "warning: the command also changes") }
+			if slices.ContainsFunc(c.progress, isWarning) != strings.Contains(tt.wantCaveat, "also changed") {
+				t.Errorf("progress = %q; want a warning only for a change of other nodes", c.progress)
+			}
+			if saved := c.continuedRoll(t).Attempt; saved != nil && tt.wantRan == "patch" && len(saved.Calls) != 1 {
+				t.Errorf("saved calls = %+v; want only the call that ran", saved.Calls)
+			}
+		})
+	}
+}
