@@ -40,6 +40,10 @@ func TestReleasedSnapshots(t *testing.T) {
 		"9004fa46":  cli.ExitProblemFound, // did not wait for cp-2
 	}
 	for _, release := range []string{"17ecf4d16", "97fb248", "816656b", "c835e09", "9004fa46"} {
+		ownerStatus := "  Healthy"
+		if release == "17ecf4d16" || release == "97fb248" { // owner requested only the certificate from the VIP
+			ownerStatus = "  Owned, API not checked"
+		}
 		for _, tt := range []struct {
 			snapshot, command string
 			code              cli.ExitCode
@@ -50,7 +54,7 @@ func TestReleasedSnapshots(t *testing.T) {
 			{snapshot: "doctor", command: "doctor", code: 0, want: "any one node can fail"},
 			{snapshot: "doctor-one-node-off", command: "etcd", code: 3, want: "2/3 healthy"},
 			{snapshot: "doctor-one-node-off", command: "doctor", code: 3, want: "[nodes-answer]"},
-			{snapshot: "owner", command: "owner", code: 0, want: "  Healthy"},
+			{snapshot: "owner", command: "owner", code: 0, want: ownerStatus},
 			{snapshot: "owner", command: "etcd", code: incompleteEtcdCodes[release], want: "/3 healthy (quorum 2)"},
 			{snapshot: "owner", command: "doctor", code: 0, want: "10.5.0.50 on cp-"},
 			{snapshot: "owner-election", command: "owner", code: 0, want: "Election for 10.5.0.50: cp-"},
