@@ -174,6 +174,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 		notes.add(quietNote, "evenVoters", "use three or five control plane nodes",
 			"%d voting members have the same fault tolerance as %d", e.Voters, e.Voters-1)
 	}
+	notes.addForElections(a)
 	notes.addForMembers(a, e)
 	for _, v := range a.VIPs {
 		leads := analyzed.Leadership(v.Owner) == vip.OwnerLeads && analyzed.Quorum.SurvivesWithout(v.Owner) == quorum.Won
@@ -211,6 +212,15 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 		}
 	}
 	return notes
+}
+
+// addForElections adds the note that the leader is unstable, or that its stability could not be verified.
+func (l *noteList) addForElections(a *Assessment) {
+	if s := etcd.UnstableLeader(a.diagnosis); s != nil {
+		l.add(quietNote, "unstableLeader", "", "%s", s.SummaryText())
+	} else if why := etcd.DescribeUncheckedElections(a.diagnosis); why != "" {
+		l.add(shownNote, "electionsNotChecked", "", "could not check for repeated leader elections (%s)", why)
+	}
 }
 
 // addForMembers adds the notes about the databases and the versions of the members.

@@ -61,7 +61,7 @@ const (
 // EtcdNote is an informational message about etcd.
 type EtcdNote struct {
 	// About is a machine-readable topic. Later releases may add topics.
-	About   string `json:"about" jsonschema:"enum=evenVoters,enum=etcdVersions,enum=talosVersions,enum=fragmentation,enum=databaseSize,enum=behind,enum=leaderOwnsVIP,enum=elsewhere,enum=silentNodes,enum=alarmsNotListed,enum=readVia,enum=notAsked"`
+	About   string `json:"about" jsonschema:"enum=evenVoters,enum=etcdVersions,enum=talosVersions,enum=fragmentation,enum=databaseSize,enum=behind,enum=leaderOwnsVIP,enum=elsewhere,enum=silentNodes,enum=alarmsNotListed,enum=readVia,enum=notAsked,enum=unstableLeader,enum=electionsNotChecked"`
 	Message string `json:"message"`
 	Hint    string `json:"hint,omitempty"`
 	// Quiet is true if the text output omits the note, because it shows the same information elsewhere.

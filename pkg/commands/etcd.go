@@ -30,6 +30,9 @@ func newEtcdCommand(f *factory.Factory) *cobra.Command {
 report whether etcd has quorum and how many members can fail. Talos elects the
 VIP owner in etcd, so the VIP cannot fail over without quorum.
 
+Repeated unplanned leader elections in the etcd logs make the status Unstable.
+They do not change the exit code, or the verdict in JSON and YAML.
+
 If a member is unhealthy or lagging, the status is sampled again after 1s to
 detect leader elections and stalled members. JSON, YAML and --save always
 include both samples.

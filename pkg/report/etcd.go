@@ -36,12 +36,27 @@ func addPromptIfCommand(hint string) string {
 	return hint
 }
 
-func (e *EtcdReport) overviewGrid() Grid {
-	verdict := upperFirst(e.Verdict)
-	if e.Verdict == checks.EtcdNoQuorum {
-		verdict = "No quorum"
+// statusText returns the verdict. The verdict "healthy" covers only the present, so recent elections qualify it.
+func (e *EtcdReport) statusText() string {
+	hasNote := func(about string) bool {
+		return slices.ContainsFunc(e.Notes, func(n checks.EtcdNote) bool { return n.About == about })
 	}
-	g := Grid{Rows: [][]string{{"Status:", verdict}}}
+	switch {
+	case e.Verdict == checks.EtcdNoQuorum:
+		return "No quorum"
+	case e.Verdict != checks.EtcdHealthy:
+		return upperFirst(e.Verdict)
+	case hasNote("unstableLeader"):
+		return "Unstable (repeated leader elections)"
+	case hasNote("electionsNotChecked"):
+		return "Healthy now (stability not verified)"
+	default:
+		return "Healthy"
+	}
+}
+
+func (e *EtcdReport) overviewGrid() Grid {
+	g := Grid{Rows: [][]string{{"Status:", e.statusText()}}}
 	if e.Voters > 0 {
 		g.addRow("Members:", fmt.Sprintf("%d/%d healthy (quorum %d)", e.Healthy, e.Voters, e.Quorum))
 		g.addRow("Fault tolerance:", fmt.Sprint(e.Tolerance))

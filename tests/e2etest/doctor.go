@@ -27,14 +27,34 @@ func (l *Lab) RunDoctor() (Result, report.DoctorReport) {
 // etcdExitWarningPeriod is how long doctor warns about repeated exits of etcd, plus a margin.
 const etcdExitWarningPeriod = 11 * time.Minute
 
-// CurrentProblems returns the problems that undoing a fault can resolve, for tests that reuse a lab. The warning about
-// repeated exits of etcd outlasts its fault. It is omitted only if the lab's event log confirms the exits.
+// CurrentProblems returns the problems that undoing a fault can resolve, for tests that reuse a lab. The warnings about
+// repeated etcd exits and elections outlast their faults. They are omitted only if the lab's event log confirms them.
 func (l *Lab) CurrentProblems(doc report.DoctorReport) []checks.Problem {
 	l.T.Helper()
 	return slices.DeleteFunc(slices.Clone(doc.Problems), func(p checks.Problem) bool {
+		if IsElectionWarning(p) {
+			const minElections = 4 // the bootstrap, and the three that cause the warning
+			return l.Elections() >= minElections
+		}
 		isExitWarning := p.ID == "etcd-voters-healthy" && p.Severity == string(checks.Warn) && strings.HasSuffix(p.What, "keeps exiting")
 		return isExitWarning && !slices.ContainsFunc(p.Nodes, func(node string) bool { return l.recentEtcdRestarts(node) < 2 })
 	})
+}
+
+// IsElectionWarning reports whether a problem is the warning about repeated unplanned elections.
+func IsElectionWarning(p checks.Problem) bool {
+	return p.ID == "etcd-one-leader" && p.Severity == string(checks.Warn) && strings.Contains(p.What, "unplanned leader elections")
+}
+
+// Elections counts how often an etcd member has become the leader since the lab started.
+func (l *Lab) Elections() (count int) {
+	l.T.Helper()
+	for _, e := range l.EventLog() {
+		if e.Kind == truth.LeaderElected {
+			count++
+		}
+	}
+	return count
 }
 
 // recentEtcdRestarts counts the recent starts of etcd on a node, except the first one after the boot.

@@ -41,6 +41,9 @@ func (p *Policy) Warnings(action Action, name string) (warnings []string) {
 	if !analysis.IsUnreachable(n) {
 		warnings = append(p.quorumWarnings(action, name), p.nodeWarnings(action, n)...)
 	}
+	if s := etcd.UnstableLeader(p.diagnosis); s != nil {
+		warnings = append(warnings, s.SummaryText())
+	}
 	for i := range p.diagnosis.VIPs {
 		if v := &p.diagnosis.VIPs[i]; v.SoleOwner() == name && analysis.IsInCloud(n) {
 			warnings = append(warnings, "moving "+v.Addr.String()+" requires a valid cloud API token, which vipctl cannot verify")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -28,6 +29,8 @@ var conditions = []condition{
 		inputs: []diagnosis.Input{diagnosis.Stage, bootTime}},
 	{description: "the etcd members agree and can reach each other",
 		inputs: []diagnosis.Input{diagnosis.EtcdPeers, diagnosis.EtcdStatus, diagnosis.EachEtcdMemberList}},
+	{description: "the etcd leader is stable",
+		inputs: []diagnosis.Input{etcd.LogInput}},
 	{description: "clients can reach the other kube-apiservers",
 		inputs: []diagnosis.Input{diagnosis.APIServerProbe}},
 }

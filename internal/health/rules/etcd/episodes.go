@@ -50,7 +50,7 @@ func groupEventsIntoEpisodes(d *diagnosis.Diagnosis) (all []episode) {
 	}
 	slices.SortStableFunc(events, func(a, b pastEvent) int { return a.From.Compare(b.From) })
 	for _, e := range events {
-		if e.isMomentaryPeerLoss() || e.isLeadershipTransfer(events) {
+		if e.isMomentaryPeerLoss() || e.isLeadershipTransfer(d, events) {
 			continue
 		}
 		if len(all) == 0 || !e.From.Before(all[len(all)-1].to.Add(detectionSkew)) {
@@ -82,7 +82,7 @@ func (e pastEvent) isMomentaryPeerLoss() bool {
 }
 
 // isLeadershipTransfer reports whether the event is part of a requested leadership transfer.
-func (e pastEvent) isLeadershipTransfer(all []pastEvent) bool {
+func (e pastEvent) isLeadershipTransfer(d *diagnosis.Diagnosis, all []pastEvent) bool {
 	if e.What != cluster.LeaderLost || e.duration() > electionTime {
 		return false
 	}
@@ -93,9 +93,12 @@ func (e pastEvent) isLeadershipTransfer(all []pastEvent) bool {
 		if other.Transferred {
 			return other.From.Sub(e.From).Abs() < electionTime
 		}
+		if len(d.Nodes.Node(other.by).Digests) > 0 { // every release that stores digests also sets Transferred
+			return false
+		}
 		// Older snapshots lack Transferred. In a transfer the leader votes for its successor, so it is briefly leaderless
-		// together with its followers. A leader that was stalled or isolated finds out later. The comparison uses the
-		// nodes' own clocks, because the measured clock offsets can be wrong by a second.
+		// together with its followers. A leader that was stalled or isolated usually finds out later. The comparison uses
+		// the nodes' own clocks, because the measured clock offsets can be wrong by a second.
 		leaderVoted := other.by == other.of && other.duration() > 0 && other.duration() < momentary
 		return leaderVoted && other.loggedAt.Sub(e.loggedAt).Abs() < momentary/2
 	})

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -25,10 +24,14 @@ var LeaderCheck = diagnosis.Check{
 	Impact:   "The VIP can fail over only while a quorum of etcd members agrees on the leader.",
 	Requires: []diagnosis.Requirement{requireStatus},
 	Inputs: []diagnosis.Input{
-		diagnosis.Addresses, diagnosis.Interfaces, diagnosis.EachEtcdMemberList, diagnosis.APIServerPod,
-		diagnosis.FromEachEtcd("etcd log", func(n *cluster.Node) cluster.Fact[[]cluster.Event] { return n.Past }),
+		diagnosis.Addresses, diagnosis.Interfaces, diagnosis.EachEtcdMemberList, diagnosis.APIServerPod, LogInput,
 	},
 	Rules: []diagnosis.Rule{checkLeaderAgreement, checkElections, checkPastElections},
+	Details: []string{
+		"The check warns after 3 unplanned leader elections in the last hour, or 10 in the last day if one was in the last hour. " +
+			"Leadership transfers do not count, and neither does the loss of a leader that restarted, as in a reboot or a drill. " +
+			"The warning does not block any action, and does not change the exit code of `vipctl etcd` or `vipctl can-i`.",
+	},
 }
 
 var (
@@ -130,32 +133,37 @@ func checkElections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
-// checkPastElections reports repeated leader losses in the logs, or else a Raft term that reboots do not explain.
+// checkPastElections reports an unstable leader, or else repeated leader losses in the logs, or else a Raft term that
+// reboots do not explain.
 func checkPastElections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	const manyLosses, highTerm = 5, 100
-	losses := slices.DeleteFunc(groupEventsIntoEpisodes(d), func(e episode) bool { return len(e.withoutRestartEvents(d).nodesLeaderlessFor(0)) == 0 })
+	episodes := groupEventsIntoEpisodes(d)
+	if reportUnstableLeader(d, found, episodes) {
+		return
+	}
+	losses := slices.DeleteFunc(episodes, func(e episode) bool { return len(e.withoutRestartEvents(d).nodesLeaderlessFor(0)) == 0 })
 	if len(losses) >= manyLosses {
 		period := text.ApproximateDuration(d.Snapshot.TakenAt.Sub(losses[0].from))
 		s := found.Add(&frequentElections).With("event", fmt.Sprintf("lost its leader at least %d times in the last %s", len(losses), period))
-		if d.Snapshot.TakenAt.Sub(losses[len(losses)-1].to) < time.Hour {
-			adviseOnTunnel(d, s)
+		if d.Snapshot.TakenAt.Sub(losses[len(losses)-1].to) < stabilityPeriod && adviseOnTunnel(d, s) {
+			s.Severity, s.IsLatent, s.Impact = diagnosis.Warn, true, elections.Impact
 		}
 	} else if leader := d.Etcd.Leader; leader != nil && leader.Status().Term > highTerm {
 		found.Add(&frequentElections).With("event", fmt.Sprintf("has held many leader elections since the bootstrap (Raft term %d)", leader.Status().Term))
 	}
 }
 
-// adviseOnTunnel makes frequent elections a warning if etcd runs over a VPN.
-func adviseOnTunnel(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
+// adviseOnTunnel adds the evidence and the fix for an etcd that runs over a VPN. It reports whether etcd does.
+func adviseOnTunnel(d *diagnosis.Diagnosis, s *diagnosis.Symptom) bool {
 	m := analysis.FindFirst(d.Etcd.Members, func(m *analysis.Member) bool {
 		return m.Node != nil && analysis.TunnelOf(m.Node, analysis.PeerAddr(m)) != ""
 	})
 	if m == nil {
-		return
+		return false
 	}
-	s.Severity, s.IsLatent, s.Impact = diagnosis.Warn, true, elections.Impact
-	s.With("tunnel", analysis.TunnelOf(m.Node, analysis.PeerAddr(m))).Evidence = "The members connect through the VPN interface {tunnel}."
+	s.With("tunnel", analysis.TunnelOf(m.Node, analysis.PeerAddr(m))).Evidence += " The members connect through the VPN interface {tunnel}."
 	s.AddFix("Check the latency of the VPN. If the nodes share a LAN, set {etcdSubnetsSetting} to its subnet:",
 		diagnosis.EditAllConfigs)
 	s.AddFixIfEtcdNeedsReboot(rebootToApplySettings)
+	return true
 }

@@ -1,0 +1,190 @@
+package etcd
+
+import (
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/logs/logline"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+const (
+	// stabilityPeriod is how long an election counts as recent. The warning ends at most this long after the fault.
+	stabilityPeriod = time.Hour
+	// The numbers of unplanned elections that make the leader unstable. A single incident, such as a switch reboot, can
+	// cause two elections. The daily limit applies only while the last election is recent.
+	unstableRecentElections = 3
+	unstableDailyElections  = 10
+	// slowSyncSkew is the maximum time between an election and the log line of the disk sync that caused it. etcd logs a
+	// sync when it completes.
+	slowSyncSkew = 30 * time.Second
+)
+
+// LogInput is the etcd log of each member, which is the only record of past elections.
+var LogInput = diagnosis.FromEachEtcd("etcd log", func(n *cluster.Node) cluster.Fact[[]cluster.Event] { return n.Past })
+
+// unstableLeader is latent and breaks no component, so it blocks no action and does not make etcd degraded.
+var unstableLeader = diagnosis.Type{
+	Check: LeaderID, Severity: diagnosis.Warn, IsLatent: true,
+	Summary:  "etcd held at least {count} unplanned leader elections in the last {period}",
+	Evidence: "The last election was {age} ago.",
+	Impact:   "Kubernetes writes stall during each election, and controllers can lose their Leases. An election also delays a VIP failover.",
+}
+
+var slowSyncMessage = text.LazyRegexp(logline.SlowDiskPattern)
+
+// UnstableLeader returns the warning about repeated unplanned elections, or nil if there is none.
+func UnstableLeader(d *diagnosis.Diagnosis) *diagnosis.Symptom {
+	return analysis.FindFirst(d.Symptoms(), func(s *diagnosis.Symptom) bool { return s.Is(&unstableLeader) })
+}
+
+// DescribeUncheckedElections returns the reason why the etcd logs may omit recent elections, or "" if they omit none.
+func DescribeUncheckedElections(d *diagnosis.Diagnosis) string {
+	if gaps := d.Gaps(LogInput); len(gaps) > 0 {
+		return gaps[0].Node + gaps[0].Description()
+	}
+	var longest time.Duration
+	for _, n := range d.Nodes.Each() {
+		digest := etcdDigest(n)
+		if digest.From.IsZero() {
+			continue
+		}
+		covered := d.Nodes.Clocks.Since(n, digest.From)
+		if !digest.Truncated || covered >= stabilityPeriod {
+			return ""
+		}
+		longest = max(longest, covered)
+	}
+	if longest == 0 {
+		return ""
+	}
+	return "the etcd log lines that were read cover only the last " + text.ApproximateDuration(longest.Round(time.Second))
+}
+
+// reportUnstableLeader reports repeated unplanned elections, and returns whether it found any.
+func reportUnstableLeader(d *diagnosis.Diagnosis, found *diagnosis.Report, episodes []episode) bool {
+	// Each member logs an election once, but at its own time. Counting within one log avoids matching the entries.
+	var longest []pastEvent
+	byNode := unplannedElectionsByNode(d, episodes)
+	for _, name := range d.Nodes.Names() {
+		if logged := byNode[name]; len(logged) > len(longest) && isUnstable(d, logged) {
+			longest = logged
+		}
+	}
+	if len(longest) == 0 {
+		return false
+	}
+	now := d.Snapshot.TakenAt
+	s := found.Add(&unstableLeader).With("count", len(longest)).With("period", now.Sub(longest[0].From))
+	s.With("age", max(time.Second, now.Sub(longest[len(longest)-1].To)))
+	if !adviseOnSlowDisks(d, s, longest) && !adviseOnTunnel(d, s) {
+		s.AddFix("Compare the times of the elections with backups, CPU load and network faults:", "$ vipctl doctor --since 24h")
+	}
+	return true
+}
+
+// unplannedElectionsByNode returns the leader losses in each node's log that were unplanned elections, oldest first.
+func unplannedElectionsByNode(d *diagnosis.Diagnosis, episodes []episode) map[string][]pastEvent {
+	byNode := map[string][]pastEvent{}
+	for _, e := range episodes {
+		for _, event := range e.events {
+			if event.What == cluster.LeaderLost && e.confirmsElection(d, event) && !mayFollowRestart(d, event) {
+				byNode[event.by] = append(byNode[event.by], event)
+			}
+		}
+	}
+	return byNode
+}
+
+// confirmsElection reports whether a leader loss ended the leader's term. A follower can also lose a leader that keeps
+// its quorum, which Raft's pre-vote prevents from causing an election.
+func (e *episode) confirmsElection(d *diagnosis.Diagnosis, loss pastEvent) bool {
+	isLeaderChange := loss.duration() == 0 // the member went directly from one leader to the next
+	if isLeaderChange || loss.by == loss.of {
+		return true
+	}
+	var observers []string
+	for _, other := range e.events {
+		if other.What == cluster.LeaderLost && other.Of == loss.Of && other.From.Sub(loss.From).Abs() < electionTime {
+			observers = text.AppendUnique(observers, other.by)
+		}
+	}
+	return len(observers) >= max(2, d.Etcd.Quorum.Voters.QuorumSize())
+}
+
+// mayFollowRestart reports whether a reboot, a drill or the removal of a member may explain a leader loss. The restart
+// of a follower explains a loss only if it cost etcd its quorum.
+func mayFollowRestart(d *diagnosis.Diagnosis, loss pastEvent) bool {
+	if loss.of == "" {
+		return true
+	}
+	suspects := []string{loss.of}
+	if loss.duration() > electionTime || len(d.Etcd.Quorum.Voters.Votes) < 3 {
+		suspects = d.Nodes.Names()
+	}
+	during := &episode{from: loss.From, to: loss.To}
+	return slices.ContainsFunc(suspects, func(name string) bool { return mayHaveRestarted(d, name, during) })
+}
+
+func isUnstable(d *diagnosis.Diagnosis, unplanned []pastEvent) bool {
+	recent := 0
+	for _, election := range unplanned {
+		if d.Snapshot.TakenAt.Sub(election.To) < stabilityPeriod {
+			recent++
+		}
+	}
+	return recent >= unstableRecentElections || (recent > 0 && len(unplanned) >= unstableDailyElections)
+}
+
+// adviseOnSlowDisks names slow disks as the cause, if a slow sync of the former leader coincides with several elections,
+// and with at least a third of them. It reports whether it did.
+func adviseOnSlowDisks(d *diagnosis.Diagnosis, s *diagnosis.Symptom, unplanned []pastEvent) bool {
+	var slow []string
+	explained := 0
+	for _, n := range d.Nodes.Each() {
+		if count := countElectionsAtSlowSyncs(d, n, unplanned); count > 0 {
+			slow, explained = append(slow, n.Name), explained+count
+		}
+	}
+	if explained < max(2, len(unplanned)/3) {
+		return false
+	}
+	s.Nodes = slow
+	s.Summary += ", because the {disk|disks} on {nodes} {is|are} slow"
+	s.With("explained", explained).Evidence += " At {explained} of the elections, the leader logged a disk sync that took more than a second."
+	s.AddFix(checkDiskLoad, "If the {disk stays|disks stay} slow, move etcd to faster storage, such as SSDs with power-loss protection.")
+	return true
+}
+
+// countElectionsAtSlowSyncs counts the elections in which a node lost the leadership while it logged a slow disk sync.
+// Each sync explains at most one election.
+func countElectionsAtSlowSyncs(d *diagnosis.Diagnosis, n *cluster.Node, unplanned []pastEvent) (count int) {
+	var bursts []cluster.LogBurst
+	for _, g := range etcdDigest(n).Groups {
+		if slowSyncMessage().MatchString(g.Line) {
+			bursts = append(bursts, g.Bursts...)
+		}
+	}
+	for _, election := range unplanned {
+		i := slices.IndexFunc(bursts, func(b cluster.LogBurst) bool {
+			from, to := d.Nodes.Clocks.ToLocalTime(n, b.From), d.Nodes.Clocks.ToLocalTime(n, b.To)
+			return b.Count > 0 && election.From.After(from.Add(-slowSyncSkew)) && election.From.Before(to.Add(slowSyncSkew))
+		})
+		if election.of == n.Name && i >= 0 {
+			bursts[i].Count--
+			count++
+		}
+	}
+	return count
+}
+
+// etcdDigest returns the digest of a node's etcd log, which is empty if the log was not read.
+func etcdDigest(n *cluster.Node) cluster.LogDigest {
+	if i := slices.IndexFunc(n.Digests, func(digest cluster.LogDigest) bool { return digest.Log == "etcd" }); i >= 0 {
+		return n.Digests[i]
+	}
+	return cluster.LogDigest{}
+}
