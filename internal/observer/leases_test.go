@@ -67,8 +67,8 @@ func TestReadsErrorOfStaleLeaseOnly(t *testing.T) {
 		}
 		s := snap.Healthy(1, snap.StopLeaseRenewal(age, ""), snap.EditNode(1, func(n *cluster.Node) { n.Addr = addr }))
 
-		got := (&Observer{Kube: servers, Talos: nodes, Talosconfig: cfg}).readLeaderLeases(t.Context(), rules.Diagnose(s))
-		if len(got) != 2 || got[1].Error != want {
+		got, whyUnreadable := (&Observer{Kube: servers, Talos: nodes, Talosconfig: cfg}).readLeaderLeases(t.Context(), rules.Diagnose(s))
+		if len(got) != 2 || whyUnreadable != "" || got[1].Error != want {
 			t.Errorf("after %s, Leases = %+v; want two, and the error %q for kube-scheduler", age, got, want)
 		}
 	}
