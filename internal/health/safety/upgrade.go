@@ -44,11 +44,21 @@ func HasExtensions(schematic string) bool { return schematic != "" && schematic 
 // Image identifies a Talos image. A field is "" if the image reference does not show the value.
 type Image struct{ Version, Schematic string }
 
-// ParseImage returns the Talos release and the schematic in the reference of an installer image.
+// oldestPlausibleMinor is the oldest minor release to which Talos 1.8 can be downgraded. A lower tag of a private image is
+// the image's own version.
+const oldestPlausibleMinor = 7
+
+// ParseImage returns the Talos release and the schematic in the reference of an installer image, or in a roll's placeholder
+// "installer:VERSION".
 func ParseImage(reference string) Image {
 	reference, _, _ = strings.Cut(reference, "@") // remove the digest
 	name, tag, _ := strings.Cut(path.Base(reference), ":")
-	return Image{Version: TalosRelease(tag), Schematic: schematicPattern().FindString(name)}
+	image := Image{Version: TalosRelease(tag), Schematic: schematicPattern().FindString(name)}
+	isOfficial := image.Schematic != "" || strings.Contains(reference, "siderolabs/") || strings.HasPrefix(reference, "installer:v")
+	if release, _ := analysis.ParseRelease(image.Version); !isOfficial && release.Minor < oldestPlausibleMinor {
+		image.Version = ""
+	}
+	return image
 }
 
 func isValidImage(reference string) bool {
