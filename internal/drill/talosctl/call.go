@@ -57,7 +57,7 @@ type Call struct {
 	Image        string `json:"image,omitempty"`
 	TalosVersion string `json:"talosVersion,omitempty"`
 	SchematicID  string `json:"schematicID,omitempty"`
-	NoReboot     bool   `json:"noReboot,omitempty"`
+	NoReboot     bool   `json:"noReboot,omitempty"` // false with --legacy, which always reboots
 	Stage        bool   `json:"stage,omitempty"`
 
 	// The flags of reset.

@@ -12,7 +12,7 @@ import (
 // Parse returns the call with the given arguments, which exclude the name of the program.
 func Parse(args []string) Call {
 	verb, rest := cutVerb(args)
-	if s, isListed := syntaxes[verb]; isListed {
+	if s, isListed := grammars[verb]; isListed {
 		return parseFlags(verb, s, rest)
 	}
 	if slices.Contains(readOnlyVerbs, verb) || slices.Contains(otherVerbs, verb) {
@@ -50,10 +50,10 @@ func indexOfCommand(args []string) int {
 	return -1
 }
 
-func parseFlags(verb Verb, s syntax, args []string) Call {
+func parseFlags(verb Verb, s grammar, args []string) Call {
 	flags := pflag.NewFlagSet(string(verb), pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	commonSyntax.define(flags)
+	commonGrammar.define(flags)
 	s.define(flags)
 	if err := flags.Parse(args); err != nil {
 		return Call{Verb: verb}
@@ -81,7 +81,7 @@ func parseFlags(verb Verb, s syntax, args []string) Call {
 		Talosconfig: last("talosconfig"), Context: last("context"), Cluster: last("cluster"), Insecure: isSet("insecure"),
 		Mode:  cmp.Or(last("mode"), last("reboot-mode")),
 		Image: last("image"), TalosVersion: last("talos-version"), SchematicID: last("schematic-id"),
-		NoReboot: isSet("no-reboot"), Stage: isSet("stage"),
+		NoReboot: isSet("no-reboot") && !isSet("legacy"), Stage: isSet("stage"),
 		Graceful: isSet("graceful") || (verb == Reset && !flags.Changed("graceful")), Reboot: isSet("reboot"),
 		WipeMode: last("wipe-mode"), WipeLabels: splitLists(all("system-labels-to-wipe")),
 		File: last("file"), HasPatch: flags.Changed("config-patch"),
@@ -95,7 +95,7 @@ func parseFlags(verb Verb, s syntax, args []string) Call {
 	return c
 }
 
-func (s syntax) define(flags *pflag.FlagSet) {
+func (s grammar) define(flags *pflag.FlagSet) {
 	for flag := range strings.FieldsSeq(s.switches) {
 		name, shorthand, _ := strings.Cut(flag, ",")
 		flags.BoolP(name, shorthand, false, "")

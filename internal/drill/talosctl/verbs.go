@@ -26,16 +26,16 @@ var otherVerbs = []Verb{
 	"image pull", "image remove", "meta", "restart", "rotate-ca", "wipe",
 }
 
-// syntax lists the flags of a command in all releases, as NAME or NAME,SHORTHAND.
-type syntax struct {
+// grammar lists the flags of a command in all releases, as NAME or NAME,SHORTHAND.
+type grammar struct {
 	switches, values string
 	minArgs, maxArgs int
 }
 
-// commonSyntax has the flags that all commands in syntaxes accept.
-var commonSyntax = syntax{switches: "help,h", values: "nodes,n endpoints,e talosconfig context cluster,c siderov1-keys-dir"}
+// commonGrammar has the flags that all commands in grammars accept.
+var commonGrammar = grammar{switches: "help,h", values: "nodes,n endpoints,e talosconfig context cluster,c siderov1-keys-dir"}
 
-var syntaxes = map[Verb]syntax{
+var grammars = map[Verb]grammar{
 	Reboot:   {switches: "wait debug drain", values: "timeout mode,m progress drain-timeout k8s-endpoint"},
 	Shutdown: {switches: "wait debug force", values: "timeout"},
 	Reset: {

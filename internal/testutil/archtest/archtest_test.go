@@ -70,6 +70,7 @@ var clientLibraries = map[string]string{
 	"github.com/digitalocean/":         "pkg/power",
 	"github.com/spf13/cobra":           "pkg/commands internal/cli/cobrautil internal/cli/factory",
 	"github.com/mitchellh/go-wordwrap": "internal/util/wrap",
+	"mvdan.cc/sh/":                     "internal/drill/talosctl",
 }
 
 // row holds the import rules of one package.

@@ -1,0 +1,86 @@
+package talosctl
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// Unknown replaces each part of a word that only a running shell can determine, such as a variable.
+const Unknown = "$UNKNOWN"
+
+var (
+	shells = []string{"sh", "ash", "bash", "dash", "ksh", "zsh"}
+	// printers do not run their arguments. Any other program may be a wrapper, such as env, sudo or "mise exec".
+	printers = []string{"echo", "printf", "logger", ":"}
+)
+
+// IsProgram reports whether a command name or path is that of talosctl.
+func IsProgram(name string) bool { return programName(name) == "talosctl" }
+
+func programName(path string) string { return strings.TrimSuffix(filepath.Base(path), ".exe") }
+
+// Find returns the calls that are written out in a command, including those in a script for "sh -c" or ssh. A script need not
+// make each of its calls, and can make others. A script with a syntax error has no calls.
+func Find(command []string) []Call {
+	if len(command) == 0 || slices.Contains(printers, programName(command[0])) {
+		return nil
+	}
+	for i, word := range command {
+		name, args := programName(word), command[i+1:]
+		switch option := slices.IndexFunc(args, isScriptOption); {
+		case IsProgram(word) && Parse(args).Verb != "": // the word can also be an argument, as in "mise exec talosctl -- talosctl"
+			return []Call{Parse(args)}
+		case name == "ssh":
+			return findInScript(strings.Join(args, " "))
+		case slices.Contains(shells, name) && option >= 0 && option+1 < len(args):
+			return findInScript(args[option+1])
+		}
+	}
+	return nil
+}
+
+// isScriptOption reports whether an argument of a shell is -c, or a group of options such as -ec.
+func isScriptOption(arg string) bool {
+	return strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "--") && strings.Contains(arg, "c")
+}
+
+func findInScript(script string) (calls []Call) {
+	file, err := syntax.NewParser().Parse(strings.NewReader(script), "")
+	if err != nil {
+		return nil
+	}
+	for node := range syntax.Preorder(file) {
+		if command, isCommand := node.(*syntax.CallExpr); isCommand {
+			var words []string
+			for _, word := range command.Args {
+				words = append(words, literalOf(word.Parts))
+			}
+			calls = append(calls, Find(words)...)
+		}
+	}
+	return calls
+}
+
+// literalOf returns a word without its quotes.
+func literalOf(parts []syntax.WordPart) string {
+	var word strings.Builder
+	for _, part := range parts {
+		value := Unknown
+		switch part := part.(type) {
+		case *syntax.Lit:
+			value = part.Value
+		case *syntax.SglQuoted:
+			value = part.Value
+		case *syntax.DblQuoted:
+			value = literalOf(part.Parts)
+		}
+		if _, isQuoted := part.(*syntax.SglQuoted); !isQuoted && strings.Contains(value, `\`) {
+			value = Unknown // the meaning of an escape depends on the quotes
+		}
+		word.WriteString(value)
+	}
+	return word.String()
+}
