@@ -113,7 +113,7 @@ func (s *step) requireExit() *condition {
 // requireNewBoot requires that the node has rebooted into the requested image.
 func (s *step) requireNewBoot(n *cluster.Node) *condition {
 	// With --no-reboot, a script may skip a node that already runs the image.
-	hasUpgradePending := s.bootsNewImage() && (s.RunsOnlyTalosctl() || s.verifyImage(n) != nil)
+	hasUpgradePending := s.bootsNewImage(s.calls()) && (s.RunsOnlyTalosctl() || s.verifyImage(n) != nil)
 	if s.NoReboot && !hasUpgradePending {
 		return nil
 	}

@@ -174,10 +174,7 @@ func actionOfCall(call talosctl.Call) checks.Action {
 		return safety.Reboot
 	}
 	upgrade := safety.Upgrade
-	upgrade.Image = call.Image
-	if version := safety.TalosRelease(call.TalosVersion); call.Image == "" && version != "" {
-		upgrade.Image = "installer:" + version
-	}
+	upgrade.Image = installerOf(call)
 	return upgrade
 }
 

@@ -3,12 +3,11 @@ package roll
 import (
 	"cmp"
 	"fmt"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -16,24 +15,37 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-var (
-	// upgradeImagePattern captures the image of "talosctl upgrade".
-	upgradeImagePattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\supgrade\s(?:[^;&|\n]*\s)?(?:--image[=\s]|-i=?)\s*["']?([^\s"';&|)]+)`)
-	// otherCredentialsPattern matches a command that does not use the talosconfig of the roll.
-	otherCredentialsPattern = regexp.MustCompile(`--talosconfig|--context|TALOSCONFIG|\b(ssh|sudo|env|docker|podman)\s`)
-)
+// installerOf returns the image that an upgrade installs, or "" if talosctl selects the whole image. For the flags of
+// talosctl 1.15, the result is a placeholder with the same version and schematic.
+func installerOf(call talosctl.Call) string {
+	tag := ""
+	if call.TalosVersion != "" {
+		tag = ":v" + strings.TrimPrefix(call.TalosVersion, "v")
+	}
+	switch {
+	case call.Image != "":
+		return call.Image
+	case call.SchematicID != "":
+		return "factory.talos.dev/installer/" + call.SchematicID + tag
+	case tag != "":
+		return "installer" + tag
+	}
+	return ""
+}
 
-// upgradeImages returns the distinct images that the command passes to talosctl upgrade.
-func (r *Roll) upgradeImages() (images []string) {
-	for _, found := range upgradeImagePattern.FindAllStringSubmatch(scriptOf(r.Command), -1) {
-		images = text.AppendUnique(images, found[1])
+// images returns the distinct images that the calls name for an upgrade.
+func (l callList) images() (images []string) {
+	for _, call := range l {
+		if image := installerOf(call); call.Does(talosctl.Upgrade) && image != "" {
+			images = text.AppendUnique(images, image)
+		}
 	}
 	return images
 }
 
-// requestedImage returns the version and the schematic on which all images of the command agree.
-func (r *Roll) requestedImage() (want safety.Image) {
-	for i, reference := range r.upgradeImages() {
+// requestedImage returns the version and the schematic on which all images of the calls agree.
+func (l callList) requestedImage() (want safety.Image) {
+	for i, reference := range l.images() {
 		image := safety.ParseImage(reference)
 		if i == 0 {
 			want = image
@@ -51,23 +63,19 @@ func (r *Roll) requestedImage() (want safety.Image) {
 // Image returns the installer image for the safety policy, or "" if the command does not name its Talos version. A
 // placeholder replaces an image that depends on a variable or on the node.
 func (r *Roll) Image() string {
-	images := r.upgradeImages()
-	if len(images) == 1 && !strings.ContainsAny(images[0], "${`") {
+	calls := r.plannedCalls()
+	if images := calls.images(); len(images) == 1 && !strings.ContainsAny(images[0], "${") {
 		return images[0]
 	}
-	if version := r.requestedImage().Version; version != "" {
+	if version := calls.requestedImage().Version; version != "" {
 		return "installer:" + version
 	}
 	return ""
 }
 
-func scriptOf(command []string) string {
-	return strings.ReplaceAll(strings.Join(command, " "), "\\\n", " ")
-}
-
 // verifyImage returns an error if a node runs another image than the command requests.
 func (r *Roll) verifyImage(n *cluster.Node) error {
-	want := r.requestedImage()
+	want := r.calls().requestedImage()
 	var err error
 	switch {
 	case want.Version != "" && safety.TalosRelease(n.Version.Value.Tag) != want.Version:
@@ -81,37 +89,32 @@ func (r *Roll) verifyImage(n *cluster.Node) error {
 		text.ShellJoin([]string{"talosctl", "-n", n.At(), "dmesg"}))
 }
 
-func (r *Roll) isUpgrade() bool { return r.runsTalosctl("upgrade") }
-
-// RunsOnlyTalosctl reports whether the command is a single call of talosctl.
-func (r *Roll) RunsOnlyTalosctl() bool {
-	return len(r.Command) > 0 && filepath.Base(r.Command[0]) == "talosctl"
-}
+func (r *Roll) isUpgrade() bool { return r.calls().does(talosctl.Upgrade) }
 
 func hasImageChanged(before, after *cluster.Node) bool {
 	return before.Version != after.Version || (before.Schematic.Known() && before.Schematic != after.Schematic)
 }
 
-// bootsNewImage reports whether the command upgrades a node and reboots it, even if the user did not expect a reboot.
-func (r *Roll) bootsNewImage() bool {
-	onlyInstalls := r.NoReboot && strings.Contains(scriptOf(r.Command), "--no-reboot")
-	return r.isUpgrade() && !onlyInstalls
+// bootsNewImage reports whether the calls upgrade a node and reboot it, even if the user did not expect a reboot.
+func (r *Roll) bootsNewImage(calls callList) bool {
+	return calls.does(talosctl.Upgrade) && (!r.NoReboot || calls.has(talosctl.Call.Reboots))
 }
 
-// action returns what the roll does to each node.
+// action returns what the roll plans to do to each node. A script can skip a reboot, and can select other credentials.
 func (r *Roll) action() checks.Action {
+	calls, isCertain := r.plannedCalls(), r.RunsOnlyTalosctl()
 	switch {
-	case r.bootsNewImage():
+	case r.bootsNewImage(calls):
 		upgrade := safety.Upgrade
 		upgrade.Image = r.Image()
-		if !otherCredentialsPattern.MatchString(scriptOf(r.Command)) {
+		if isCertain && calls[0].Talosconfig == "" && calls[0].Context == "" {
 			upgrade.Roles = strings.Join(r.Env.Roles, ",")
 		}
 		return upgrade
-	case r.NoReboot:
-		return safety.Reconfigure
+	case !r.NoReboot || (isCertain && calls.has(talosctl.Call.TakesNodeDown)):
+		return safety.Reboot
 	}
-	return safety.Reboot
+	return safety.Reconfigure
 }
 
 // reinstallWarning applies if mayReinstall is true. Since Talos 1.13, talosctl installs the image before it drains the node.
@@ -128,8 +131,9 @@ func (r *Roll) mayReinstall() bool {
 
 // describeUnverifiedImage reports a command that may be an upgrade, if nothing proves that the upgrade took effect.
 func (r *Roll) describeUnverifiedImage(before, after *cluster.Node) []string {
-	want := r.requestedImage()
-	isOpaque := !r.runsTalosctl(`(reboot|reset|patch|apply-config)\S*`) // these explain a reboot
+	calls := r.calls()
+	want := calls.requestedImage()
+	isOpaque := !calls.does(talosctl.Reboot, talosctl.Reset) && !calls.has(talosctl.Call.ChangesConfig) // these explain a reboot
 	isUnchanged := !hasImageChanged(before, after)
 	switch {
 	case want.Schematic != "" && !after.Schematic.Known():

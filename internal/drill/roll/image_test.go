@@ -23,6 +23,7 @@ func TestRequestedVersion(t *testing.T) {
 		{name: "custom suffix", command: strings.Fields("talosctl upgrade --image example.org/installer:1.14.1-rpi5"), want: "v1.14.1"},
 		{name: "shell script", command: shell("./drain {} && talosctl -n {} upgrade \\\n --image 'example.org/i:v1.14.1'; ./wait"), want: "v1.14.1"},
 		{name: "tag is not a version", command: strings.Fields("talosctl upgrade --image example.org/installer:latest")},
+		{name: "talosctl 1.15", command: strings.Fields("talosctl upgrade --talos-version 1.15.0"), want: "v1.15.0"},
 		{name: "tag is a date", command: strings.Fields("talosctl upgrade --image example.org/installer:2026.01.15")},
 		{name: "two versions", command: shell("talosctl upgrade -i example.org/i:v1.13.9 && talosctl upgrade -i example.org/i:v1.14.1")},
 		{name: "no tag", command: strings.Fields("talosctl upgrade --image 192.0.2.1:5000/installer")},
@@ -32,7 +33,7 @@ func TestRequestedVersion(t *testing.T) {
 	} {
 		var r Roll
 		r.Command = tt.command
-		if got := r.requestedImage().Version; got != tt.want {
+		if got := r.calls().requestedImage().Version; got != tt.want {
 			t.Errorf("%s: requestedVersion = %q; want %q", tt.name, got, tt.want)
 		}
 	}

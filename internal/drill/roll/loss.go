@@ -2,19 +2,16 @@ package roll
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
-
-// deliberatePattern matches a rollback, or an installer image among the arguments of a script.
-var deliberatePattern = regexp.MustCompile(`rollback|installer\S*:`)
 
 // describeLoss describes a downgrade of a node and the loss of its system extensions. It returns "" if there is neither.
 func describeLoss(before, after *cluster.Node) string {
@@ -31,15 +28,15 @@ func describeLoss(before, after *cluster.Node) string {
 
 // checkLoss returns an error if a node has lost something, unless the user selected the image. after may be nil.
 func (r *Roll) checkLoss(before, after *cluster.Node) error {
-	script := scriptOf(r.Command)
-	isSelected := len(r.upgradeImages()) > 0 || deliberatePattern.MatchString(script)
-	if after == nil || isSelected || slices.Contains(r.Accept, safety.Upgrade.Name) {
+	if after == nil || r.selectsImage() || slices.Contains(r.Accept, safety.Upgrade.Name) {
 		return nil
 	}
-	expected := *before
-	newVersion, err := regexp.Compile(regexp.QuoteMeta(after.Version.Value.Tag) + `(\D|$)`)
-	if err == nil && newVersion.MatchString(script) { // a script takes the version as an argument
+	expected, want := *before, r.calls().requestedImage()
+	if want.Version != "" || r.mentionsVersion(after.Version.Value.Tag) {
 		expected.Version = after.Version
+	}
+	if want.Schematic != "" {
+		expected.Schematic = after.Schematic
 	}
 	loss := describeLoss(&expected, after)
 	if loss == "" {
@@ -48,4 +45,26 @@ func (r *Roll) checkLoss(before, after *cluster.Node) error {
 	return usererr.WithCommandHint(errors.New(after.Name+" "+loss),
 		"if that was intended, continue with --accept upgrade. Otherwise, start a new roll with --image after you run",
 		text.ShellJoin([]string{"talosctl", "-n", after.At(), "rollback"}))
+}
+
+// selectsImage reports whether the user has selected both the version and the schematic. If the roll knows no upgrade call,
+// the only evidence is in the arguments of the command, as in "task rollback" or "./upgrade {} IMAGE".
+func (r *Roll) selectsImage() bool {
+	calls := r.calls()
+	if calls.does(talosctl.Upgrade, talosctl.Rollback) {
+		return calls.has(func(c talosctl.Call) bool {
+			return c.Does(talosctl.Rollback) || (c.Does(talosctl.Upgrade) && c.Image != "")
+		})
+	}
+	return slices.ContainsFunc(strings.Fields(strings.Join(r.Command, " ")), func(word string) bool {
+		_, afterInstaller, _ := strings.Cut(word, "installer")
+		return strings.Contains(word, "rollback") || strings.Contains(afterInstaller, ":")
+	})
+}
+
+// mentionsVersion reports whether the command contains a Talos version, for example as the argument of a script.
+func (r *Roll) mentionsVersion(version string) bool {
+	return version != "" && slices.ContainsFunc(strings.Split(strings.Join(r.Command, " "), version)[1:], func(rest string) bool {
+		return strings.IndexAny(rest, "0123456789") != 0
+	})
 }

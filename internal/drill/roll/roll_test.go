@@ -177,11 +177,11 @@ func TestRollVerifiesTheImage(t *testing.T) {
 		},
 		"patch release from a variable registry with that flag": {
 			setUp:   removedFlag,
-			command: "talosctl -n {} upgrade --image $REGISTRY/installer:v1.13.10", effect: rebootsInto(release("v1.13.10")),
+			command: "sh -c talosctl -n {} upgrade --image $REGISTRY/installer:v1.13.10", effect: rebootsInto(release("v1.13.10")),
 			want: pass, wantActed: allNodes,
 		},
 		"unknown release with that flag": {
-			setUp: removedFlag, command: "talosctl -n {} upgrade --image $IMAGE",
+			setUp: removedFlag, command: "sh -c talosctl -n {} upgrade --image $IMAGE",
 			want: chaos.ResultRefused, wantErr: "etcd would not start on Talos 1.14",
 		},
 		"unsupported step": {command: upgrade + ":v1.9.0", want: chaos.ResultRefused, wantErr: "too new to downgrade"},
@@ -208,7 +208,7 @@ func TestRollVerifiesTheImage(t *testing.T) {
 			want: pass, wantActed: allNodes,
 		},
 		"script skips current nodes with --no-reboot": {
-			setUp: noReboot, command: "./is-current {} || " + upgrade + ":v1.13.9", effect: causes(noChange),
+			setUp: noReboot, command: "sh -c ./is-current {} || " + upgrade + ":v1.13.9", effect: causes(noChange),
 			want: pass, wantActed: allNodes, wantCaveat: "Change not verified",
 		},
 		"talosctl only installs": {

@@ -263,10 +263,14 @@ func (c *simulation) env() Env {
 
 const nodeTimeout = 10 * time.Minute
 
-// newRoll returns a roll of all nodes. A command that contains "patch" does not reboot.
+// newRoll returns a roll of all nodes. A command that contains "patch" does not reboot. The text after "sh -c" is one
+// argument.
 func (c *simulation) newRoll(command string, accept ...string) *Roll {
 	r := &Roll{Env: c.env(), All: true, NodeTimeout: nodeTimeout}
 	r.Command, r.NoReboot, r.Accept = strings.Fields(command), c.noReboot || strings.Contains(command, "patch"), accept
+	if wrapper, script, isScript := strings.Cut(command, "sh -c "); isScript {
+		r.Command = append(strings.Fields(wrapper), "sh", "-c", script)
+	}
 	return r
 }
 

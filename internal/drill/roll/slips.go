@@ -1,9 +1,9 @@
 package roll
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
@@ -12,51 +12,51 @@ import (
 const KubernetesUpgradeHint = "upgrade-k8s updates every node itself, so run it once without a roll: " +
 	"vipctl can-i reboot --wait 5m && talosctl -n NODE upgrade-k8s --to VERSION"
 
-// runsTalosctl reports whether the command, which may be a shell script, passes arguments that match a pattern to talosctl.
-func (r *Roll) runsTalosctl(arguments string) bool {
-	return regexp.MustCompile(`\btalosctl\b[^;&|\n]*\s(` + arguments + `)([\s;&|)]|$)`).MatchString(scriptOf(r.Command))
-}
-
 // leavesNodeDown reports whether the command powers a node off, or wipes its configuration.
-func (r *Roll) leavesNodeDown() bool {
-	returnsFromReset := r.runsTalosctl(`--reboot(=true)?`) && r.runsTalosctl(`\S*EPHEMERAL`) && !r.runsTalosctl(`\S*STATE\S*`)
-	return r.runsTalosctl("shutdown") || (r.runsTalosctl("reset") && !returnsFromReset)
-}
+func (r *Roll) leavesNodeDown() bool { return r.calls().has(talosctl.Call.LeavesNodeDown) }
 
 // describeSlips returns the likely mistakes in the command.
 func (r *Roll) describeSlips() (warnings []string) {
-	if r.isUpgrade() && len(r.upgradeImages()) == 0 {
-		warnings = append(warnings, r.describeDefaultImage())
-	}
-	if r.leavesNodeDown() {
-		warnings = append(warnings, "a node does not return automatically from this shutdown or reset. The roll waits until each node is back")
-	}
-	if r.runsTalosctl("upgrade-k8s") {
-		warnings = append(warnings, KubernetesUpgradeHint)
-	}
-	mayReboot := r.runsTalosctl("reboot|shutdown|reset|rollback") || (r.isUpgrade() && !r.runsTalosctl("--no-reboot"))
-	if !mayReboot && !r.NoReboot && r.runsTalosctl(`\S*(no-reboot|staged)|(\S+=)?try`) {
-		warnings = append(warnings, "the command does not reboot the node, but the roll waits for a reboot. Add vipctl's --no-reboot before --")
-	}
-	if !mayReboot && r.runsTalosctl(`\S*staged`) {
-		warnings = append(warnings, "a staged configuration cannot be verified until the node reboots")
-	}
-	if r.runsTalosctl(`(\S+=)?try`) {
-		warnings = append(warnings, "with --mode try, Talos reverts the change after its timeout")
-	}
-	hasFixedFile := r.runsTalosctl(`(-f|--file)[= ][^\s{$]+`) && !r.runsTalosctl(`-p|--config-patch\S*`)
-	if len(r.Left) > 1 && r.runsTalosctl("apply-config") && hasFixedFile {
-		warnings = append(warnings, "every node gets the same configuration, including any hostname and addresses in that file")
+	calls := r.plannedCalls()
+	mayReboot := calls.has(talosctl.Call.Reboots)
+	avoidsReboot := calls.does(talosctl.Upgrade) || calls.appliesConfigIn(talosctl.ModeNoReboot, talosctl.ModeStaged, talosctl.ModeTry)
+	reconfigured := r.plannedOtherTargets(talosctl.Call.ChangesConfig)
+	for _, slip := range []struct {
+		applies bool
+		warning string
+	}{
+		{
+			calls.does(talosctl.Upgrade) && len(calls.images()) == 0,
+			"without --image, talosctl installs its own Talos version, which may be older. Before 1.15, talosctl also removes all system extensions",
+		},
+		{
+			calls.has(talosctl.Call.LeavesNodeDown),
+			"a node does not return automatically from this shutdown or reset. The roll waits until each node is back",
+		},
+		{calls.does(talosctl.UpgradeKubernetes), KubernetesUpgradeHint},
+		{
+			!mayReboot && avoidsReboot && !r.NoReboot,
+			"the command does not reboot the node, but the roll waits for a reboot. Add vipctl's --no-reboot before --",
+		},
+		{!mayReboot && calls.appliesConfigIn(talosctl.ModeStaged), "a staged configuration cannot be verified until the node reboots"},
+		{calls.appliesConfigIn(talosctl.ModeTry), "with --mode try, Talos reverts the change after its timeout"},
+		{
+			len(r.Left) > 1 && calls.has(appliesFixedFile),
+			"every node gets the same configuration, including any hostname and addresses in that file",
+		},
+		{len(reconfigured) > 0, "the command changes the configuration of " + text.List(reconfigured) + ", not only that of the node in progress"},
+	} {
+		if slip.applies {
+			warnings = append(warnings, slip.warning)
+		}
 	}
 	return warnings
 }
 
-// describeDefaultImage returns the risk of an upgrade without --image. Since 1.15, talosctl keeps the node's schematic.
-func (r *Roll) describeDefaultImage() string {
-	if strings.Contains(scriptOf(r.Command), "--talos-version") {
-		return "without --image, vipctl does not check that Talos supports the upgrade, or that each node runs the requested version"
-	}
-	return "without --image, talosctl installs its own Talos version, which may be older. Before 1.15, talosctl also removes all system extensions"
+// appliesFixedFile reports whether a call applies a configuration that does not depend on the node.
+func appliesFixedFile(call talosctl.Call) bool {
+	isFixed := call.File != "" && call.File != "-" && !strings.HasPrefix(call.File, "/dev/") && !strings.ContainsAny(call.File, "${")
+	return call.Does(talosctl.ApplyConfig) && isFixed && !call.HasPatch
 }
 
 // Warnings returns the likely mistakes in the command, and the warnings of can-i for the nodes that Plan selected.

@@ -1,53 +1,62 @@
 package roll
 
 import (
-	"os"
-	"regexp"
+	"cmp"
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/drill/shim"
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-const disruptiveVerbs = "reboot|shutdown|reset|rollback|upgrade"
-
-var (
-	// nodesFlagPattern captures the value of talosctl's --nodes flag.
-	nodesFlagPattern = regexp.MustCompile(`\s(?:--nodes|-n)[=\s]?["']?([^\s"']+)`)
-	// disruptiveCallPattern matches one call of talosctl in a script.
-	disruptiveCallPattern = regexp.MustCompile(`\btalosctl\b[^;&|\n]*\s(` + disruptiveVerbs + `)\b[^;&|\n]*`)
-)
-
-// rejectOtherTargets refuses a command that would change a control plane node other than the node in progress.
+// rejectOtherTargets refuses a command that is certain to take down a control plane node other than the node in progress. A
+// plain talosctl command must not reconfigure another node either.
 func (r *Roll) rejectOtherTargets() error {
-	refuse := func(nodes string) error {
-		return usererr.WithHint(usererr.Refusef("the command would change %s, not only the node in progress", nodes), "use talosctl -n {}")
-	}
-	script := scriptOf(r.Command)
-	for _, call := range disruptiveCallPattern.FindAllString(os.ExpandEnv(script), -1) {
-		if named := r.namedNodes(call); len(named) > 1 { // a script may name one node, because it can select the call
-			return refuse(text.List(named))
+	others := r.plannedOtherTargets(func(call talosctl.Call) bool {
+		if call.ChangesConfig() && r.RunsOnlyTalosctl() && (len(call.Nodes) > 0 || len(r.Left) > 1) {
+			return true
 		}
-	}
-	if !r.RunsOnlyTalosctl() || !r.runsTalosctl(disruptiveVerbs+"|patch|apply-config") {
+		return call.TakesNodeDown() && call.Verb != talosctl.EtcdRemoveMember
+	})
+	if len(others) == 0 {
 		return nil
 	}
-	if named := r.namedNodes(script); len(named) > 0 && len(text.AppendUnique(slices.Clone(r.Left), named...)) > 1 {
-		return refuse(text.List(named))
-	}
-	if len(r.Left) > 1 && r.runsTalosctl(`--talosconfig[= ][^\s{]+`) && !nodesFlagPattern.MatchString(script) {
-		return refuse("the default nodes of its --talosconfig")
-	}
-	return nil
+	return usererr.WithHint(usererr.Refusef("the command would change %s, not only the node in progress", text.List(others)), "use talosctl -n {}")
 }
 
-// namedNodes returns the control plane nodes in the --nodes flags of a talosctl call.
-func (r *Roll) namedNodes(call string) []string {
-	var values []string
-	for _, flag := range nodesFlagPattern.FindAllStringSubmatch(call, -1) {
-		values = append(values, strings.Split(flag[1], ",")...)
+// plannedOtherTargets returns the control plane nodes that a matching call targets while another node is in progress. A call
+// in a script may name one node, because the script can select the call, and may be for another cluster.
+func (r *Roll) plannedOtherTargets(matches func(talosctl.Call) bool) (others []string) {
+	for _, name := range r.Left {
+		var command []string
+		for _, arg := range r.Command {
+			command = append(command, strings.ReplaceAll(arg, "{}", r.latest.Snapshot.Node(name).At()))
+		}
+		for _, call := range talosctl.Find(command) {
+			if !matches(call) {
+				continue
+			}
+			targets := r.plannedTargets(call)
+			if r.RunsOnlyTalosctl() || (len(targets) > 1 && call.Context == "" && call.Cluster == "") {
+				others = text.AppendUnique(others, text.Without(targets, name)...)
+			}
+		}
 	}
-	return r.latest.nodes.NamesMatching(func(n *cluster.Node) bool { return slices.Contains(values, n.At()) || slices.Contains(values, n.Name) })
+	slices.Sort(others)
+	return others
+}
+
+// plannedTargets returns the control plane nodes of a call. It does not read the talosconfig of a call in a script, which can
+// change the file or the working directory.
+func (r *Roll) plannedTargets(call talosctl.Call) []string {
+	hosts := call.Nodes
+	if len(hosts) == 0 && call.Talosconfig != "" && r.RunsOnlyTalosctl() {
+		hosts = readTalosContext(call, shim.Invocation{Directory: cmp.Or(r.Directory, ".")}).Nodes
+	}
+	return r.latest.nodes.NamesMatching(func(n *cluster.Node) bool {
+		return slices.ContainsFunc(hosts, func(host string) bool { return isSelectedBy(n, host) })
+	})
 }

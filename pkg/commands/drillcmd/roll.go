@@ -3,6 +3,7 @@ package drillcmd
 import (
 	"cmp"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/roll"
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -40,9 +42,10 @@ serves, and has no new problem. Otherwise, roll stops. Resume with --continue.
 
 A COMMAND after -- replaces the reboot, for example to upgrade Talos. COMMAND
 runs once per node, with {} replaced by the node's address and with a
-talosconfig that targets only that node. Add --no-reboot if COMMAND does not
-reboot the node. If COMMAND is "talosctl upgrade --image IMAGE:VERSION", each
-node must come back with that version and schematic.
+talosconfig that targets only that node. $VIPCTL_NODE_NAME is the node's name.
+Add --no-reboot if COMMAND does not reboot the node. If COMMAND runs "talosctl
+upgrade --image IMAGE:VERSION", each node must come back with that version and
+schematic.
 
 Ctrl-C stops after the current node. A second Ctrl-C exits immediately.
 See docs/roll.md for more examples.`,
@@ -108,8 +111,11 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 // rejectConflicts rejects flags and arguments that are missing or contradict each other.
 func (o *rollOptions) rejectConflicts(hasDash bool) error {
 	named, hasCommand := len(o.Left) > 0, len(o.Command) > 0
-	script := strings.Join(o.Command, " ")
-	lacksPlaceholder := hasCommand && !strings.Contains(script, "{}")
+	namesNode := func(arg string) bool {
+		return strings.Contains(arg, "{}") || strings.Contains(arg, roll.NodeNameVariable)
+	}
+	lacksPlaceholder := hasCommand && !slices.ContainsFunc(o.Command, namesNode)
+	upgradesKubernetes := slices.ContainsFunc(talosctl.Find(o.Command), func(c talosctl.Call) bool { return c.Verb == talosctl.UpgradeKubernetes })
 	selectsNothing := !o.All && !named && !o.Continue
 	for _, wrong := range []struct {
 		applies       bool
@@ -131,7 +137,7 @@ func (o *rollOptions) rejectConflicts(hasDash bool) error {
 		},
 		{selectsNothing, "no nodes specified", "list the nodes, as in \"vipctl roll cp-1 cp-3\", or use --all"},
 		{hasDash && !hasCommand, "no command specified after --", "omit -- to reboot the nodes"},
-		{lacksPlaceholder && strings.Contains(script, "upgrade-k8s"), "a Kubernetes upgrade needs no roll", roll.KubernetesUpgradeHint},
+		{lacksPlaceholder && upgradesKubernetes, "a Kubernetes upgrade needs no roll", roll.KubernetesUpgradeHint},
 		{
 			lacksPlaceholder,
 			"the command must contain the {} placeholder",

@@ -1,0 +1,44 @@
+package roll
+
+import (
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
+)
+
+// callList holds the talosctl calls of the command for one node.
+type callList []talosctl.Call
+
+// plannedCalls returns the calls that are written out in the command. They are the basis of decisions before the command runs.
+func (r *Roll) plannedCalls() callList { return talosctl.Find(r.Command) }
+
+// calls returns the calls for the node in progress. The planned calls complete the observed calls unless those explain a
+// reboot, because a command can bypass the shim.
+func (r *Roll) calls() callList {
+	observed := r.observedCalls()
+	if observed.has(talosctl.Call.Reboots) || observed.does(talosctl.Upgrade) {
+		return observed
+	}
+	return slices.Concat(observed, r.plannedCalls())
+}
+
+func (r *Roll) observedCalls() callList {
+	if r.Attempt == nil {
+		return nil
+	}
+	return r.Attempt.Calls
+}
+
+// RunsOnlyTalosctl reports whether the command is a single call of talosctl.
+func (r *Roll) RunsOnlyTalosctl() bool { return len(r.Command) > 0 && talosctl.IsProgram(r.Command[0]) }
+
+func (l callList) has(matches func(talosctl.Call) bool) bool { return slices.ContainsFunc(l, matches) }
+
+func (l callList) does(verbs ...talosctl.Verb) bool {
+	return l.has(func(c talosctl.Call) bool { return c.Does(verbs...) })
+}
+
+// appliesConfigIn reports whether a call changes the configuration in one of the modes.
+func (l callList) appliesConfigIn(modes ...string) bool {
+	return l.has(func(c talosctl.Call) bool { return c.ChangesConfig() && slices.Contains(modes, c.Mode) })
+}

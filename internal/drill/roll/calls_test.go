@@ -1,0 +1,112 @@
+package roll
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+func TestPlanRefusesOnlyWhatIsCertain(t *testing.T) {
+	t.Setenv("NODES", "cp-1,cp-2,cp-3")
+	cases := map[string]rollCase{}
+	for name, command := range map[string]string{
+		"verb in a file name":    "sh -c " + reboot + " && talosctl -n $NODES etcd status >> reboot.log",
+		"verb in a comment":      "sh -c " + reboot + "; talosctl -n cp-1,cp-3 version # after the reboot",
+		"verb before the node":   "sh -c talosctl -n cp-1,cp-3 version > upgrade-{}.txt; " + reboot,
+		"variable that env sets": "env NODES={} sh -c talosctl -n $NODES reboot",
+		"script selects a call":  "sh -c if [ {} = 192.0.2.3 ]; then talosctl -n cp-3 reboot; else " + reboot + "; fi",
+		"another cluster":        "sh -c talosctl --context test -n cp-1,cp-3 reboot; " + reboot,
+		"dry run":                "sh -c talosctl -n cp-1,cp-3 apply -m reboot --dry-run; " + reboot,
+	} {
+		cases[name] = rollCase{command: command, effect: rebootsInto(noChange), want: chaos.ResultPass, wantActed: allNodes}
+	}
+	cases["private image with its own tags"] = rollCase{
+		command: upgrade + ":1.0.3", effect: rebootsInto(release("v1.14.1")), want: chaos.ResultPass, wantActed: allNodes, wantCaveat: "Image not verified",
+	}
+	cases["official image of Talos 1.0"] = rollCase{
+		command: "talosctl -n {} upgrade -i ghcr.io/siderolabs/installer:v1.0.3", want: chaos.ResultRefused, wantErr: "too new to downgrade",
+	}
+	runCases(t, cases)
+}
+
+func TestPlanReadsTheTalosconfigOfTheCommand(t *testing.T) {
+	for nodes, wantErr := range map[string]string{"cp-1, cp-2, cp-3": "would change cp-1 and cp-3", "cp-2": "<nil>", "worker-1": "<nil>"} {
+		simulate(t, nodes, func(t *testing.T, c *simulation) {
+			r := c.newRoll("talosctl --talosconfig admin -e {} reboot")
+			r.All, r.Left, r.Directory = false, []string{"cp-2"}, t.TempDir()
+			if err := os.WriteFile(filepath.Join(r.Directory, "admin"), []byte("{context: a, contexts: {a: {nodes: ["+nodes+"]}}}"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if _, _, err := r.Plan(t.Context()); !strings.Contains(fmt.Sprint(err), wantErr) {
+				t.Errorf("Plan = %v; want %s", err, wantErr)
+			}
+		})
+	}
+}
+
+func TestRebootWithNoRebootHasTheBlockersOfAReboot(t *testing.T) {
+	setUp := func(c *simulation) {
+		c.noReboot = true
+		c.during(0, forever, misspelledEtcdFlag(2))
+	}
+	runCases(t, map[string]rollCase{
+		"reboot":      {setUp: setUp, command: reboot, effect: causes(noChange), want: chaos.ResultRefused, wantErr: "electoin-timeout"},
+		"reboot mode": {setUp: setUp, command: patch + " -m reboot", effect: causes(noChange), want: chaos.ResultRefused, wantErr: "electoin-timeout"},
+	})
+}
+
+func TestUpgradeWithTheFlagsOfTalosctl115(t *testing.T) {
+	const pass, stopped = chaos.ResultPass, chaos.ResultStopped
+	to := func(version, schematic string) string {
+		return upgradeWithoutImage + " --talos-version " + version + " --schematic-id " + schematic
+	}
+	runCases(t, map[string]rollCase{
+		"upgrade":          {command: to("1.14.1", oldSchematic), effect: rebootsInto(release("v1.14.1")), want: pass, wantActed: allNodes},
+		"unsupported step": {command: to("v1.9.0", oldSchematic), effect: rebootsInto(noChange), want: chaos.ResultRefused, wantErr: "too new to downgrade"},
+		"version rolled back": {
+			command: to("1.14.1", oldSchematic), effect: rebootsInto(noChange), want: stopped, wantActed: "cp-2", wantErr: "instead of v1.14.1",
+		},
+		"schematic rolled back": {
+			command: to("1.13.9", newSchematic), effect: rebootsInto(noChange), want: stopped, wantActed: "cp-2", wantErr: "instead of bbbb",
+		},
+	})
+}
+
+func TestObservedCallsDecideWhatWasIntended(t *testing.T) {
+	const pass, stopped = chaos.ResultPass, chaos.ResultStopped
+	const toOlder = "upgrade -i registry.example/installer:v1.12.6"
+	for name, tt := range map[string]struct {
+		command, observed string // each node boots Talos v1.12.6
+		want              chaos.Result
+		wantErr           string
+	}{
+		"script rolls back":            {command: "./script {}", observed: "rollback", want: pass},
+		"script names the image":       {command: "./script {}", observed: toOlder, want: pass},
+		"script names another image":   {command: "./script {}", observed: "upgrade -i installer:v1.14.1", want: stopped, wantErr: "instead of v1.14.1"},
+		"rollback in an argument":      {command: "./script {} --no-rollback", observed: "upgrade", want: stopped, wantErr: "downgraded"},
+		"rollback in a message":        {command: "sh -c echo 'no rollback'; " + upgradeWithoutImage, want: stopped, wantErr: "downgraded"},
+		"planned call did not run":     {command: "sh -c " + upgradeWithoutImage + " || talosctl rollback", observed: "upgrade", want: stopped, wantErr: "downgraded"},
+		"rollback bypasses the shim":   {command: "mise run talos:rollback {}", want: pass},
+		"image bypasses the shim":      {command: "./script {} registry.example/installer:stable", want: pass},
+		"only the upgrade bypasses it": {command: "mise exec -- " + upgrade + ":v1.14.1", observed: "patch mc", want: stopped, wantErr: "instead of v1.14.1"},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.command = rebootsInto(release("v1.12.6"))
+			r := c.newRoll(tt.command)
+			r.Env.StartCommand = func(ctx context.Context, n cluster.Node) (<-chan error, error) {
+				r.Attempt.Calls = talosctl.Find(strings.Fields("talosctl " + tt.observed))
+				return c.startCommand(ctx, n)
+			}
+			if result, err := c.run(t.Context(), r); result != tt.want || !strings.Contains(fmt.Sprint(err), tt.wantErr) {
+				t.Errorf("result = %s, %v; want %s, %q", result, err, tt.want, tt.wantErr)
+			}
+		})
+	}
+}
