@@ -347,3 +347,17 @@ func TestLintOfALargeFile(t *testing.T) {
 		t.Errorf("lint of 1 MB = exit code %d, %.300q; want exactly one note", code, out)
 	}
 }
+
+func TestLintIgnoresTheOrderOfArguments(t *testing.T) {
+	patch := factorytest.WriteTempFile(t, "patch.yaml", "machine:\n  network:\n    hostnme: cp-1\n")
+	dir := filepath.Dir(patch)
+	talconfig := "clusterName: home\nendpoint: https://10.5.0.2:6443\nnodes:\n  - {hostname: cp-1, ipAddress: 10.5.0.2, controlPlane: true}\n"
+	if err := os.WriteFile(filepath.Join(dir, "talconfig.yaml"), []byte(talconfig), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range []string{patch + " " + dir, dir + " " + patch} {
+		if out, _, code := vipctl(t, "lint "+args); code != cli.ExitProblemFound {
+			t.Errorf("vipctl lint %s = exit code %d; want %d\n%s", args, code, cli.ExitProblemFound, out)
+		}
+	}
+}

@@ -112,8 +112,19 @@ func (in *lintInput) addRegularFile(path string, found bool) {
 		}
 		return names
 	}
+	file := lint.File{Name: path, Load: load, Siblings: siblings, Found: found}
 	if in.markSeen(path) {
-		in.files = append(in.files, lint.File{Name: path, Load: load, Siblings: siblings, Found: found})
+		in.files = append(in.files, file)
+		return
+	}
+	if found {
+		return
+	}
+	// A file that the user names is checked more strictly, even if an earlier directory contains it.
+	for i, other := range in.files {
+		if other.Found && filepath.Clean(other.Name) == filepath.Clean(path) {
+			in.files[i] = file
+		}
 	}
 }
 
