@@ -50,6 +50,20 @@ func findVIPInFamily(c *model.Cluster, host string) string {
 	return ""
 }
 
+// endpointSideEffect returns the sentence that follows a finding whose fix changes a cluster endpoint that may be in use.
+func endpointSideEffect(m *model.Machine) string {
+	const restart = ". On a running cluster, a new endpoint restarts each kube-apiserver"
+	hasOwnIssuer := slices.ContainsFunc(m.Documents, func(d *tree.Node) bool { return d.DocumentKind() == "KubeServiceAccountConfig" })
+	switch {
+	case m.Role == schema.Worker:
+		return ""
+	case hasOwnIssuer:
+		return restart
+	default:
+		return restart + " and invalidates the existing service account tokens"
+	}
+}
+
 // checkEndpointsMatch reports cluster endpoints that differ between machines.
 func checkEndpointsMatch(c *model.Cluster, report reportFunc) {
 	commonEndpoint := mostCommonEndpoint(c)
@@ -101,7 +115,8 @@ func checkEndpointTarget(c *model.Cluster, report reportFunc) {
 		other, known := findVIPInFamily(c, host), hasVIP(c, host) || c.LookupNodeName(host) != "" || c.ServiceAddresses[addr]
 		if other != "" && !known && !hasUnreadParts {
 			report(m.Endpoint, finding.Warning, model.HTTPSURL(other, apiPort),
-				"cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)", host, other)
+				"cluster endpoint %s is neither the VIP (%s) nor a known node address (ignore this if the endpoint is a load balancer)%s",
+				host, other, endpointSideEffect(m))
 		}
 	}
 }
@@ -136,7 +151,8 @@ func checkEndpointWithoutVIP(inv *model.Inventory, c *model.Cluster, report repo
 		isNearby := func(a model.Address) bool { return a.Contains(addr) || subnet.Contains(a.Addr()) }
 		if m.Endpoint.Text() == endpoint && slices.ContainsFunc(m.KnownAddresses(), isNearby) {
 			report(m.Endpoint, finding.Warning, "Use the address of a control plane node, or configure "+host+" as a VIP.",
-				"cluster endpoint %s is not a known node address, and no VIP is configured (ignore this if the endpoint is a load balancer)", host)
+				"cluster endpoint %s is not a known node address, and no VIP is configured (ignore this if the endpoint is a load balancer)%s",
+				host, endpointSideEffect(m))
 			return
 		}
 	}
@@ -177,7 +193,7 @@ func checkSingleNodeEndpoint(c *model.Cluster, report reportFunc) {
 	for _, m := range c.Machines {
 		if m.Endpoint.Text() == commonEndpoint {
 			report(m.Endpoint, finding.Note, replaceHostWithVIP(c, commonEndpoint),
-				"the cluster endpoint points to %s instead of the VIP, so clients fail when that node is down", name)
+				"the cluster endpoint points to %s instead of the VIP, so clients fail when that node is down%s", name, endpointSideEffect(m))
 		}
 	}
 }
