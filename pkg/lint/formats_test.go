@@ -2,6 +2,7 @@ package lint
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -305,5 +306,31 @@ func TestFormatSpecificBehavior(t *testing.T) {
 		},
 	} {
 		expectFindings(t, tt.name, tt.files, nil, tt.want...)
+	}
+}
+
+func TestOmniPatchResource(t *testing.T) {
+	const resource = `metadata: {namespace: default, type: ConfigPatches.omni.sidero.dev, id: %d-files}
+spec:
+  data: |
+    machine:
+      files:
+        - {path: %s/policy.yaml, op: create, permissions: 0o644, content: "{}"}
+`
+	const template = "kind: Cluster\nname: home\ntalos: {version: v1.11.5}\n---\nkind: ControlPlane\nmachines: [a]\n"
+	patches := fmt.Sprintf(resource, 400, "/var") + "---\n" + fmt.Sprintf(resource, 401, "/etc")
+	for _, all := range []files{{"patches.yaml": patches}, {"patches.yaml": patches, "cluster.yaml": template}} {
+		if got, _ := lintDirectory(all); len(got) != 1 || got[0] != "patches.yaml:13: warning: invalid" {
+			t.Errorf("findings in %d files = %q; want one at the second patch's path", len(all), got)
+		}
+	}
+}
+
+func TestNewEndpointNamesItsSideEffect(t *testing.T) {
+	config := replaceText(talconfig, "https://10.5.0.50:6443", "https://10.5.0.2:6443")
+	_, result := lintDirectory(files{"talconfig.yaml": config})
+	i := slices.IndexFunc(result.Findings, func(f Finding) bool { return f.ID == "endpoint-one-machine" })
+	if i < 0 || !strings.Contains(result.Findings[i].What, "service account tokens") {
+		t.Errorf("findings = %+v; want endpoint-one-machine with a warning about tokens", result.Findings)
 	}
 }

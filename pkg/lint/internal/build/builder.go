@@ -56,6 +56,8 @@ func (b *Builder) Read(s *input.Source) {
 		b.readClusterAPI(s)
 	case input.MachineConfigResource:
 		b.readMachineConfigResources(s)
+	case input.OmniPatchResource:
+		b.readOmniPatchResources(s)
 	case input.NodeLayer:
 		b.readNodeLayers(s)
 	case input.MachineConfig:

@@ -111,3 +111,16 @@ func (b *Builder) readOmniPatches(d *tree.Node) (patches []*Patch) {
 	}
 	return patches
 }
+
+// readOmniPatchResources reads the patch in each ConfigPatch resource as if the patch were a file of its own.
+func (b *Builder) readOmniPatchResources(s *input.Source) {
+	for _, d := range s.Documents {
+		data := input.OmniPatchData(d)
+		if data == nil {
+			continue
+		}
+		if documents := b.parseInlinePatch(data).documents; len(documents) > 0 {
+			b.addMachine(model.Tool{}, documents[0], documents, b.Patches)
+		}
+	}
+}
