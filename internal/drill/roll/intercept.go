@@ -21,6 +21,12 @@ type PendingCall struct {
 
 var errNodeFinished = errors.New("the roll has finished with the node for which the command was started")
 
+// MayOmitPlaceholder reports whether a command without {} is a task that may use NodeNameVariable, and whose talosctl
+// calls a shim can check.
+func MayOmitPlaceholder(command []string) bool {
+	return !talosctl.IsProgram(command[0]) && shim.IsSupported && shim.Find("") != ""
+}
+
 // Intercept installs a shim for the command's talosctl, and returns the calls that need the roll's permission. After an
 // error, the command runs without a shim. The caller must call Close in either case.
 func (c *Command) Intercept() (<-chan *PendingCall, error) {
@@ -68,7 +74,7 @@ func (c *Command) Close() {
 	}
 }
 
-func (c *Command) isTalosctl() bool { return filepath.Base(c.Args[0]) == "talosctl" }
+func (c *Command) isTalosctl() bool { return talosctl.IsProgram(c.Args[0]) }
 
 // findTalosctl returns the absolute path of the talosctl that the command would run, or "".
 func (c *Command) findTalosctl() string {

@@ -30,6 +30,9 @@ const (
 	originalName    = ".original" // a link to the talosctl that the shim hides
 )
 
+// IsSupported is false on Windows, which cannot replace a process.
+const IsSupported = runtime.GOOS != "windows"
+
 // acceptRetryDelay is how long the shim waits after an error such as too many open files.
 const acceptRetryDelay = 50 * time.Millisecond
 
@@ -81,7 +84,7 @@ func isExecutable(path string) bool {
 
 // Install creates a shim for the talosctl at an absolute path, in a directory that only this user can access.
 func Install(original string, handle Handler) (*Shim, error) {
-	if runtime.GOOS == "windows" { // Windows cannot replace a process
+	if !IsSupported {
 		return nil, errors.New("not supported on Windows")
 	}
 	s := &Shim{}

@@ -47,6 +47,10 @@ Add --no-reboot if COMMAND does not reboot the node. If COMMAND runs "talosctl
 upgrade --image IMAGE:VERSION", each node must come back with that version and
 schematic.
 
+COMMAND can be a script or a task. roll checks each call of the talosctl in PATH
+before it runs, and refuses a call that is unsafe or would take down another
+control plane node.
+
 Ctrl-C stops after the current node. A second Ctrl-C exits immediately.
 See docs/roll.md for more examples.`,
 		Example: `  # Preview, then reboot all control plane nodes
@@ -139,7 +143,7 @@ func (o *rollOptions) rejectConflicts(hasDash bool) error {
 		{hasDash && !hasCommand, "no command specified after --", "omit -- to reboot the nodes"},
 		{lacksPlaceholder && upgradesKubernetes, "a Kubernetes upgrade needs no roll", roll.KubernetesUpgradeHint},
 		{
-			lacksPlaceholder,
+			lacksPlaceholder && !roll.MayOmitPlaceholder(o.Command),
 			"the command must contain the {} placeholder",
 			"use {} for the node's address, as in: talosctl -n {} upgrade --image IMAGE",
 		},
