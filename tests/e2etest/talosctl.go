@@ -46,6 +46,7 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	patches := flags.StringArrayP("patch", "p", nil, "")
 	mode := flags.StringP("mode", "m", "auto", "")
 	flags.Bool("drain", false, "") // lab nodes have no pods to evict
+	flags.Bool("wait", false, "")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

@@ -1,0 +1,109 @@
+//go:build linux && (integration || slow)
+
+package roll
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/pkg/lab"
+	"github.com/vipctl/vipctl/pkg/lab/truth"
+	"github.com/vipctl/vipctl/tests/e2etest"
+)
+
+// newShimLab returns a lab that uses the real talosctl if it is in PATH. The file NAME.address holds a node's address.
+func newShimLab(t *testing.T, spec lab.Spec) *rollLab {
+	t.Helper()
+	e2etest.ReserveDrillSlot(t)
+	l := newRollLab(t, spec)
+	if path, err := exec.LookPath("talosctl"); err == nil {
+		t.Log("using", path)
+		l.prependPath(filepath.Dir(path))
+	}
+	l.shell(`for node in $A $B $OWNER; do address $node >$node.address; done`).AssertOutput(t, 0, "")
+	return l
+}
+
+func (r rollResult) hasCaveat(text string) bool {
+	return len(r.Drills) == 1 && slices.ContainsFunc(r.Drills[0].Caveats, func(caveat string) bool { return strings.Contains(caveat, text) })
+}
+
+func TestRollRefusesUnsafeCalls(t *testing.T) {
+	t.Parallel()
+	l := newShimLab(t, lab.Spec{TalosVersion: "v1.12.6"})
+	for _, tt := range []struct{ name, flags, script, wantError string }{
+		{
+			name:      "second node, and a script that ignores failures",
+			script:    `talosctl --nodes "$1,$(cat $B.address)" reboot --wait=false; talosctl -n "$1" reboot --wait=false; true`,
+			wantError: "would take down $B while $A",
+		},
+		{
+			name: "default nodes of another talosconfig, through a pipe",
+			script: `mkdir cluster; sed "s/- $1\$/- $(cat $OWNER.address)/" "$TALOSCONFIG" >cluster/talosconfig; cd cluster
+				echo "talosctl --talosconfig talosconfig -e $1 reboot --wait=false" | bash`,
+			wantError: "would take down $OWNER while $A",
+		},
+		{
+			name:      "image three minor releases ahead",
+			script:    `talosctl -n "$1" upgrade --wait=false --image "registry.test/installer:v1.$((12 + 3)).0"`,
+			wantError: "too old to upgrade to 1.15",
+		},
+		{
+			name:      "unannounced reboot of a node that would not return",
+			flags:     "--no-reboot --node-timeout 20s",
+			script:    `talosctl -n "$1" patch machineconfig --mode no-reboot --patch '` + e2etest.BadEtcdFlagPatch + `'; talosctl -n "$1" reboot --wait=false`,
+			wantError: "return (overridable)",
+		},
+	} {
+		l.writeFile("maintain.sh", tt.script)
+		r := l.roll("$A " + tt.flags + " -- sh maintain.sh {}")
+		if r.Code != e2etest.ExitStopped || len(r.Drills) != 1 || !strings.Contains(r.Drills[0].Error, l.expand(tt.wantError)) {
+			t.Errorf("%s: want a stop with %q\n%s", tt.name, l.expand(tt.wantError), r.Result)
+		}
+		if booted := l.nodesWith(truth.PowerOn); booted != "" {
+			t.Fatalf("%s: %s rebooted", tt.name, booted)
+		}
+	}
+}
+
+func TestRollRunsSafeCalls(t *testing.T) {
+	t.Parallel()
+	l := newShimLab(t, lab.Spec{})
+
+	// The task gets only the node's name, passes a patch on standard input, and also patches another node.
+	l.writeFile("patch.yaml", "machine: {nodeLabels: {rack: a}}")
+	l.writeFile("task.sh", `set -e
+		for node in $VIPCTL_NODE_NAME $B; do
+			cat patch.yaml | talosctl -n $(cat $node.address) patch machineconfig --mode no-reboot --patch @/dev/stdin
+		done
+		echo "talosctl -n $(cat $VIPCTL_NODE_NAME.address) reboot" | bash`)
+	l.writeFile("Makefile", "maintain:\n\tsh task.sh\n")
+	task := "make maintain"
+	if _, err := exec.LookPath("make"); err != nil {
+		task = "sh task.sh"
+	}
+	l.since = truth.Now()
+	r := rollResult{Result: l.shell(`mkdir noexec; export XDG_STATE_HOME=$PWD/noexec TMPDIR=$PWD/noexec
+		unshare --mount sh -c 'mount -t tmpfs -o noexec tmpfs noexec && vipctl roll $A --yes -o json --timeout 2s -- ` + task + `'`)}
+	r.Decode(t, &r)
+	warning := l.expand("warning: the command also changes the configuration of $B")
+	if r.Code != 0 || !strings.Contains(r.Stderr, warning) || !r.hasCaveat(l.expand("configuration of $B")) || r.hasCaveat("in advance") {
+		t.Errorf("want a checked reboot, and a warning about the other node\n%s", r.Result)
+	}
+
+	r = l.roll(fmt.Sprintf(`$A -- sh -c 'PATH=%s:$PATH talosctl -n {} reboot'`, e2etest.TalosctlDir(t)))
+	if r.Code != 0 || !r.hasCaveat("not checked in advance") {
+		t.Errorf("want a pass that admits the bypass of the shim\n%s", r.Result)
+	}
+
+	l.writeFile("orphan.sh", `kill -9 $PPID; while kill -0 $PPID; do sleep 0.1; done; talosctl -n $1 reboot --wait=false; echo exit $? >result`)
+	l.shell(`mkfifo result; TMPDIR=$PWD vipctl roll $A --yes -- sh orphan.sh {}; timeout 60 cat result`).AssertOutput(t, 0, "exit 0")
+	l.shell(`timeout 60 sh -c 'while vipctl etcd --timeout 1s; do :; done'; vipctl doctor --wait 1m`)
+	if got, want := l.nodesWith(truth.PowerOn), l.expand("$A $A $A"); got != want {
+		t.Errorf("booted nodes = %q; want %q", got, want)
+	}
+}
