@@ -1,0 +1,73 @@
+// Package proxy opens TCP connections through HTTP and SOCKS5 proxies.
+package proxy
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+
+	"golang.org/x/net/proxy"
+)
+
+// Dial connects to addr through the proxy at u. It uses direct to connect to the proxy.
+func Dial(ctx context.Context, direct *net.Dialer, u *url.URL, addr string) (net.Conn, error) {
+	if u.Scheme == "http" || u.Scheme == "https" {
+		return dialHTTPProxy(ctx, direct, u, addr)
+	}
+	socks, err := proxy.FromURL(u, direct)
+	through, ok := socks.(proxy.ContextDialer)
+	if err != nil || !ok {
+		return nil, errors.New("invalid proxy URL")
+	}
+	return through.DialContext(ctx, "tcp", addr)
+}
+
+// dialHTTPProxy opens a CONNECT tunnel to addr through an HTTP proxy (RFC 9110, 9.3.6).
+func dialHTTPProxy(ctx context.Context, direct *net.Dialer, u *url.URL, addr string) (net.Conn, error) {
+	at := u.Host
+	if u.Port() == "" {
+		at = net.JoinHostPort(u.Hostname(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+	}
+	conn, err := direct.DialContext(ctx, "tcp", at)
+	if err != nil {
+		return nil, err
+	}
+	if u.Scheme == "https" {
+		conn = tls.Client(conn, &tls.Config{ServerName: u.Hostname(), MinVersion: tls.VersionTLS12})
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Host: addr}, Host: addr, Header: http.Header{}}
+	if u.User != nil {
+		password, _ := u.User.Password()
+		req.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)))
+	}
+	if err := req.Write(conn); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	read := bufio.NewReader(conn)
+	resp, err := http.ReadResponse(read, req) //nolint:bodyclose // the body is the connection
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("proxy %s returned %s", u.Host, resp.Status)
+	}
+	if err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return bufferedConn{conn, read}, nil
+}
+
+// bufferedConn is a connection that reads through a buffer, which may already hold data.
+type bufferedConn struct {
+	net.Conn
+	read io.Reader
+}
+
+func (c bufferedConn) Read(p []byte) (int, error) { return c.read.Read(p) }
