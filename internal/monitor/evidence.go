@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -17,14 +18,13 @@ const (
 	Interval     = time.Second
 	FastInterval = 20 * time.Millisecond
 	SlowInterval = 200 * time.Millisecond
-	// Timeout limits a TCP probe. It is shorter than one second, after which Linux retransmits a lost SYN.
-	Timeout = 500 * time.Millisecond
+	// Timeout limits a TCP probe.
+	Timeout = timeout.MonitorConnect
 	// RequestInterval is the time between readiness requests to a healthy VIP. FastRequestInterval applies
-	// during a suspected outage. RequestTimeout limits a request and matches how long kube-apiserver waits
-	// for etcd.
+	// during a suspected outage. RequestTimeout limits a request.
 	RequestInterval     = 3 * time.Second
 	FastRequestInterval = 200 * time.Millisecond
-	RequestTimeout      = 2 * time.Second
+	RequestTimeout      = timeout.MonitorRequest
 	// NodesInterval is the time between probes of a node's own address during a suspected outage.
 	NodesInterval = 100 * time.Millisecond
 	// Settle is how long a VIP must respond before it is considered recovered.

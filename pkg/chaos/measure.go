@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -34,14 +35,14 @@ func Pace(name, node, target string, interval time.Duration) time.Duration {
 
 // RequestTimeout is how long a probe waits for the response of a kube-apiserver. A small or busy node often takes
 // longer than the timeout of a TCP probe, and clients do not notice that.
-const RequestTimeout = 3 * time.Second
+const RequestTimeout = timeout.Request
 
 // ProbeTimeout returns the timeout of the named prober, given the timeout of a TCP probe.
-func ProbeTimeout(name string, timeout time.Duration) time.Duration {
+func ProbeTimeout(name string, tcpTimeout time.Duration) time.Duration {
 	if name == HTTPS || name == Reused {
-		return max(timeout, RequestTimeout)
+		return max(tcpTimeout, RequestTimeout)
 	}
-	return timeout
+	return tcpTimeout
 }
 
 // proberConfig adapts cfg to the prober with the given name and node.

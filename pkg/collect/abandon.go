@@ -3,14 +3,13 @@ package collect
 import (
 	"context"
 	"slices"
-	"time"
 
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// synRetryWait is long enough for the kernel to retransmit a SYN once, and for the reply to arrive even over
-// a slow path.
-const synRetryWait = 1300 * time.Millisecond
+// synRetryWait is how long an address may take to accept a connection before other evidence can rule it out.
+const synRetryWait = timeout.SYNRetry
 
 // retransmitThreshold is the number of retransmissions at which a connection counts as lost. The kernel takes
 // more than a second to reach it.

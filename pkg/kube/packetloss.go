@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -76,15 +77,11 @@ func countLostConnections(ctx context.Context, at netip.AddrPort) (tries cluster
 	return tries
 }
 
-// tryTimeout limits each connection of Try. The kernel retransmits a lost packet after at least 0.2s, and a
-// lost SYN after 1s.
-const tryTimeout = 2500 * time.Millisecond
-
 // Try opens several connections to a server in parallel from different source ports, and counts those that
 // are lost or stall. Each connection continues until the server's certificate arrives, which is the first
 // large packet. Try needs no credentials.
 func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
-	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout.Handshake)
 	defer cancel()
 	var (
 		tries = cluster.Tries{Port: at.Port()}

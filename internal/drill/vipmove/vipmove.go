@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -170,7 +171,7 @@ func (m *Move) Execute(ctx context.Context) (Result, error) {
 func (m *Move) measure(ctx context.Context, release func(context.Context) error) (done Result, err error) {
 	waiting, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
-	clock, pacer, samples := probe.NewClock(), probe.Pacer{Interval: 10 * time.Millisecond, Timeout: 200 * time.Millisecond}, &probe.Recorder{}
+	clock, pacer, samples := probe.NewClock(), probe.Pacer{Interval: 10 * time.Millisecond, Timeout: timeout.Connect}, &probe.Recorder{}
 	clock.CountsSleep = true
 	go probe.Run(waiting, clock, pacer, probe.TCP{Addr: m.VIP}, samples.Add)
 	if err := pause.For(waiting, 10*pacer.Interval); err != nil {

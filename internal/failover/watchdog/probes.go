@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/etcd"
 	"github.com/vipctl/vipctl/pkg/kube"
@@ -20,8 +21,8 @@ import (
 
 // The intervals and timeouts of the probes to each VIP and node.
 var (
-	tcpPacer       = probe.Pacer{Interval: 100 * time.Millisecond, Timeout: 250 * time.Millisecond}
-	readinessPacer = probe.Pacer{Interval: time.Second, Timeout: 2 * time.Second}
+	tcpPacer       = probe.Pacer{Interval: 100 * time.Millisecond, Timeout: timeout.FastFailoverConnect}
+	readinessPacer = probe.Pacer{Interval: time.Second, Timeout: timeout.MonitorRequest}
 )
 
 // SetTargets sets the nodes and VIPs to watch. It starts probes for new targets, which run until ctx is canceled,

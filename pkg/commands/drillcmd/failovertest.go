@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/internal/util/wrap"
@@ -103,7 +104,7 @@ func (o *failoverOptions) registerFlags(cmd *cobra.Command, f *factory.Factory) 
 		"modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", ")+" (default: graceful, but required with --yes)")
 	fs.IntVar(&o.Rounds, "rounds", 1, "number of times to run each mode")
 	fs.DurationVar(&limits.Interval, "interval", 20*time.Millisecond, "interval between probes")
-	fs.DurationVar(&limits.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each TCP probe")
+	fs.DurationVar(&limits.Timeout, "probe-timeout", timeout.Connect, "timeout for each TCP probe")
 	fs.DurationVar(&limits.Baseline, "baseline", 5*time.Second, "how long the VIP must be reachable before the fault")
 	fs.DurationVar(&limits.Settle, "settle", 15*time.Second,
 		"how long the VIP must stay reachable after the last outage. Use 50s to wait until idle watches recover")

@@ -16,6 +16,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -31,7 +32,7 @@ type rollOptions struct {
 
 func newRollCommand(f *factory.Factory) *cobra.Command {
 	opts := &rollOptions{}
-	opts.Limits = chaos.Limits{Interval: 20 * time.Millisecond, Timeout: 200 * time.Millisecond, Settle: outage.Apart}
+	opts.Limits = chaos.Limits{Interval: 20 * time.Millisecond, Timeout: timeout.Connect, Settle: outage.Apart}
 	cmd := &cobra.Command{
 		Use:        "roll NODE...|--all|--continue [-- COMMAND...]",
 		Short:      "Reboot, upgrade or reconfigure control plane nodes one at a time",

@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/probe"
@@ -55,7 +56,7 @@ whether the actual duration is within the measured bounds.`,
 		},
 	}
 	cmd.Flags().DurationVar(&pacer.Interval, "interval", 20*time.Millisecond, "interval between probes")
-	cmd.Flags().DurationVar(&pacer.Timeout, "probe-timeout", 200*time.Millisecond, "timeout for each probe")
+	cmd.Flags().DurationVar(&pacer.Timeout, "probe-timeout", timeout.Connect, "timeout for each probe")
 	return cmd
 }
 
