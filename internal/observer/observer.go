@@ -3,6 +3,8 @@
 package observer
 
 import (
+	"context"
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -55,9 +57,10 @@ func New(cfg Config, opts CollectOptions) (*Observer, error) {
 	}, nil
 }
 
-// Etcd returns a client for the VIP elections in etcd.
+// Etcd returns a client for the VIP elections in etcd. It uses the same proxy as the Kubernetes client.
 func (o *Observer) Etcd() *etcd.Client {
-	return &etcd.Client{Timeout: o.Talosconfig.Timeout, Credentials: o.Talos.EtcdCredentials}
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return o.Kube.DialContext(ctx, "tcp", addr) }
+	return &etcd.Client{Timeout: o.Talosconfig.Timeout, Credentials: o.Talos.EtcdCredentials, Dial: dial}
 }
 
 // HasRole reports whether the talosconfig grants a role. If the talosconfig lists no roles, HasRole returns true and

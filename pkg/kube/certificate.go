@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
+	"github.com/vipctl/vipctl/internal/util/proxy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -36,7 +37,7 @@ func (c *Client) Certificate(ctx context.Context, at netip.AddrPort) (cluster.Ce
 		certificate   *x509.Certificate
 		certRequested bool
 	)
-	conn, err := (&tls.Dialer{Config: &tls.Config{
+	conn, err := c.dialTLS(ctx, at, &tls.Config{
 		InsecureSkipVerify: true, // the certificate is inspected, not trusted
 		MinVersion:         tls.VersionTLS12,
 		VerifyConnection: func(state tls.ConnectionState) error {
@@ -47,7 +48,7 @@ func (c *Client) Certificate(ctx context.Context, at netip.AddrPort) (cluster.Ce
 			certRequested = true
 			return &tls.Certificate{}, nil
 		},
-	}}).DialContext(ctx, "tcp", at.String())
+	})
 	switch {
 	case err == nil:
 		_ = conn.Close()
@@ -59,6 +60,9 @@ func (c *Client) Certificate(ctx context.Context, at netip.AddrPort) (cluster.Ce
 
 // classifyError converts a connection error to a *cluster.MissingError with a reason and a readable message.
 func classifyError(ctx context.Context, at netip.AddrPort, started time.Time, err error) *cluster.MissingError {
+	if failed, ok := errors.AsType[*proxy.Error](err); ok {
+		return &cluster.MissingError{Reason: cluster.NoConnection, Detail: failed.Error()}
+	}
 	cause, connected := err, true // the cause, without the prefix that package net adds
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Err != nil {
 		cause, connected = op.Err, op.Op != "dial"
@@ -67,11 +71,13 @@ func classifyError(ctx context.Context, at netip.AddrPort, started time.Time, er
 	timeout, isNet := errors.AsType[net.Error](err)
 	timedOut := ctx.Err() != nil || (isNet && timeout.Timeout()) || neterror.Is(err, syscall.ETIMEDOUT)
 	switch {
+	case neterror.Is(err, syscall.ECONNREFUSED): // a proxy may have used up the time after the refusal
+		missing.Reason = cluster.Refused
 	case timedOut && connected:
 		missing.Reason, missing.Detail = cluster.Silent, fmt.Sprintf("no response from %s within %s", at, text.TimeoutDuration(time.Since(started)))
 	case timedOut: // a firewall may have dropped the packets, so the server's state is unknown
 		missing.Reason, missing.Detail = cluster.NoConnection, fmt.Sprintf("connection to %s timed out after %s", at, text.TimeoutDuration(time.Since(started)))
-	case neterror.Is(err, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED):
+	case neterror.Is(err, syscall.ECONNRESET, syscall.ECONNABORTED):
 		missing.Reason = cluster.Refused
 	case neterror.Is(err, syscall.EHOSTUNREACH, syscall.ENETUNREACH):
 		missing.Reason = cluster.NoConnection

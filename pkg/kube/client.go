@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/clientcert"
+	"github.com/vipctl/vipctl/internal/util/proxy"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -36,6 +37,7 @@ type Client struct {
 
 	cfg     *Config
 	adopted *atomic.Pointer[Config] // the candidate that belongs to this cluster
+	router  *router
 
 	timeout   time.Duration
 	port      uint16    // the default for addresses that are not in ports
@@ -57,22 +59,24 @@ func New(cfg *Config, timeout time.Duration) (*Client, error) {
 	if timeout <= 0 {
 		return nil, fmt.Errorf("timeout must be positive, got %s", timeout)
 	}
-	return &Client{
+	c := &Client{
 		cfg:       cfg,
 		adopted:   &atomic.Pointer[Config]{},
 		timeout:   timeout,
 		port:      Port,
 		ports:     &sync.Map{},
 		talosPort: TalosPort,
-	}, nil
+	}
+	c.router = &router{selectProxy: c.selectProxy}
+	return c, nil
 }
 
 // Server returns the server in the kubeconfig with its resolved addresses. It returns nil if no kubeconfig was
-// specified or the kubeconfig specifies a proxy. The default kubeconfig is not reported, because it must never cause a finding.
+// specified, or if a proxy resolves the server. The default kubeconfig is not reported, because it must never cause a finding.
 func (c *Client) Server(ctx context.Context) *cluster.Endpoint {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	at, full := resolveEndpoint(ctx, c.cfg.Server), c.cfg.full
+	at, full := c.resolveEndpoint(ctx, c.cfg.Server), c.cfg.full
 	if at == nil || full.Proxy != nil {
 		return nil
 	}
@@ -86,14 +90,18 @@ func (c *Client) Server(ctx context.Context) *cluster.Endpoint {
 	return at
 }
 
-// resolveEndpoint resolves the host of a server URL on this machine. It returns nil if the URL has no host.
-func resolveEndpoint(ctx context.Context, server string) *cluster.Endpoint {
+// resolveEndpoint resolves the host of a server URL on this machine. It returns nil if the URL has no host, or if
+// the name may resolve only at the proxy.
+func (c *Client) resolveEndpoint(ctx context.Context, server string) *cluster.Endpoint {
 	u, err := url.Parse(server)
 	if err != nil || u.Hostname() == "" {
 		return nil
 	}
 	at := &cluster.Endpoint{Name: server, ServerName: u.Hostname()}
 	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname()) // an IP address resolves to itself
+	if err != nil && c.router.isProxyOnly() {
+		return nil
+	}
 	if err != nil {
 		at.Error = "cannot resolve " + u.Hostname()
 	}
@@ -123,7 +131,7 @@ func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, nam
 	defer cancel()
 	started := time.Now()
 	var server probeResult
-	if err := c.config().probe(ctx, at, name, &server); err != nil {
+	if err := c.probe(ctx, c.config(), at, name, &server); err != nil {
 		why := classifyError(ctx, at, started, err)
 		server.Reason, server.Error = why.Reason, why.Detail
 	}
@@ -132,7 +140,7 @@ func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, nam
 	}
 	for _, candidate := range server.untried {
 		var retry probeResult
-		if err := candidate.probe(ctx, at, name, &retry); err == nil && retry.accepted != nil {
+		if err := c.probe(ctx, candidate, at, name, &retry); err == nil && retry.accepted != nil {
 			return retry
 		}
 	}
@@ -141,14 +149,14 @@ func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, nam
 
 // probe fills in the certificate and /readyz status of a server. It dials the connection itself, because an
 // http.Transport would keep connecting after the timeout.
-func (c *Config) probe(ctx context.Context, at netip.AddrPort, name string, server *probeResult) error {
+func (c *Client) probe(ctx context.Context, cfg *Config, at netip.AddrPort, name string, server *probeResult) error {
 	var credentials *Config
 	config := &tls.Config{
 		InsecureSkipVerify: true, // the certificate is inspected, not trusted
 		MinVersion:         tls.VersionTLS12,
 		ServerName:         name, // SNI is omitted for an IP address
 		VerifyConnection: func(state tls.ConnectionState) error {
-			matching := c.credentialsFor(state)
+			matching := cfg.credentialsFor(state)
 			credentials, server.untried = matching[0], matching[1:]
 			return nil
 		},
@@ -156,12 +164,12 @@ func (c *Config) probe(ctx context.Context, at netip.AddrPort, name string, serv
 			return clientcert.Select(request, credentials.certificates), nil
 		},
 	}
-	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", at.String())
+	conn, err := c.dialTLS(ctx, at, config)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	server.Certificate = describeCertificate(conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
+	server.Certificate = describeCertificate(conn.ConnectionState().PeerCertificates[0])
 	transport := &http.Transport{
 		DisableKeepAlives:      true,
 		MaxResponseHeaderBytes: maxHeaderBytes,
@@ -214,6 +222,9 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 		if !hasCertificate && ctx.Err() == nil {
 			apid = cluster.See(c.Certificate(ctx, netip.AddrPortFrom(about.Addr, c.talosPort)))
 		}
+		if apid.Known() && server.Error == proxy.TargetUnreachable { // the proxy reaches the host, so the port is closed
+			server.Reason = cluster.Refused
+		}
 		isCanceled := errors.Is(context.Cause(ctx), context.Canceled) // a canceled probe is no evidence about the server
 		switch {
 		case isCanceled && !hasCertificate && !apid.Known():
@@ -260,6 +271,9 @@ func (c *Client) queryServer(ctx context.Context, at netip.AddrPort, readyz, isV
 	counted := make(chan cluster.Tries, 1)
 	go func() { counted <- countLostConnections(ctx, at) }()
 	server.APIServer = c.Look(ctx, at)
+	if c.IsProxied(at) { // the direct connections do not test the path that is in use
+		return server
+	}
 	tries := <-counted
 	server.Tried, server.Lost = tries.Tried, tries.Lost
 	return server

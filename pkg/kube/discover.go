@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"maps"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -107,12 +106,14 @@ func (c *Client) verifyContext(ctx context.Context, nodes []netip.Addr) (cfg *Co
 	if cfg.full == nil {
 		return cfg, false, false
 	}
-	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: c.timeout}, Config: &tls.Config{
+	config := &tls.Config{
 		InsecureSkipVerify: true, // verifyServer checks the certificate
 		VerifyConnection:   cfg.verifyServer,
-	}}
+	}
 	for _, node := range nodes {
-		conn, err := dialer.DialContext(ctx, "tcp", c.At(node).String())
+		dialing, cancel := context.WithTimeout(ctx, c.timeout)
+		conn, err := c.dialTLS(dialing, c.At(node), config)
+		cancel()
 		if err == nil {
 			_ = conn.Close()
 			return cfg, true, false

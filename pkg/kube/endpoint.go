@@ -21,7 +21,7 @@ func (c *Client) AskEndpoint(ctx context.Context, snap *cluster.Snapshot) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout/2)
 	defer cancel()
-	snap.ClusterEndpoint = resolveEndpoint(ctx, endpoint)
+	snap.ClusterEndpoint = c.resolveEndpoint(ctx, endpoint)
 	isProbed := func(addr netip.Addr) bool {
 		return snap.VIP(addr) != nil || slices.ContainsFunc(snap.Nodes, func(n cluster.Node) bool {
 			_, holds := n.Holds(addr)

@@ -293,7 +293,7 @@ func (c *serverClock) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // nodeConfigs returns a client configuration for each node's kube-apiserver, with the kubeconfig's
-// credentials. Like probes, these clients bypass any proxy.
+// credentials. They take the same path as the probes, so DialContext selects the proxy instead of client-go.
 func (c *Client) nodeConfigs(nodes []netip.Addr) (configs []*rest.Config, err error) {
 	cfg := c.config()
 	full := cfg.full
@@ -314,6 +314,7 @@ func (c *Client) nodeConfigs(nodes []netip.Addr) (configs []*rest.Config, err er
 	for _, node := range nodes {
 		config := rest.CopyConfig(full)
 		config.Host, config.Timeout, config.Proxy = "https://"+c.At(node).String(), c.timeout, http.ProxyURL(nil)
+		config.Dial = c.DialContext
 		configs = append(configs, config)
 	}
 	return configs, nil

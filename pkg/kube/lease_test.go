@@ -238,9 +238,9 @@ func TestLeaseWithUnreachableServers(t *testing.T) {
 	}
 }
 
-// Lease requests bypass the proxy, as probes do. Otherwise a drill could find the nodes healthy but fail to
-// acquire the Lease.
-func TestLeaseUsesNoProxy(t *testing.T) {
+// Lease requests take the path of the probes. Otherwise a drill could find the nodes healthy but fail to acquire the
+// Lease.
+func TestClientGoSelectsNoProxy(t *testing.T) {
 	c, nodes := newLeaseClient(t, &leaseStore{})
 	servers, err := c.nodeConfigs(nodes)
 	if err != nil {

@@ -128,11 +128,11 @@ func fetchCertificate(ctx context.Context, at netip.AddrPort, part int) (receive
 }
 
 // TryAll calls Try for the Talos API and the kube-apiserver of every node, and stores the results in the
-// snapshot.
+// snapshot. It skips the nodes behind a proxy, which hides lost packets.
 func (c *Client) TryAll(ctx context.Context, snap *cluster.Snapshot) {
 	var wg sync.WaitGroup
 	for _, n := range snap.Each() {
-		if !n.Addr.IsValid() {
+		if !n.Addr.IsValid() || c.IsProxied(c.At(n.Addr)) {
 			continue
 		}
 		n.Tries = make([]cluster.Tries, 2)

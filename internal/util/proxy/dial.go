@@ -7,7 +7,6 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -55,7 +54,7 @@ func dialHTTPProxy(ctx context.Context, direct *net.Dialer, u *url.URL, addr str
 	read := bufio.NewReader(conn)
 	resp, err := http.ReadResponse(read, req) //nolint:bodyclose // the body is the connection
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("proxy %s returned %s", u.Host, resp.Status)
+		err = &statusError{resp.StatusCode}
 	}
 	if err != nil {
 		_ = conn.Close()

@@ -1,0 +1,54 @@
+package kube
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+
+	"golang.org/x/net/http/httpproxy"
+)
+
+// DialContext connects to a TCP address of the cluster. If the address is not directly reachable, it uses the same proxy
+// as kubectl: the kubeconfig's proxy-url, or else HTTPS_PROXY and NO_PROXY. All requests of the Client connect this way.
+func (c *Client) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
+	return c.router.dial(ctx, addr)
+}
+
+// IsProxied reports whether the connections so far show that an address is reached through a proxy.
+func (c *Client) IsProxied(at netip.AddrPort) bool { return c.router.isProxied(at.String()) }
+
+// selectProxy returns the proxy for an address, or nil if there is none.
+func (c *Client) selectProxy(addr string) *url.URL {
+	target, cfg := &url.URL{Scheme: "https", Host: addr}, c.config()
+	// The current context of the default kubeconfig may be for another cluster that has the same addresses. Its proxy
+	// must not replace a node that is down.
+	if !cfg.hasProxyURL() && c.cfg.current != nil && !c.router.hasDirectPath() {
+		cfg = c.cfg.current
+	}
+	var u *url.URL
+	if cfg.hasProxyURL() {
+		u, _ = cfg.full.Proxy(&http.Request{URL: target}) // a fixed URL, which client-go has validated
+	} else {
+		u, _ = httpproxy.FromEnvironment().ProxyFunc()(target) // an invalid variable leaves the direct path
+	}
+	return u
+}
+
+func (c *Config) hasProxyURL() bool { return c.full != nil && c.full.Proxy != nil }
+
+// dialTLS connects and completes a TLS handshake.
+func (c *Client) dialTLS(ctx context.Context, at netip.AddrPort, config *tls.Config) (*tls.Conn, error) {
+	raw, err := c.DialContext(ctx, "tcp", at.String())
+	if err != nil {
+		return nil, err
+	}
+	conn := tls.Client(raw, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = raw.Close()
+		return nil, err
+	}
+	return conn, nil
+}
