@@ -49,13 +49,15 @@ type HTTPS struct {
 	// failures. Otherwise both count as success: Talos disables anonymous requests, and either status proves
 	// that a kube-apiserver responded.
 	Authenticated bool
+	// Proxy opens the connections; nil means that they are direct.
+	Proxy Dialer
 }
 
 // Probe performs one handshake and one request. It returns the name of the node that presented the
 // certificate, even if the request failed. The name is "" if the handshake failed or the certificate is
 // unknown.
 func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
-	conn, err := dialTLS(ctx, p.Addr, p.TLS)
+	conn, err := dialTLS(ctx, p.Proxy, p.Addr, p.TLS)
 	if err != nil {
 		return classifyProbeError(err), ""
 	}
@@ -87,16 +89,17 @@ func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
 // handshake failed.
 type API struct {
 	Addr netip.AddrPort
-	// TLS, Token and Authenticated have the same meaning as in HTTPS.
+	// TLS, Token, Authenticated and Proxy have the same meaning as in HTTPS.
 	TLS           *tls.Config
 	Token         TokenSource
 	Authenticated bool
+	Proxy         Dialer
 }
 
 // Probe performs one handshake and one request. The result is outage.Silent if the server accepts the
 // connection but does not respond in time.
 func (p API) Probe(ctx context.Context) (result outage.Result, certificate string) {
-	conn, err := dialTLS(ctx, p.Addr, p.TLS)
+	conn, err := dialTLS(ctx, p.Proxy, p.Addr, p.TLS)
 	if err == nil {
 		defer conn.close()
 		result, certificate = conn.checkReadyz(p.Token, p.Authenticated), hex.EncodeToString(conn.certificate[:])
@@ -112,6 +115,7 @@ func (p API) Probe(ctx context.Context) (result outage.Result, certificate strin
 // tlsConn is a TLS connection and the fingerprint of the server's certificate.
 type tlsConn struct {
 	*tls.Conn
+	server      netip.AddrPort
 	certificate [sha256.Size]byte // SHA-256 of the certificate; zero if the handshake failed
 	isVerified  bool              // the VerifyConnection function accepted the server
 	close       func()
@@ -119,13 +123,13 @@ type tlsConn struct {
 
 // dialTLS connects and performs a full TLS handshake. If the TCP connection succeeds but the handshake fails,
 // dialTLS returns the closed connection along with the error.
-func dialTLS(ctx context.Context, at netip.AddrPort, config *tls.Config) (*tlsConn, error) {
-	raw, err := dial(ctx, at)
+func dialTLS(ctx context.Context, proxy Dialer, at netip.AddrPort, config *tls.Config) (*tlsConn, error) {
+	raw, err := dialThrough(ctx, proxy, at)
 	if err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
-	c := &tlsConn{close: func() {
+	c := &tlsConn{server: at, close: func() {
 		stop()
 		_ = raw.Close() // close the TCP connection without sending a TLS close_notify
 	}}
@@ -162,7 +166,7 @@ func (c *tlsConn) withholdCredentialsUnlessVerified(config *tls.Config) *tls.Con
 func (c *tlsConn) checkReadyz(tokens TokenSource, authenticated bool) outage.Result {
 	request := &http.Request{
 		Method: http.MethodGet,
-		URL:    &url.URL{Host: c.RemoteAddr().String(), Path: "/readyz"},
+		URL:    &url.URL{Host: c.server.String(), Path: "/readyz"},
 		Header: http.Header{"User-Agent": {"vipctl"}},
 		Close:  true,
 	}

@@ -52,6 +52,13 @@ func NewReusedWithToken(addr netip.AddrPort, config *tls.Config, tokens TokenSou
 	}}
 }
 
+// SetProxy makes the prober connect through a proxy, unless proxy is nil. It must be called before the first request.
+func (p *Reused) SetProxy(proxy Dialer) {
+	if proxy != nil {
+		p.transport.DialContext = proxy.DialContext
+	}
+}
+
 // Probe sends a GET request. Any response counts as a success, because only the connection is being tested.
 // The returned node name is always "".
 func (p *Reused) Probe(ctx context.Context) (outage.Result, string) {

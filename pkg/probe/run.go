@@ -2,10 +2,10 @@
 //
 // Probing is open-loop: each probe is sent when it is due, regardless of earlier probes. A slow or
 // unreachable service therefore cannot delay the probes and hide the length of its outage (coordinated
-// omission). Except with Reused, each probe opens a new connection, without retries, proxies or DNS lookups.
+// omission). Except with Reused, each probe opens a new connection, without retries or DNS lookups.
 // A late response counts as a failure.
 //
-// The package connects only to the addresses that it is given, and does not listen on any port.
+// The package connects only to the addresses and proxies that it is given, and does not listen on any port.
 package probe
 
 import (

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
+	"github.com/vipctl/vipctl/internal/util/proxy"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -49,6 +50,7 @@ var localResourceErrors = []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscal
 // classifyProbeError maps a connection error to a probe result.
 func classifyProbeError(err error) outage.Result {
 	var timeout net.Error
+	_, isFromProxy := errors.AsType[*proxy.Error](err)
 	switch {
 	case err == nil:
 		return outage.OK
@@ -59,7 +61,7 @@ func classifyProbeError(err error) outage.Result {
 		return outage.Timeout
 	case neterror.Is(err, syscall.ECONNREFUSED):
 		return outage.Refused
-	case neterror.Is(err, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN):
+	case isFromProxy, neterror.Is(err, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN):
 		return outage.Unreachable
 	case neterror.Is(err, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE),
 		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
