@@ -22,6 +22,8 @@ type Move struct {
 	// already unreachable before the move.
 	LowerSeconds *float64 `json:"lowerSeconds,omitempty"`
 	UpperSeconds *float64 `json:"upperSeconds,omitempty"`
+	// NotObservable is why this machine has no path to the VIP. If it is set, only the change of the owner was verified.
+	NotObservable string `json:"notObservable,omitempty"`
 }
 
 // NewFailover returns an empty FailoverReport.
@@ -37,6 +39,8 @@ func (r *FailoverReport) Grids(bool) (all []Grid) {
 	for _, m := range r.Moves {
 		failed := "The VIP is reachable again."
 		switch {
+		case m.NotObservable != "":
+			failed = "Downtime and reachability were not checked: " + m.NotObservable + "."
 		case m.UpperSeconds == nil:
 		case *m.LowerSeconds == 0:
 			failed = "Downtime was " + formatUpperBound(*m.UpperSeconds) + "."

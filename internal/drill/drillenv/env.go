@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -19,13 +20,15 @@ import (
 
 // Options are shared by every command that disrupts nodes.
 type Options struct {
-	Limits      chaos.Limits
-	DryRun      bool
-	Yes         bool
-	Accept      []string // IDs of the blockers to override
-	IsRoll      bool     // a roll covers all VIPs, and can start while they are down
-	Continue    bool     // the roll resumes an earlier run
-	HasOperator bool     // a user at a terminal can cut the power of a node
+	Limits chaos.Limits
+	// HasProbeFlags is true if the user has set the interval or the timeout of the probes.
+	HasProbeFlags bool
+	DryRun        bool
+	Yes           bool
+	Accept        []string // IDs of the blockers to override
+	IsRoll        bool     // a roll covers all VIPs, and can start while they are down
+	Continue      bool     // the roll resumes an earlier run
+	HasOperator   bool     // a user at a terminal can cut the power of a node
 	// LeaseDuration is how long the command can still take a node down after its process has died. Other hosts must
 	// wait that long for the Kubernetes Lease.
 	LeaseDuration time.Duration
@@ -88,7 +91,9 @@ func (e *Env) SelectVIPs(ctx context.Context, allVIPs bool) error {
 	if len(vips) > 1 && !allVIPs {
 		return usererr.WithHint(usererr.Usagef("the cluster has %d VIPs, but a drill tests only one", len(vips)), "select a VIP, for example --vip %s", vips[0])
 	}
-	e.VIP, e.OtherVIPs = vips[0], append(e.OtherVIPs, vips[1:]...)
+	isMeasurable := func(addr netip.Addr) bool { return analysis.APIAt(assessment.Snapshot, addr).IsMeasurable }
+	first := max(0, slices.IndexFunc(vips, isMeasurable)) // a roll reports the downtime of this VIP
+	e.VIP, e.OtherVIPs = vips[first], slices.Concat(e.OtherVIPs, vips[:first], vips[first+1:])
 	return nil
 }
 
@@ -98,6 +103,20 @@ func (e *Env) AllVIPs() []netip.Addr {
 		return nil
 	}
 	return append([]netip.Addr{e.VIP}, e.OtherVIPs...)
+}
+
+// AdaptProbes fits the interval and the timeout of the probes to the path to the VIP. On a direct path, failover-test
+// keeps the defaults of its flags, and its baseline suggests a --probe-timeout.
+func (e *Env) AdaptProbes(ctx context.Context, snapshot *cluster.Snapshot) {
+	if !e.VIP.IsValid() || e.Options.HasProbeFlags {
+		return
+	}
+	if !e.Options.IsRoll && !e.Observer.Kube.IsProxied(e.Observer.Kube.At(e.VIP)) {
+		return
+	}
+	limits := &e.Options.Limits
+	pacer := e.Observer.AdaptPacer(ctx, probe.Pacer{Interval: limits.Interval, Timeout: limits.Timeout}, snapshot, e.VIP)
+	limits.Interval, limits.Timeout = pacer.Interval, pacer.Timeout
 }
 
 // LockCluster acquires the cluster lock, or in a dry run only checks that it is available. leaseFailure is the reason

@@ -60,8 +60,11 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 	at := w.observer.Kube.At(w.vip)
 	config, _ := w.observer.Kube.ProbeTLS()
 	busy, idle := probe.NewReusedWithToken(at, config, w.observer.Kube), probe.NewReusedWithToken(at, config, w.observer.Kube)
-	startProber("tcp", "", at, probe.TCP{Addr: at}) // chaos.Observation requires this order
-	readyz := probe.HTTPS{Addr: at, TLS: config, Token: w.observer.Kube, Authenticated: w.isAuthenticated}
+	proxy := w.observer.ProxyTo(at)
+	busy.SetProxy(proxy)
+	idle.SetProxy(proxy)
+	startProber("tcp", "", at, w.observer.PortProber(at)) // chaos.Observation requires this order
+	readyz := probe.HTTPS{Addr: at, TLS: config, Token: w.observer.Kube, Authenticated: w.isAuthenticated, Proxy: proxy}
 	if !slices.ContainsFunc(w.nodes, isAPIServerFiltered) { // otherwise an unknown certificate may be that node's
 		readyz.Hosts = &hosts
 	}
@@ -69,21 +72,21 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 	startProber(chaos.Reused, "", at, busy)
 	for _, other := range w.otherVIPs {
 		at := w.observer.Kube.At(other)
-		startProber("tcp "+other.String(), "", at, probe.TCP{Addr: at})
+		startProber("tcp "+other.String(), "", at, w.observer.PortProber(at))
 	}
 	w.runIdleWatch(ctx, idle)
 	for _, n := range w.nodes {
 		w.running.Go(func() { w.watchAddress(ctx, n) })
 		if isAPIServerFiltered(n) { // the Talos API port still shows whether the node is up
 			at := netip.AddrPortFrom(n.Addr, kube.TalosPort)
-			startProber("tcp "+n.Name, n.Name, at, probe.TCP{Addr: at})
+			startProber("tcp "+n.Name, n.Name, at, w.observer.PortProber(at))
 			continue
 		}
 		at := w.observer.Kube.At(n.Addr)
-		startProber("tcp "+n.Name, n.Name, at, probe.TCP{Addr: at})
+		startProber("tcp "+n.Name, n.Name, at, w.observer.PortProber(at))
 		w.running.Go(func() { // identifies the certificate that this node serves
 			pacer := probe.Pacer{Interval: time.Second, Timeout: chaos.ProbeTimeout(chaos.HTTPS, w.limits.Timeout)}
-			probe.Run(ctx, w.clock, pacer, probe.HTTPS{Addr: at, Hosts: &hosts, Node: n.Name}, func(outage.Sample) {})
+			probe.Run(ctx, w.clock, pacer, probe.HTTPS{Addr: at, Hosts: &hosts, Node: n.Name, Proxy: w.observer.ProxyTo(at)}, func(outage.Sample) {})
 		})
 	}
 	w.watchElection(ctx)

@@ -29,8 +29,9 @@ import (
 type Move struct {
 	*observer.Observer
 	VIP      netip.AddrPort
-	From, To string   // the current and next owner; To is "" if unknown
-	AlsoOn   []string // other nodes that have the VIP assigned without having won the election
+	From, To string            // the current and next owner; To is "" if unknown
+	AlsoOn   []string          // other nodes that have the VIP assigned without having won the election
+	snapshot *cluster.Snapshot // the cluster when the move was planned
 	owner    *cluster.Node
 	others   []cluster.Node // the reachable nodes other than the owner
 	// leases are the owner's etcd leases, one per interface with the VIP. The list is empty without the
@@ -46,6 +47,8 @@ type Result struct {
 	From, To string
 	// LowerSeconds and UpperSeconds bound the downtime. They are nil if the VIP was already unreachable.
 	LowerSeconds, UpperSeconds *float64
+	// NotObservable is why this machine has no path to the VIP, or "". The bounds are then nil.
+	NotObservable string
 }
 
 // Plan plans a move for each VIP selected by --vip. Without the flag, it plans a move for every VIP and
@@ -73,6 +76,7 @@ func Plan(o *observer.Observer, assessment *checks.Assessment) ([]*Move, error) 
 // the move.
 func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP) (*Move, error) {
 	m := &Move{Observer: o, VIP: netip.AddrPortFrom(v.Addr, cluster.APIServerPort(assessment.Snapshot.Nodes, v.Addr)), From: v.Owner}
+	m.snapshot = assessment.Snapshot
 	queue := liveCandidates(assessment.Snapshot.VIP(v.Addr).Elections, assessment.Snapshot.TakenAt)
 	for _, c := range queue {
 		switch {
@@ -167,14 +171,16 @@ func (m *Move) Execute(ctx context.Context) (Result, error) {
 	return m.measure(ctx, m.forceRelease)
 }
 
-// measure calls release, waits until the VIP is reachable on another node, and measures the downtime.
+// measure calls release, waits until the VIP is reachable on another node, and measures the downtime. If this
+// machine has no path to the VIP, measure waits only for the new owner.
 func (m *Move) measure(ctx context.Context, release func(context.Context) error) (done Result, err error) {
+	pacer := m.AdaptPacer(ctx, probe.Pacer{Interval: 10 * time.Millisecond, Timeout: timeout.Connect}, m.snapshot, m.VIP.Addr())
 	waiting, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
-	clock, pacer, samples := probe.NewClock(), probe.Pacer{Interval: 10 * time.Millisecond, Timeout: timeout.Connect}, &probe.Recorder{}
+	clock, samples := probe.NewClock(), &probe.Recorder{}
 	clock.CountsSleep = true
-	go probe.Run(waiting, clock, pacer, probe.TCP{Addr: m.VIP}, samples.Add)
-	if err := pause.For(waiting, 10*pacer.Interval); err != nil {
+	go probe.Run(waiting, clock, pacer, m.PortProber(m.VIP), samples.Add)
+	if err := pause.For(waiting, pacer.Timeout); err != nil { // the first probes must complete before the move
 		return done, err
 	}
 	began := clock.Now()
@@ -185,7 +191,11 @@ func (m *Move) measure(ctx context.Context, release func(context.Context) error)
 		defer func() { _ = m.etcdConn.Close() }()
 	}
 	done = Result{VIP: m.VIP.Addr().String(), From: m.From}
-	for done.To == "" || !outage.Lasting(samples.Samples(0), began, moveSettleTime, clock.Now()) {
+	if api := analysis.APIAt(m.snapshot, m.VIP.Addr()); api.LacksPath() {
+		done.NotObservable = api.Reason
+	}
+	isReachable := func() bool { return outage.Lasting(samples.Samples(0), began, moveSettleTime, clock.Now()) }
+	for done.To == "" || (done.NotObservable == "" && !isReachable()) {
 		switch err := pause.For(waiting, 100*time.Millisecond); {
 		case ctx.Err() != nil:
 			return done, ctx.Err()
@@ -199,7 +209,7 @@ func (m *Move) measure(ctx context.Context, release func(context.Context) error)
 	}
 	config := outage.Config{Fault: began, Settle: moveSettleTime / 2, Interval: pacer.Interval, Timeout: pacer.Timeout}
 	least, most := outage.Measure(samples.Samples(0), config).Longest()
-	if most != outage.Unbounded { // an unbounded outage means that the VIP was already down
+	if most != outage.Unbounded && done.NotObservable == "" { // an unbounded outage means that the VIP was already down
 		done.LowerSeconds, done.UpperSeconds = new(least.Seconds()), new(most.Seconds())
 	}
 	return done, nil

@@ -72,6 +72,8 @@ type Observation struct {
 	TLS           *tls.Config
 	Token         probe.TokenSource
 	Authenticated bool
+	// ProxyTo returns the proxy through which the poll reached an address, or nil for a direct path. It may be nil.
+	ProxyTo func(netip.AddrPort) probe.Dialer
 }
 
 // Watch runs the probes and polls that its tracker requires, and stores the resulting events. Only the goroutine of Run
@@ -91,6 +93,8 @@ type Watch struct {
 	fastFailover *watchdog.Watchdog
 	// request is the template for readiness requests, without the address.
 	request atomic.Pointer[probe.API]
+	// proxyTo is Observation.ProxyTo of the last poll.
+	proxyTo atomic.Pointer[func(netip.AddrPort) probe.Dialer]
 
 	mu    sync.Mutex
 	state State // guarded by mu
@@ -114,7 +118,7 @@ func New(c Cluster) *Watch {
 		state:          State{Context: c.Context},
 	}
 	w.request.Store(&probe.API{})
-	w.tracker = newTracker(c.Context, c.SuspectedOutages, whyUntestable)
+	w.tracker = newTracker(c.Context, c.SuspectedOutages, w.whyUntestable)
 	w.tracker.registry.unfinished = c.Unfinished
 	return w
 }
@@ -167,6 +171,9 @@ func (h handler) Handle(ctx context.Context, input any) error {
 // reconfigure applies the nodes and credentials of a successful poll to the probes, the node watches and fast failover.
 func (w *Watch) reconfigure(ctx context.Context, l pollResult) {
 	w.request.Store(&probe.API{TLS: l.TLS, Token: l.Token, Authenticated: l.Authenticated})
+	if l.ProxyTo != nil {
+		w.proxyTo.Store(&l.ProxyTo)
+	}
 	w.loop.RetainNodes(func(name string) bool { return l.Snapshot.Node(name) != nil })
 	for _, n := range l.Snapshot.Nodes {
 		w.loop.WatchNode(ctx, l.Nodes, n, l.Credentials)
@@ -209,10 +216,13 @@ func (w *Watch) startProbe(ctx context.Context, t target) (end context.CancelFun
 			w.loop.Send(ctx, probeResult{t.vip, t.server, s})
 		})
 	}
-	if t.server == "" {
-		run(t.interval, monitor.Timeout, probe.TCP{Addr: t.at})
-	} else {
+	switch {
+	case t.server != "":
 		run(t.interval, monitor.RequestTimeout, readinessProber{w, t.at})
+	case w.proxy(t.at) != nil: // each probe takes three round trips
+		run(t.interval, monitor.RequestTimeout, portProber{w, t.at})
+	default:
+		run(t.interval, monitor.Timeout, portProber{w, t.at})
 	}
 	if t.vip.IsValid() {
 		run(w.readinessProbeInterval(t.interval), monitor.RequestTimeout, readinessProber{w, t.at})
@@ -241,7 +251,7 @@ type readinessProber struct {
 // Probe implements probe.Prober.
 func (r readinessProber) Probe(ctx context.Context) (outage.Result, string) {
 	api := *r.request.Load()
-	api.Addr = r.at
+	api.Addr, api.Proxy = r.at, r.proxy(r.at)
 	return api.Probe(ctx)
 }
 

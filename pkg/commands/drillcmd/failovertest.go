@@ -91,6 +91,7 @@ requires a terminal and no --yes. See docs/drills.md for the other safeguards.`,
 			if runF != nil {
 				return runF(cmd.Context(), opts)
 			}
+			opts.Session.HasProbeFlags = cmd.Flags().Changed("interval") || cmd.Flags().Changed("probe-timeout")
 			return runFailoverTest(cmd.Context(), f, opts)
 		},
 	}
@@ -212,6 +213,7 @@ func runFailoverTest(ctx context.Context, f *factory.Factory, opts *failoverOpti
 		opts.Session.LeaseDuration = chaos.CutLimit
 	}
 	return runSession(ctx, f, opts.Session, func(ctx context.Context, d *session) error {
+		opts.Session.Limits = d.env.Options.Limits
 		drills := opts.buildDrills(d.env.Observer.Settings)
 		if err := d.confirmDrills(ctx, drills); err != nil {
 			return err

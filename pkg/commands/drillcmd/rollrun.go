@@ -42,6 +42,7 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) (err error) {
 	o.IsRoll = true
 	return runSession(ctx, f, o.Options, func(ctx context.Context, d *session) error {
 		defer d.progress.stopTimer()
+		o.Limits = d.env.Options.Limits
 		command := &roll.Command{Args: o.Command, Directory: o.Directory, RunDirectory: d.run.Path, Talosconfig: d.env.Observer.Talosconfig}
 		defer command.Close()
 		warnings := o.connect(ctx, d, command)

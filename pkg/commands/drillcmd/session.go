@@ -78,11 +78,7 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 	doc := report.NewDrillReport(string(vip), run.ID, run.Path, opts.DryRun,
 		report.Anchor{Wall: env.Clock.Start, MonotonicNanoseconds: env.Clock.Monotonic.Nanoseconds()})
 	doc.Context, doc.Version = env.Observer.Talosconfig.Context, f.Version
-	doc.Probing = &report.Probing{
-		IntervalSeconds: opts.Limits.Interval.Seconds(),
-		TimeoutSeconds:  opts.Limits.Timeout.Seconds(),
-		SettleSeconds:   opts.Limits.Settle.Seconds(),
-	}
+	doc.Probing = describeProbing(opts.Limits)
 	d := &session{
 		env: env, streams: f.Streams, abandon: f.Interrupts.Abandon, run: run, doc: doc, slowStart: slowStart,
 		progress: &progressPrinter{streams: f.Streams, start: env.Clock.Start, stop: func() {}},
@@ -108,6 +104,14 @@ func recordFailedStart(f *factory.Factory, dryRun bool, cause error) {
 	}
 }
 
+func describeProbing(limits chaos.Limits) *report.Probing {
+	return &report.Probing{
+		IntervalSeconds: limits.Interval.Seconds(),
+		TimeoutSeconds:  limits.Timeout.Seconds(),
+		SettleSeconds:   limits.Settle.Seconds(),
+	}
+}
+
 // withClusterLock calls do while holding the cluster lock.
 func (d *session) withClusterLock(ctx context.Context, do func(context.Context, *session) error) (err error) {
 	stop := d.streams.Waiting("Checking the cluster")
@@ -115,6 +119,8 @@ func (d *session) withClusterLock(ctx context.Context, do func(context.Context, 
 	if d.initial, err = d.env.InitialState(ctx); err != nil {
 		return err
 	}
+	d.env.AdaptProbes(ctx, d.initial.Snapshot)
+	d.doc.Probing = describeProbing(d.env.Options.Limits)
 	var unlock func()
 	if unlock, d.leaseFailure, err = d.env.LockCluster(ctx, d.initial.Snapshot); err != nil {
 		return err

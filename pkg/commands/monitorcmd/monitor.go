@@ -324,7 +324,7 @@ func pollCluster(ctx context.Context, f *factory.Factory, facts talos.Facts) (wa
 	config, _ := o.Kube.ProbeTLS()
 	return watch.Observation{
 		IsDrillRunning: running != nil,
-		TLS:            config, Token: o.Kube, Authenticated: o.IsAuthenticated(assessment.Snapshot),
+		TLS:            config, Token: o.Kube, Authenticated: o.IsAuthenticated(assessment.Snapshot), ProxyTo: o.ProxyTo,
 		Assessment: assessment, Nodes: o.Talos, Credentials: o.Talosconfig.Fingerprint(), Expires: o.Talosconfig.Expires(),
 		Results: factory.ApplySuppressions(o.Settings, assessment.Run(checks.All())), MayReboot: mayReboot,
 	}, err
