@@ -2,7 +2,19 @@
 
 package e2etest
 
-import "time"
+import (
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/vipctl/vipctl/pkg/lab/netns"
+)
+
+// The profile private-vip requires a lab that has PrivateVIP as its second VIP, on PrivateVLAN.
+const (
+	PrivateVIP  = "10.6.0.50"
+	PrivateVLAN = 20
+)
 
 // RestrictAccess applies the named access profiles of internal/testutil/profile to a lab with three nodes. It returns the
 // prefix of a workstation command that has only the remaining access.
@@ -24,7 +36,11 @@ func (l *Lab) RestrictAccess(profiles ...string) (prefix []string) {
 		case "routed":
 			isRouted = true
 		case "latency":
-			isRouted, latency = true, 220*time.Millisecond
+			isRouted, latency = true, 250*time.Millisecond
+		case "proxy":
+			prefix = append(prefix, ProgramPath(l.T, proxyProgram))
+		case "private-vip":
+			l.Run(ProgramPath(l.T, leaveVLANProgram)).AssertOutput(l.T, 0, "")
 		default:
 			l.T.Fatalf("the lab cannot build the profile %s", name)
 		}
@@ -33,4 +49,15 @@ func (l *Lab) RestrictAccess(profiles ...string) (prefix []string) {
 		return append(l.BehindRouter(latency, dropped...), prefix...)
 	}
 	return prefix
+}
+
+const leaveVLANProgram = "leave-vlan"
+
+// leaveVLAN disconnects the workstation from PrivateVLAN.
+func leaveVLAN() int {
+	if err := netns.SetLinkDown(fmt.Sprintf("eth0.%d", PrivateVLAN)); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	return 0
 }

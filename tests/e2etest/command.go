@@ -23,7 +23,12 @@ import (
 )
 
 // Programs maps the names under which the test binary can be started to their entry points.
-var Programs = map[string]func() int{"vipctl": commands.Main, routerProgram: runBehindRouter}
+var Programs = map[string]func() int{
+	"vipctl":         commands.Main,
+	routerProgram:    runBehindRouter,
+	proxyProgram:     runBehindProxy,
+	leaveVLANProgram: leaveVLAN,
+}
 
 // Main runs the tests and returns the exit code for TestMain. If the test binary was started under a name in
 // Programs, Main runs that program instead.

@@ -3,6 +3,7 @@
 package e2etest
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -58,7 +59,7 @@ func (l *Lab) VerifyAgainstEventLog(doc report.DrillReport) {
 		if isEarly || isLate || d.Predicted.Basis == "" {
 			l.T.Errorf("%s: predicted %+v; the truth is %.3fs", d.Mode, d.Predicted, longest)
 		}
-		if want := 0.22; d.ResolutionSeconds != want {
+		if want := cmp.Or(l.Resolution, 220*time.Millisecond).Seconds(); d.ResolutionSeconds != want {
 			l.T.Errorf("resolution %v s; want %v, an interval and a timeout", d.ResolutionSeconds, want)
 		}
 	}

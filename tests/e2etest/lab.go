@@ -27,6 +27,8 @@ import (
 type Lab struct {
 	*lab.Lab
 	T *testing.T
+	// Resolution is the resolution that drills must report. The default is that of the default flags.
+	Resolution time.Duration
 }
 
 var labCount atomic.Int32

@@ -56,7 +56,7 @@ func addRoutedHost(link string, latency time.Duration) (*netns.Namespace, error)
 	if err != nil {
 		return nil, err
 	}
-	return host, errors.Join(
+	err = errors.Join(
 		netns.EnableForwarding(),
 		os.WriteFile("/proc/sys/net/ipv4/conf/eth0/proxy_arp", []byte("1"), 0),
 		os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/proxy_delay", []byte("0"), 0),
@@ -66,6 +66,35 @@ func addRoutedHost(link string, latency time.Duration) (*netns.Namespace, error)
 			return errors.Join(netns.ConfigureLink("eth0", hostAddress), netlink.RouteAdd(&netlink.Route{Gw: routerAddress.Addr().AsSlice()}))
 		}),
 	)
+	if err != nil {
+		return nil, err
+	}
+	return host, pinNeighbors(link, host, routerAddress.Addr(), hostAddress.Addr())
+}
+
+// pinNeighbors gives the router and the host permanent ARP entries for each other. On a real path, ARP does not cross the
+// slow link.
+func pinNeighbors(link string, host *netns.Namespace, routerAddr, hostAddr netip.Addr) error {
+	pin := func(on netlink.Link, addr netip.Addr, peer netlink.Link) error {
+		return netlink.NeighSet(&netlink.Neigh{
+			LinkIndex: on.Attrs().Index, State: netlink.NUD_PERMANENT, IP: addr.AsSlice(), HardwareAddr: peer.Attrs().HardwareAddr,
+		})
+	}
+	routerLink, err := netlink.LinkByName(link)
+	if err != nil {
+		return err
+	}
+	var hostLink netlink.Link
+	err = host.Do(func() (err error) {
+		if hostLink, err = netlink.LinkByName("eth0"); err != nil {
+			return err
+		}
+		return pin(hostLink, routerAddr, routerLink)
+	})
+	if err != nil {
+		return err
+	}
+	return pin(routerLink, hostAddr, hostLink)
 }
 
 // connectWithLatency connects the named interface to the host through a switch. The kernel may lack netem.

@@ -46,6 +46,7 @@ var labProfiles = map[string]labProfile{
 	"etcd-port-closed": {prepare: restrictAccess, hasSlowChecks: true},
 	"routed":           {prepare: restrictAccess},
 	"latency":          {prepare: restrictAccess, hasSlowChecks: true, requestTimeout: 5 * time.Second},
+	"proxy":            {prepare: restrictAccess},
 
 	"five-nodes": {spec: lab.Spec{ControlPlanes: 5}},
 	"workers":    {spec: lab.Spec{Workers: 2}},

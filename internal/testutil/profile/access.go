@@ -65,9 +65,21 @@ func routed(s *cluster.Snapshot) {
 	}
 }
 
-// latency adds 200ms to each round trip from this machine. The response time of etcd excludes that delay.
+// proxy makes HTTPS_PROXY the only path to the cluster. A proxy hides the connections that it loses.
+func proxy(s *cluster.Snapshot) {
+	routed(s)
+	for i := range s.VIPs {
+		server := &s.VIPs[i].APIServer.Value
+		server.Tried, server.Lost = 0, 0
+	}
+	for _, n := range s.Each() {
+		n.Tries = nil
+	}
+}
+
+// latency adds 250ms to each round trip from this machine. The response time of etcd excludes that delay.
 func latency(s *cluster.Snapshot) {
-	const roundTripSeconds = 0.2
+	const roundTripSeconds = 0.25
 	for _, n := range s.Each() {
 		if n.Clock.Known() {
 			n.Clock.Value.Error += roundTripSeconds / 2

@@ -42,6 +42,7 @@ var All = []Profile{
 	{Name: "routed", Area: Access, change: routed},
 	{Name: "private-vip", Area: Access, change: snap.PrivateSecondVIP},
 	{Name: "latency", Area: Access, change: latency},
+	{Name: "proxy", Area: Access, change: proxy},
 
 	{Name: "five-nodes", Area: Shape, nodes: 5},
 	{Name: "workers", Area: Shape, change: onRespondingNodes(workers)},
