@@ -24,8 +24,14 @@ func lostLeader(leader int, observers []int, lasted time.Duration, ages ...time.
 	}
 }
 
+// electionsAt makes cp-1 and cp-2 lose the leadership in turn. The last to lose it is cp-2.
 func electionsAt(ages ...time.Duration) snap.Change {
-	return lostLeader(1, []int{2, 3}, 10*time.Millisecond, ages...)
+	return func(s *cluster.Snapshot) {
+		for i, age := range ages {
+			leader := 1 + (len(ages)-i)%2
+			lostLeader(leader, []int{3 - leader, 3}, 10*time.Millisecond, age)(s)
+		}
+	}
 }
 
 func slowSyncsAt(node int, ages ...time.Duration) snap.Change {
@@ -59,24 +65,24 @@ func TestRepeatedElectionsAreAWarning(t *testing.T) {
 		{name: "a burst", changes: []snap.Change{burst}, want: "4 unplanned leader elections in the last 40s"},
 		{name: "three in an hour", changes: []snap.Change{spread}, want: "3 unplanned"},
 		{name: "all day", changes: []snap.Change{electionsAt(19*h, 17*h, 15*h, 13*h, 11*h, 9*h, 7*h, 5*h, 3*h, 30*m)}, want: "10 unplanned"},
-		{name: "the leader logs each election late", changes: []snap.Change{spread, lostLeader(1, []int{1}, 0, 49*m, 29*m, 9*m)}, want: "3 unplanned"},
+		{name: "the leader logs each election late", changes: []snap.Change{spread, lostLeader(1, []int{1}, 0, 29*m)}, want: "3 unplanned"},
 		{
 			name:    "the leader logs each election promptly",
 			changes: []snap.Change{lostLeader(1, []int{1, 2, 3}, s/2, 50*m, 30*m, 10*m), snap.AddLogGroups(1, "etcd")},
 			want:    "3 unplanned",
 		},
 		{name: "a follower rebooted before", changes: []snap.Change{spread, bootedAgo(3, 55*m)}, want: "3 unplanned"},
-		{name: "slow disk", changes: []snap.Change{spread, slowSyncsAt(1, 50*m, 10*m)}, want: "3 unplanned", slowDisks: []string{"cp-1"}},
+		{name: "slow disk", changes: []snap.Change{spread, slowSyncsAt(2, 50*m, 10*m)}, want: "3 unplanned", slowDisks: []string{"cp-2"}},
 		{name: "one slow sync", changes: []snap.Change{burst, slowSyncsAt(1, 30*s)}, want: "4 unplanned"},
 		{name: "slow syncs at other times", changes: []snap.Change{spread, slowSyncsAt(1, 40*m, 20*m)}, want: "3 unplanned"},
-		{name: "slow syncs of a follower", changes: []snap.Change{spread, slowSyncsAt(2, 50*m, 10*m)}, want: "3 unplanned"},
+		{name: "slow syncs of a follower", changes: []snap.Change{spread, slowSyncsAt(3, 50*m, 10*m)}, want: "3 unplanned"},
 
 		{name: "two elections", changes: []snap.Change{electionsAt(30*m, 10*m)}},
 		{name: "a burst that ended", changes: []snap.Change{electionsAt(2*h+16*s, 2*h+8*s, 2*h)}},
-		{name: "only a follower lost the leader", changes: []snap.Change{lostLeader(1, []int{2}, s, 50*m, 30*m, 10*m)}},
-		{name: "hard reboots of the leader", changes: []snap.Change{spread, bootedAgo(1, 9*m)}},
+		{name: "the followers found the same leader again", changes: []snap.Change{lostLeader(1, []int{2, 3}, s, 50*m, 30*m, 10*m)}},
+		{name: "hard reboots of the leader", changes: []snap.Change{spread, bootedAgo(2, 9*m)}},
 		{name: "reboots of both followers", changes: []snap.Change{lostLeader(1, []int{1}, m, 50*m, 30*m, 10*m), bootedAgo(2, 9*m), bootedAgo(3, 9*m)}},
-		{name: "transfers", changes: []snap.Change{spread, snap.EditNode(2, func(n *cluster.Node) {
+		{name: "transfers", changes: []snap.Change{spread, snap.EditNode(3, func(n *cluster.Node) {
 			for i := range n.Past.Value {
 				n.Past.Value[i].Transferred = true
 			}

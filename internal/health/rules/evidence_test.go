@@ -32,7 +32,7 @@ func TestSavedSnapshotsShowFactsAndNoNoise(t *testing.T) {
 		{name: "nvme-controller-stops-responding", want: `log nvme nvme0`, reject: `machineconfig`},
 		{name: "vpn-key-invalid", want: `ext-tailscale.*keeps exiting.*invalid key`, reject: `new addresses`},
 		{name: "bond-member-down", want: `warn.*bond0 member eth1 on cp-2`, reject: `fail [a-z]`},
-		{name: "disks-on-network-storage", want: `40 unplanned leader elections.*cp-1, cp-2, cp-3 and cp-4 are slow`, reject: `cp-5 are slow`},
+		{name: "disks-on-network-storage", want: `72 unplanned leader elections.*cp-1, cp-2, cp-3 and cp-4 are slow`, reject: `cp-5 are slow`},
 		{name: "../reported/etcd-on-sd-cards", want: `Raft term 4187`, reject: `Likely`},
 		{name: "replaced-node-left-etcd", want: `only if cp-1 should be.*cp-1 is cordoned`, reject: `still on disk|Wipe`},
 		{name: "endpoint-is-one-node", want: `service account tokens.*edit machineconfig`, reject: `do Set`},

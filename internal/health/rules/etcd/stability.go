@@ -91,7 +91,7 @@ func unplannedElectionsByNode(d *diagnosis.Diagnosis, episodes []episode) map[st
 	byNode := map[string][]pastEvent{}
 	for _, e := range episodes {
 		for _, event := range e.events {
-			if event.What == cluster.LeaderLost && e.confirmsElection(d, event) && !mayFollowRestart(d, event) {
+			if event.What == cluster.LeaderLost && endedTerm(d, event) && !mayFollowRestart(d, event) {
 				byNode[event.by] = append(byNode[event.by], event)
 			}
 		}
@@ -99,20 +99,21 @@ func unplannedElectionsByNode(d *diagnosis.Diagnosis, episodes []episode) map[st
 	return byNode
 }
 
-// confirmsElection reports whether a leader loss ended the leader's term. A follower can also lose a leader that keeps
-// its quorum, which Raft's pre-vote prevents from causing an election.
-func (e *episode) confirmsElection(d *diagnosis.Diagnosis, loss pastEvent) bool {
+// endedTerm reports whether a leader loss ended the leader's term. Followers can also lose a leader and find it again,
+// which Raft's pre-vote prevents from causing an election.
+func endedTerm(d *diagnosis.Diagnosis, loss pastEvent) bool {
 	isLeaderChange := loss.duration() == 0 // the member went directly from one leader to the next
 	if isLeaderChange || loss.by == loss.of {
 		return true
 	}
-	var observers []string
-	for _, other := range e.events {
-		if other.What == cluster.LeaderLost && other.Of == loss.Of && other.From.Sub(loss.From).Abs() < electionTime {
-			observers = text.AppendUnique(observers, other.by)
+	observer := d.Nodes.Node(loss.by)
+	for _, later := range observer.Past.Value {
+		if later.What == cluster.LeaderLost && later.From.After(loss.loggedAt) {
+			return later.Of != loss.Of
 		}
 	}
-	return len(observers) >= max(2, d.Etcd.Quorum.Voters.QuorumSize())
+	current := observer.LatestEtcd().Value.Leader
+	return current != "" && current != loss.Of
 }
 
 // mayFollowRestart reports whether a reboot, a drill or the removal of a member may explain a leader loss. The restart
