@@ -63,6 +63,8 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 		return c.Bootstrap(ctx, &machineapi.BootstrapRequest{})
 	case "reboot":
 		return c.Reboot(ctx)
+	case "rollback":
+		return c.Rollback(ctx)
 	case "shutdown":
 		return c.Shutdown(ctx)
 	case "upgrade":

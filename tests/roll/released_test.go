@@ -68,6 +68,31 @@ var releasedScripts = []struct {
 			vipctl can-i reboot --wait 1m`,
 		wantBooted: "$A $B $OWNER",
 	},
+	// The remaining scripts worked in release e9ebaf6a.
+	{
+		name: "plans that only mention a disruptive call",
+		script: `export NODES=$(address $A),$(address $B),$(address $OWNER)
+			vipctl roll --all --dry-run -- sh -c 'talosctl -n {} reboot && talosctl -n $NODES etcd status >> reboot.log'
+			vipctl roll --all --dry-run -- sh -c 'talosctl -n {} reboot; talosctl -n $NODES etcd status # after the reboot'
+			vipctl roll --all --dry-run -- sh -c 'talosctl -n $NODES version > upgrade-{}.txt; talosctl -n {} reboot'
+			vipctl roll --all --dry-run -- env NODES={} sh -c 'talosctl -n $NODES reboot'
+			vipctl roll --all --dry-run -- talosctl -n {} upgrade --image registry.example/installer:1.0.3`,
+	},
+	{
+		name:         "rollback in a script file",
+		talosVersion: "v1.13.8",
+		script: `echo 'talosctl -n "$1" rollback' >undo
+			vipctl roll $A --yes -- talosctl -n {} upgrade --image ghcr.io/siderolabs/installer:v1.13.9
+			vipctl roll $A --yes -- sh undo {}`,
+		wantBooted: "$A $A",
+	},
+	{
+		name: "continue the last roll after a refused attempt",
+		script: `if vipctl roll $A --yes --no-reboot -- sh -c 'test -e repaired # {}'; then exit 1; fi
+			if vipctl roll --continue last --yes -n $(address $B); then exit 1; fi
+			touch repaired
+			vipctl roll --continue last --yes`,
+	},
 }
 
 func TestScriptsOfEarlierReleases(t *testing.T) {
