@@ -98,13 +98,13 @@ var harmfulRolls = []rollScenario{
 		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantBooted: "$A", wantError: "schematic",
 	},
 	{
-		name:   "reports an unchanged image behind a script",
+		name:   "verifies the image of an upgrade in a script",
 		faults: []string{"upgrade-rollback $A"},
 		prepare: func(l *rollLab) {
 			l.writeFile("maintain.sh", "talosctl -n $1 upgrade --image registry.test/installer:v1.14.9")
 		},
 		args:      "$A -- sh maintain.sh {}",
-		wantCodes: []int{0}, wantStarted: "$A", wantBooted: "$A", wantCaveat: "image did not change",
+		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantBooted: "$A", wantError: "instead of v1.14.9",
 	},
 }
 
