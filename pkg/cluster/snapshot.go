@@ -31,6 +31,8 @@ type Snapshot struct {
 	// API is queried then, because the node addresses may belong to unrelated hosts on this machine's
 	// network.
 	Forwarded bool `json:"forwarded,omitempty"`
+	// TalosProxy is true if the context has a proxy-url. A response of the Talos API then proves no direct path to a node.
+	TalosProxy bool `json:"talosProxy,omitempty"`
 	// Named lists the nodes that the talosconfig or --nodes specifies by DNS name, with the addresses that
 	// they resolve to.
 	Named []Endpoint `json:"named,omitempty"`

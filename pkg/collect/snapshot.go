@@ -12,8 +12,9 @@ import (
 func (c *collector) snapshot() *cluster.Snapshot {
 	snap := &cluster.Snapshot{
 		APIVersion: cluster.APIVersion, Kind: cluster.Kind, TakenAt: time.Now(),
-		Context: c.cfg.Context, Forwarded: c.cfg.Forwarded, CredentialsExpire: c.cfg.LastsUntil(),
-		EtcdLaterAfter: c.opts.Again.Seconds(), Endpoints: []cluster.Endpoint{}, Nodes: []cluster.Node{}, VIPs: []cluster.VIP{},
+		Context: c.cfg.Context, Forwarded: c.cfg.Forwarded, TalosProxy: c.cfg.HasProxyURL(),
+		CredentialsExpire: c.cfg.LastsUntil(),
+		EtcdLaterAfter:    c.opts.Again.Seconds(), Endpoints: []cluster.Endpoint{}, Nodes: []cluster.Node{}, VIPs: []cluster.VIP{},
 	}
 	for _, e := range c.endpoints {
 		snap.Endpoints = append(snap.Endpoints, cluster.Endpoint{Name: e.Name, Addresses: e.Addresses, Error: e.failureDetail()})

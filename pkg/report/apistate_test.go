@@ -166,3 +166,19 @@ func TestUnreachableSecondVIPIsFailingIfThisMachineShouldReachIt(t *testing.T) {
 		}
 	}
 }
+
+// The proxy-url of a talosconfig applies only to the Talos API, so failed probes do not show that the VIP is down.
+func TestVIPIsNotObservableThroughTheTalosProxy(t *testing.T) {
+	timedOut := cluster.APIServer{Reason: cluster.NoConnection, Error: "connection timed out"}
+	views := viewsOf(func() *cluster.Snapshot {
+		s := snap.Healthy(3, snap.SetVIPResponse(timedOut), snap.ForEachNode(func(i int) snap.Change { return snap.SetNodeResponse(i, timedOut) }))
+		s.TalosProxy = true
+		return s
+	})
+	if got := views.verifyAgreement(t); !slices.Equal(got, []checks.APIState{checks.APINotObservable}) {
+		t.Errorf("states = %v; want %s", got, checks.APINotObservable)
+	}
+	if verdict := checks.Verdict(views.results, views.problems); verdict == checks.Fail {
+		t.Errorf("doctor fails with %+v", views.problems)
+	}
+}

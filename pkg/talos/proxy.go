@@ -43,6 +43,9 @@ func newDialer(text string) (dialFunc, error) {
 	}
 }
 
+// HasProxyURL reports whether the context names a proxy, which applies only to the Talos API.
+func (c *Config) HasProxyURL() bool { return c.proxy != "" && c.proxy != "direct" }
+
 // dialer returns the function that connects to nodes.
 func (c *Config) dialer() dialFunc {
 	if c.Dial != nil {

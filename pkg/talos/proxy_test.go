@@ -89,6 +89,9 @@ func TestContextProxyURL(t *testing.T) {
 		cfg, err := Load(Options{Talosconfig: path})
 		response := ""
 		if err == nil {
+			if cfg.HasProxyURL() != (tt.proxy != "direct") {
+				t.Errorf("HasProxyURL() = %t for %s", cfg.HasProxyURL(), tt.proxy)
+			}
 			var conn net.Conn
 			if conn, err = cfg.dialer()(t.Context(), target.Listener.Addr().String()); err == nil {
 				_, _ = io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n")

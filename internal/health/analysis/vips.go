@@ -152,9 +152,9 @@ func PresentsCertificate(server cluster.Fact[cluster.APIServer], apid cluster.Fa
 // IsTunneled reports whether this machine reaches the cluster only through a proxy or a forwarded port. Failed probes
 // from this machine then prove nothing about the cluster.
 func IsTunneled(s *cluster.Snapshot) bool {
-	isForwarded := func(n cluster.Node) bool { return n.Via != "" }
+	isForwarded := func(n cluster.Node) bool { return n.Via != "" || (s.TalosProxy && TalosAPIResponds(&n)) }
 	isDirect := func(n cluster.Node) bool {
-		return (TalosAPIResponds(&n) && n.Via == "") || PresentsCertificate(n.APIServer, n.Apid)
+		return (TalosAPIResponds(&n) && !isForwarded(n)) || PresentsCertificate(n.APIServer, n.Apid)
 	}
 	responds := func(v cluster.VIP) bool { return PresentsCertificate(v.APIServer, v.Apid) }
 	hasDirectPath := slices.ContainsFunc(s.Nodes, isDirect) || slices.ContainsFunc(s.VIPs, responds)
