@@ -106,6 +106,15 @@ var harmfulRolls = []rollScenario{
 		args:      "$A -- sh maintain.sh {}",
 		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantBooted: "$A", wantError: "instead of v1.14.9",
 	},
+	{
+		name:   "reports an unchanged image behind a script that bypasses the shim",
+		faults: []string{"upgrade-rollback $A"},
+		prepare: func(l *rollLab) {
+			l.writeFile("maintain.sh", "PATH=${PATH#*:} talosctl -n $1 upgrade --image registry.test/installer:v1.14.9")
+		},
+		args:      "$A -- sh maintain.sh {}",
+		wantCodes: []int{0}, wantStarted: "$A", wantBooted: "$A", wantCaveat: "image did not change",
+	},
 }
 
 // degradedClusterRolls start in a cluster that has a problem.
