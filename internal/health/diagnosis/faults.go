@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -15,7 +16,7 @@ func (s *Symptom) Faults() []string {
 	if faults := slices.Concat(s.args["faults"], s.args["arguments"], s.args["flags"]); len(faults) > 0 {
 		return faults
 	}
-	return []string{subject().ReplaceAllStringFunc(s.origin.Summary, s.Expand)}
+	return []string{subject().ReplaceAllStringFunc(cmp.Or(s.origin.FaultKey, s.origin.Summary), s.Expand)}
 }
 
 // IsWarning reports whether the symptom neither blocks a reboot nor is a failure, even after a recent start has ended.

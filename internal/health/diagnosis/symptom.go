@@ -35,6 +35,9 @@ type Type struct {
 	MayBePlanned bool
 	// Supersedes lists less specific types, which are dropped on the nodes that have this symptom.
 	Supersedes []*Type
+	// FaultKey identifies the fault in stopped rolls, and must never change. It defaults to Summary, so set it to the
+	// released summary before rewording that.
+	FaultKey string
 	// Logs selects the log lines that can explain the symptom. If it is nil, no line is quoted.
 	Logs *evidence.Source
 

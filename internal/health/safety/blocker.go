@@ -68,7 +68,7 @@ const (
 
 	// BlockerReturn means that the kubelet, etcd or kube-apiserver would not start again after a boot. Most causes are
 	// symptoms in internal/health/rules that block diagnosis.WithBoot.
-	// Rules: checkServicesStartAfterBoot, checkSymptoms, Risks, certainBlocker.
+	// Rules: checkServicesStartAfterBoot, checkSymptoms, Risks.
 	BlockerReturn = "return"
 
 	// BlockerStability means that other nodes failed recently. It does not apply to drills.
@@ -98,11 +98,7 @@ const (
 
 // certainBlocker returns a blocker that the facts prove.
 func certainBlocker(id, format string, args ...any) Blocker {
-	b := Blocker{ID: id, Reason: fmt.Sprintf(format, args...), Certain: true}
-	if id == BlockerReturn { // unrelated faults share this ID
-		return b.withFaults(format)
-	}
-	return b
+	return Blocker{ID: id, Reason: fmt.Sprintf(format, args...), Certain: true}
 }
 
 // uncertainBlocker returns a blocker that the facts cannot rule out.

@@ -47,7 +47,9 @@ func (p *Policy) checkServicesStartAfterBoot(n *cluster.Node) []Blocker {
 	}
 	isServerRunning := n.APIServer.Value.Answered || n.StaticPod.Value.Ready
 	if isServerRunning && n.Services.Known() && !analysis.MayRebootUnnoticed(n) {
-		return append(blockers, certainBlocker(BlockerReturn, "kube-apiserver would not start again on %s because the kubelet is not running", n.Name))
+		b := certainBlocker(BlockerReturn, "kube-apiserver would not start again on %s because the kubelet is not running", n.Name)
+		b.faults = faultKubeletStopped
+		return append(blockers, b)
 	}
 	return append(blockers, uncertainBlocker(BlockerReturn, "kube-apiserver may not start again on %s because the kubelet is not running", n.Name))
 }

@@ -11,6 +11,10 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 )
 
+// faultKubeletStopped is the fingerprint of the one BlockerReturn fault that no symptom reports. Stopped rolls store it, so
+// the value must never change.
+const faultKubeletStopped = "6989294a6d67394b "
+
 // FaultsOf returns a fingerprint for each fault behind a blocker, or a single "" if the ID and the nodes identify it.
 func FaultsOf(b Blocker) (faults []string, isWarning bool) {
 	return strings.Split(strings.TrimSpace(b.faults), " "), b.isWarning
