@@ -60,9 +60,9 @@ const (
 )
 
 // CanI determines whether the action is safe on the node now. The answer is no if etcd would lose quorum, no
-// other node could acquire and serve the VIP, no kube-apiserver would remain, or the node could not start
-// again. The answer is unknown if facts are missing, or if the other nodes have not been up long enough to be
-// reliable.
+// other node could acquire and serve the VIP, no kube-apiserver would remain, another node is about to
+// restart a component that the action depends on, or the node could not start again. The answer is unknown if
+// facts are missing, or if the other nodes have not been up long enough to be reliable.
 //
 // The node is given by name or address. An unknown node yields an *UnknownNameError.
 func (a *Assessment) CanI(action Action, query string) (Permission, error) {

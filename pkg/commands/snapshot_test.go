@@ -65,6 +65,8 @@ func TestExitCodes(t *testing.T) {
 		{snapshot: "healthy", args: "etcd --without cp-1", code: 0, wantOutput: "(2 healthy, needs 2)"},
 		{snapshot: "healthy", args: "etcd --without cp-1,10.5.0.3", code: 3, wantOutput: "(1 healthy, needs 2)"},
 		{snapshot: "power-off-owner", args: "etcd --without cp-1", code: 7, wantOutput: "(1 healthy, needs 2)"},
+		{snapshot: "member-removed-other", args: "can-i reset cp-2 -o json", wantOutput: "only a graceful reset is safe"},
+		{snapshot: "member-removed-other", args: "can-i reset cp-2 -o json", wantOutput: "cp-1 is not an etcd member"},
 		{snapshot: "member-removed-other", args: "can-i reboot", code: 3, wantOutput: "cp-1 is not an etcd member"},
 		{
 			snapshot:   "member-removed-other",

@@ -50,6 +50,8 @@ type Env struct {
 	MayChangeMembers bool
 	// Lock is nil until the cluster is locked, and in a dry run.
 	Lock *clusterlock.Lock
+	// OnWait, if set, receives a progress message when a drill waits for the cluster to settle.
+	OnWait func(message string)
 	// UnverifiedNodes are the nodes whose power controller reports no machine identity.
 	UnverifiedNodes []string
 

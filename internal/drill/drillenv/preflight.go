@@ -31,11 +31,13 @@ func (e *Env) policyRequest(target, owner string) checks.Request {
 // InitialState queries the cluster at the start of a run. If the VIP has no owner, and the drill therefore no target, the refusal
 // lists the cluster-wide blockers.
 func (e *Env) InitialState(ctx context.Context) (chaos.State, error) {
-	first := *e.Observer
-	if e.Options.IsRoll { // the warnings in the plan require the same facts as those of can-i
+	collect := e.collectSettled
+	if e.Options.IsRoll { // a roll waits in its plan, whose warnings require the same facts as those of can-i
+		first := *e.Observer
 		first.Facts = talos.Past
+		collect = first.CollectAndConfirm
 	}
-	assessment, err := first.CollectAndConfirm(ctx)
+	assessment, err := collect(ctx)
 	if err != nil {
 		return chaos.State{}, err
 	}

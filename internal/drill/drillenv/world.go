@@ -3,6 +3,7 @@ package drillenv
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
@@ -28,6 +29,7 @@ type Recorder struct {
 
 // World returns the chaos.World for one drill.
 func (e *Env) World(r Recorder) chaos.World {
+	var hasCollected atomic.Bool
 	return chaos.World{
 		VIP:            e.VIP,
 		Start:          e.Clock.Start,
@@ -37,7 +39,11 @@ func (e *Env) World(r Recorder) chaos.World {
 		Power:          e.openPowerController,
 		IsManual:       e.IsManual,
 		Collect: func(ctx context.Context) (chaos.State, error) {
-			now, err := e.CollectState(ctx)
+			collect := e.CollectState
+			if !hasCollected.Swap(true) { // a later wait would interrupt the measurement
+				collect = e.collectSettledState
+			}
+			now, err := collect(ctx)
 			return now, cmp.Or(e.Lock.Renew(ctx), err) // a lost lock takes precedence: another drill may have caused err
 		},
 		Talos: func(n cluster.Node) chaos.TalosAPI { return talosNode{api: e.Observer.Talos.Node(n)} },

@@ -70,26 +70,6 @@ func (s *Nodes) CrashLoopingComponent(n *cluster.Node) string {
 	return ""
 }
 
-// IsRestarting reports whether the node, its kubelet or a static pod is in what may be a normal restart.
-func (s *Nodes) IsRestarting(n *cluster.Node) bool {
-	if !TalosAPIResponds(n) || s.CrashLoopingComponent(n) != "" {
-		return false
-	}
-	isRecent := func(at time.Time) bool { return !at.IsZero() && s.Clocks.Since(n, at) < StartingLimit }
-	isServing := s.APIServers.IsServing(n)
-	for _, pod := range n.StaticPods.Value {
-		isReplaced := !IsPodOutdated(pod) && pod.Status.Ready && isServing
-		if isRecent(pod.ChangedAt) && !isReplaced {
-			return true
-		}
-	}
-	// A refused connection is newer than the pod status. The kubelet restarts a container that has just exited.
-	hasJustExited := n.StaticPod.Value.Ready && KubeAPILayerReached(n.APIServer) == HostReached
-	isServerStarting := !isServing && (hasJustExited || s.APIServers.mayBeStarting(n)) && !IsLocalEtcdFailing(n)
-	isKubeletStarting := s.IsKubeletRestarting(n) && !IsKubeletHealthy(n)
-	return isServerStarting || isKubeletStarting || IsShuttingDown(n) || s.Boots.IsStarting(n)
-}
-
 // DescribePod returns a sentence with what the kubelet reports about a failed pod, or "" if that adds nothing.
 func (s *Nodes) DescribePod(n *cluster.Node, pod cluster.APIServerPod) string {
 	switch {

@@ -75,6 +75,10 @@ const (
 	// Rules: checkCrashLoops, checkSymptoms.
 	BlockerStability = "stability"
 
+	// BlockerRestart means that another node has not settled. The blocker ends with the restart, or when that is overdue.
+	// Rules: checkSettled, checkReconfiguration.
+	BlockerRestart = "restart"
+
 	// BlockerElection means that a stale election key would delay the next owner.
 	// Rules: checkElections.
 	BlockerElection = "election"

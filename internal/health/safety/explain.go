@@ -39,7 +39,7 @@ func (p *Policy) Warnings(action Action, name string) (warnings []string) {
 		return nil
 	}
 	if !analysis.IsUnreachable(n) {
-		warnings = append(p.quorumWarnings(action, name), p.nodeWarnings(action, n)...)
+		warnings = slices.Concat(p.resetWarnings(action, name), p.quorumWarnings(action, name), p.nodeWarnings(action, n))
 	}
 	if s := etcd.UnstableLeader(p.diagnosis); s != nil {
 		warnings = append(warnings, s.SummaryText())
@@ -49,7 +49,7 @@ func (p *Policy) Warnings(action Action, name string) (warnings []string) {
 			warnings = append(warnings, "moving "+v.Addr.String()+" requires a valid cloud API token, which vipctl cannot verify")
 		}
 	}
-	warnings = append(warnings, p.uncheckedConditions(action, n)...)
+	warnings = slices.Concat(warnings, p.overdueRestarts(name), p.uncheckedConditions(action, n))
 	if action.Name == Upgrade.Name {
 		warnings = slices.Concat(warnings, imageWarnings(n, action.Image), preUpgradeSteps(n))
 	}

@@ -141,6 +141,7 @@ func (p *Policy) checkDisruption(r Request) []Blocker {
 	} else {
 		blockers = slices.Concat(blockers, moves, lastServer)
 	}
+	blockers = append(blockers, p.checkSettled(r.Node)...)
 	if r.Procedure == Drill {
 		return blockers
 	}

@@ -38,7 +38,8 @@ func (p *Policy) checkRoll(r Request) []Blocker {
 // checkReconfiguration returns the blockers of a change without a reboot. The change can restart the kube-apiserver, and a
 // kubelet restart moves the VIP. Quorum counts too, because only the user can rule out that the command stops etcd.
 func (p *Policy) checkReconfiguration(r Request) []Blocker {
-	blockers := slices.DeleteFunc(p.checkDisruption(r), func(b Blocker) bool { return b.ID != BlockerSuccessor && b.ID != BlockerQuorum })
+	relevant := []string{BlockerSuccessor, BlockerQuorum, BlockerRestart}
+	blockers := slices.DeleteFunc(p.checkDisruption(r), func(b Blocker) bool { return !slices.Contains(relevant, b.ID) })
 	if !analysis.RestartsEtcdOnChange(p.snapshot.Node(r.Node)) {
 		return blockers
 	}

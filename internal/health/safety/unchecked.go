@@ -27,6 +27,8 @@ var conditions = []condition{
 		inputs: []diagnosis.Input{diagnosis.EtcdConfig, diagnosis.Addresses, controllerFailures}},
 	{description: "no other node is about to reboot",
 		inputs: []diagnosis.Input{diagnosis.Stage, bootTime}},
+	{description: "no kube-apiserver is about to restart",
+		inputs: []diagnosis.Input{podManifests}},
 	{description: "the etcd members agree and can reach each other",
 		inputs: []diagnosis.Input{diagnosis.EtcdPeers, diagnosis.EtcdStatus, diagnosis.EachEtcdMemberList}},
 	{description: "the etcd leader is stable",
@@ -37,6 +39,7 @@ var conditions = []condition{
 
 var (
 	bootTime           = diagnosis.FromEachNode("boot time", func(n *cluster.Node) cluster.Fact[time.Time] { return n.BootTime })
+	podManifests       = diagnosis.FromEachNode("static pod manifests", func(n *cluster.Node) cluster.Fact[[]cluster.StaticPod] { return n.StaticPods })
 	controllerFailures = diagnosis.FromEachNode("controller log", func(n *cluster.Node) cluster.Fact[[]cluster.ControllerFailure] {
 		return n.FailingControllers
 	})

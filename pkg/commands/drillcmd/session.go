@@ -69,6 +69,10 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 		return err
 	}
 	env.Options = opts
+	env.OnWait = func(message string) {
+		slowStart.Stop()
+		f.Streams.Errorf("%s", message)
+	}
 	run, err := runs.Begin()
 	if err != nil {
 		return runstate.WrapSaveError(err)
