@@ -15,10 +15,10 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -106,6 +106,9 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 			f.Streams.Errorf("warning: cannot check whether PodDisruptionBudgets would block a drain: %v", budgetErr)
 		}
 		writeErr := f.WriteDocument(doc)
+		if f.Flags.Output == report.Name {
+			printUnsafeNodes(f.Streams, doc.Items)
+		}
 		printUpgradeHints(f.Streams, doc.Items)
 		if running != nil {
 			f.Streams.Errorf("hint: %s", usererr.HintOf(running))
@@ -113,6 +116,18 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 			f.Streams.WriteLines(live.KubeconfigHint(assessment.Snapshot, "check PodDisruptionBudgets"))
 		}
 		return cmp.Or(writeErr, saveErr, cli.Exit(canIExitCode(doc.Items)))
+	}
+}
+
+// printUnsafeNodes warns about the nodes whose answer is not yes, because a pipeline discards the exit code.
+func printUnsafeNodes(streams *cli.Streams, items []checks.Permission) {
+	for _, p := range items {
+		switch p.Answer {
+		case checks.No:
+			streams.Errorf("warning: %s is not safe for %s (%s): %s", p.Action, p.Node, p.Address, text.OneLine(p.Reason))
+		case checks.CannotSay:
+			streams.Errorf("warning: %s may not be safe for %s (%s): %s", p.Action, p.Node, p.Address, text.OneLine(p.Reason))
+		}
 	}
 }
 
@@ -157,9 +172,7 @@ func refuseDuringDrill(ctx context.Context, live *observer.Observer, snapshot *c
 	if live == nil || !slices.ContainsFunc(items, isYes) {
 		return nil
 	}
-	running := drillcmd.Running(ctx, live, snapshot)
-	clusterlock.Block(items, running)
-	return running
+	return clusterlock.Restrict(ctx, live.Kube, snapshot, items)
 }
 
 // evaluatePermissions evaluates the action for the given node. Without a node, it evaluates the nodes in

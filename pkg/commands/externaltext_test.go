@@ -151,6 +151,9 @@ func renderSnapshot(t *testing.T, snapshot string) map[string]string {
 		if err := h.F.Style().Write(h.Out, command.format, command.doc); err != nil {
 			t.Fatalf("%s: %v", command.line, err)
 		}
+		if doc, isCanI := command.doc.(*report.Permissions); isCanI && command.format == report.Name {
+			printUnsafeNodes(h.F.Streams, doc.Items)
+		}
 		outputs[command.line] = h.Out.String() + h.Err.String()
 	}
 	return outputs

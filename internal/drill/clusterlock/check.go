@@ -42,19 +42,50 @@ func CheckAvailable(ctx context.Context, client *kube.Client, snapshot *cluster.
 // returns nil if none is known to be running, and also inside a roll's command, because the roll is waiting
 // for that command.
 func CheckNoDrillRunning(ctx context.Context, client *kube.Client, snapshot *cluster.Snapshot) error {
-	if os.Getenv(RollVariable) != "" {
-		return nil
-	}
-	_, err := CheckAvailable(ctx, client, snapshot, netip.Addr{})
-	if refused, ok := errors.AsType[*usererr.RefusedError](err); ok {
-		return refused
-	}
-	if err != nil { // the host lock is unreadable, possibly because another user holds it
-		if held, ok := errors.AsType[*kube.HeldError](client.CheckLease(ctx, observer.ReachableAPIServers(snapshot))); ok {
-			return held
+	_, running := findRun(ctx, client, snapshot)
+	return running
+}
+
+// Restrict refuses every action while a drill or roll is running, because the run can take another node down at any time.
+// It returns the result of CheckNoDrillRunning. If the Kubernetes Lease is unreadable, each permission gets a warning.
+func Restrict(ctx context.Context, client *kube.Client, snapshot *cluster.Snapshot, permissions []checks.Permission) (running error) {
+	leaseFailure, running := findRun(ctx, client, snapshot)
+	for i := range permissions {
+		switch p := &permissions[i]; {
+		case running != nil:
+			p.Block(checks.Blocker{ID: checks.BlockerDrill, Reason: running.Error(), Certain: true})
+		case leaseFailure != "":
+			warning := "could not check that no drill or roll is running on another host (" + leaseFailure + ")"
+			p.Warnings = append(p.Warnings, warning)
+			if p.Answer == checks.Yes {
+				p.Reason += "; " + warning
+			}
 		}
 	}
-	return nil
+	return running
+}
+
+// findRun implements CheckNoDrillRunning. leaseFailure is the reason why a run on another host would go unnoticed, or "".
+func findRun(ctx context.Context, client *kube.Client, snapshot *cluster.Snapshot) (leaseFailure string, running error) {
+	if os.Getenv(RollVariable) != "" {
+		return "", nil
+	}
+	leaseFailure, err := CheckAvailable(ctx, client, snapshot, netip.Addr{})
+	if refused, ok := errors.AsType[*usererr.RefusedError](err); ok {
+		return "", refused
+	}
+	if err == nil {
+		return leaseFailure, nil
+	}
+	// The host lock is unreadable, possibly because another user holds it.
+	err = client.CheckLease(ctx, observer.ReachableAPIServers(snapshot))
+	if held, ok := errors.AsType[*kube.HeldError](err); ok {
+		return "", held
+	}
+	if err != nil {
+		leaseFailure = err.Error()
+	}
+	return leaseFailure, nil
 }
 
 // IsRunning reports whether the run that wrote an undo record still holds the lock on this host.
@@ -69,15 +100,4 @@ func IsLocked(snapshot *cluster.Snapshot) bool {
 	_, err := hostlock.Check(runstate.ClusterID(snapshot))
 	_, isBusy := errors.AsType[*hostlock.BusyError](err)
 	return isBusy
-}
-
-// Block refuses every action if running, a result of CheckNoDrillRunning, is not nil. The run can take another node down
-// at any time.
-func Block(permissions []checks.Permission, running error) {
-	if running == nil {
-		return
-	}
-	for i := range permissions {
-		permissions[i].Block(checks.Blocker{ID: checks.BlockerDrill, Reason: running.Error(), Certain: true})
-	}
 }

@@ -319,8 +319,7 @@ func pollCluster(ctx context.Context, f *factory.Factory, facts talos.Facts) (wa
 		return watch.Observation{}, err
 	}
 	mayReboot, err := assessment.InOrder(checks.Reboot)
-	running := clusterlock.CheckNoDrillRunning(ctx, o.Kube, assessment.Snapshot)
-	clusterlock.Block(mayReboot, running)
+	running := clusterlock.Restrict(ctx, o.Kube, assessment.Snapshot, mayReboot)
 	config, _ := o.Kube.ProbeTLS()
 	return watch.Observation{
 		IsDrillRunning: running != nil,
