@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -25,7 +26,8 @@ type Problem struct {
 	// Log is the log line that explains the problem, with the name of the log. It is "" if no such line was
 	// found.
 	Log string `json:"log,omitempty"`
-	// LogLines holds the same message with its source and times. It is not necessarily the cause.
+	// LogLines holds the same message with its source and times, followed by the errors of the components that the
+	// problem made fail. A message is not necessarily the cause.
 	LogLines []LogLine `json:"logLines,omitempty"`
 	// So describes the impact.
 	So string `json:"so,omitempty"`
@@ -54,11 +56,13 @@ func (a *Assessment) Problems(results []Result) []Problem {
 			suppressedProblems = append(suppressedProblems, p)
 			continue
 		}
-		if line := cause.LogLine; line != nil && !line.IsQuotedIn(screen) {
-			p.LogLines = a.newLogLines([]evidence.Group{*line})
-			p.Log = line.Line + " (" + line.Log + ")"
+		lines := slices.DeleteFunc(cause.QuotedLines(), func(line evidence.Group) bool { return line.IsQuotedIn(screen) })
+		p.LogLines = a.newLogLines(lines)
+		screen += p.Evidence
+		for _, line := range lines {
+			p.Log = cmp.Or(p.Log, line.Line+" ("+line.Log+")")
+			screen += line.Line
 		}
-		screen += p.Evidence + p.Log
 		problems = append(problems, p)
 	}
 	return append(problems, suppressedProblems...)

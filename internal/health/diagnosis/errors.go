@@ -73,13 +73,23 @@ var fixByCause = map[analysis.FailureCause][]string{
 	},
 }
 
-// errorFix returns the step templates for the cause of the symptom, or nil.
-func (s *Symptom) errorFix() []string {
+// errorCause returns the cause that the symptom's error or log line names, or "".
+func (s *Symptom) errorCause() analysis.FailureCause {
 	cause := cmp.Or(s.Cause, analysis.CauseInError(s.Error))
 	if !HasFix(cause) && s.LogLine != nil {
 		cause = analysis.CauseInError(s.LogLine.Line)
 	}
-	if len(s.Nodes) == 0 {
+	return cause
+}
+
+// errorFix returns the step templates for the cause of the symptom, or nil.
+func (s *Symptom) errorFix() []string {
+	if s.kill != nil {
+		return s.kill.fix()
+	}
+	cause := s.errorCause()
+	hasOwnMemoryFix := cause == analysis.OutOfMemory && slices.Contains(s.Fix, ListProcesses)
+	if len(s.Nodes) == 0 || hasOwnMemoryFix {
 		return nil
 	}
 	if cause == analysis.BrokenImage {

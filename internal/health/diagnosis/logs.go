@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -18,6 +19,9 @@ func (s *Symptom) hasOwnError() bool {
 
 // selectLogLine returns the log message that explains the symptom, or nil. An error that names its cause needs none.
 func (s *Symptom) selectLogLine() *evidence.Group {
+	if s.kill != nil {
+		return &s.kill.Line
+	}
 	if s.Logs == nil || (s.hasOwnError() && s.Logs != evidence.Disk) { // only the kernel names the disk
 		return nil
 	}
@@ -26,6 +30,24 @@ func (s *Symptom) selectLogLine() *evidence.Group {
 		return nil
 	}
 	return line
+}
+
+// QuotedLines returns the log messages of a root cause: its own, and the errors of the components that it made fail.
+func (s *Symptom) QuotedLines() (lines []evidence.Group) {
+	if s.LogLine != nil {
+		lines = append(lines, *s.LogLine)
+	}
+	for _, witness := range s.witnesses() {
+		line := witness.LogLine
+		if line == nil || slices.ContainsFunc(lines, line.IsSameMessage) {
+			continue
+		}
+		isOwnError := line.Level == cluster.LogError && !line.Secondary
+		if isOwnError || line.Level == cluster.LogFatal || witness.kill != nil {
+			lines = append(lines, *line)
+		}
+	}
+	return lines
 }
 
 // isExplained reports whether the failing component's own error is known. A failed request to a dependency is not

@@ -40,8 +40,18 @@ func (s *Symptom) EvidenceText() string {
 	} else if s.Error != "" {
 		sentences = append(sentences, `The service status is "`+s.Error+`".`)
 	}
-	if len(s.effects) > 0 {
-		sentences = append(sentences, "At the same time, "+strings.Join(s.effects, ", and "))
+	sentences = append(sentences, s.memory)
+	var effects []string
+	for _, effect := range s.effects {
+		effects = append(effects, effect.SummaryText())
+	}
+	if len(effects) > 0 {
+		sentences = append(sentences, "At the same time, "+strings.Join(effects, ", and "))
+	}
+	for _, witness := range s.witnesses() {
+		if witness.hasOwnError() && witness.Error != s.Error {
+			sentences = text.AppendUnique(sentences, witness.Expand("A service on {nodes} failed with ")+`"`+witness.Error+`".`)
+		}
 	}
 	return joinSentences(sentences)
 }

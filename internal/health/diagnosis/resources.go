@@ -24,7 +24,7 @@ func (all Symptoms) attributeToResources() {
 			continue
 		}
 		s.resourceFault = fault
-		fault.effects = append(fault.effects, s.SummaryText())
+		fault.effects = append(fault.effects, s)
 		fault.Needs, fault.IsLatent = 0, fault.IsLatent && s.IsLatent
 		if s.Severity == Fail {
 			fault.Severity = Fail
@@ -51,11 +51,29 @@ func (all Symptoms) findResourceFault(s *Symptom) *Symptom {
 	}
 }
 
+// witnesses returns the consequences of a root cause whose own errors support it: those of an impaired resource, and
+// those that failed to write to a full disk, unless the root cause quotes an error itself.
+func (s *Symptom) witnesses() Symptoms {
+	witnesses := slices.Clone(s.effects)
+	if s.Breaks&EtcdStorage == 0 || s.hasOwnError() || s.LogLine != nil {
+		return witnesses
+	}
+	for _, consequence := range s.Consequences {
+		if consequence.errorCause() == analysis.DiskFull {
+			witnesses = append(witnesses, consequence)
+		}
+	}
+	return witnesses
+}
+
 // starvation matches the errors of a service that lacks a resource.
 var starvation = text.LazyRegexp(`(?i)timed out|timeout\b[^-=]|leader ?election|renew lease|out of memory|oom-kill|cannot assign requested`)
 
 // hasUnrelatedError reports whether the failing component's own error shows a cause other than a lack of resources.
 func (s *Symptom) hasUnrelatedError() bool {
+	if s.kill != nil {
+		return false
+	}
 	if s.hasOwnError() {
 		return !starvation().MatchString(s.Error)
 	}

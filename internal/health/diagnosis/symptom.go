@@ -114,10 +114,14 @@ type Symptom struct {
 	// isFixWithheld means that a wipe or a member removal was omitted because etcd may lack quorum.
 	isFixWithheld bool
 
+	// See kills.go.
+	kill   *Kill
+	memory string
+
 	// See resources.go.
 	impairs       Components
 	impairedNodes []string
-	effects       []string // the summaries of the symptoms whose resourceFault this is
+	effects       Symptoms // the symptoms whose resourceFault this is
 	resourceFault *Symptom
 }
 

@@ -11,6 +11,8 @@
 //   - The nodes without the problem do not log it too. Fatal errors, disk errors, OOM kills and errors about the VIP are
 //     exempt.
 //
+// A line makes a fault the cause of other failures only if it is at most a minute old, or was repeated.
+//
 // The closing line of doctor reports any fatal error, disk error, slow etcd disk sync or OOM kill of a control plane
 // process, and otherwise requires 3 similar errors or 5 similar warnings outside the Kubernetes logs. It reports any
 // unexpected exit of etcd or the kubelet, 3 exits of another service, and 10 restarts of a kube-apiserver.
@@ -52,6 +54,10 @@ type Group struct {
 	isCurrent bool
 	// recentCount is the part of Count within RecentPeriod, and lastHourCount the part within the last hour.
 	recentCount, lastHourCount int
+	// finalCount is the part of Count within analysis.CrashLoopWindow of the last message.
+	finalCount int
+	// burstLimits holds the start and end of each burst of an unmerged group.
+	burstLimits []time.Time
 }
 
 // Logs holds the log messages of a snapshot, without the noise.
@@ -86,6 +92,10 @@ func (l *Logs) addDigest(n *cluster.Node, digest cluster.LogDigest) {
 			LineAt:        localTime(n, cmp.Or(g.LineAt, g.Last)),
 			recentCount:   countSince(n, g, l.snapshot.TakenAt.Add(-RecentPeriod)),
 			lastHourCount: countSince(n, g, l.snapshot.TakenAt.Add(-time.Hour)),
+			finalCount:    countSince(n, g, localTime(n, g.Last).Add(-analysis.CrashLoopWindow)),
+		}
+		for _, burst := range g.Bursts {
+			group.burstLimits = append(group.burstLimits, localTime(n, burst.From), localTime(n, burst.To))
 		}
 		group.isCurrent = l.isCurrent(n, group, digest.To.Sub(g.Last))
 		l.groups = append(l.groups, group)
@@ -118,6 +128,9 @@ func (g Group) endedBefore(t time.Time) bool { return !g.Last.IsZero() && g.Last
 type identity struct{ log, key string }
 
 func (g Group) identity() identity { return identity{log: g.Log, key: g.key} }
+
+// IsSameMessage reports whether two groups have the same message, on any nodes.
+func (g Group) IsSameMessage(other Group) bool { return g.identity() == other.identity() }
 
 // unquoteMessage removes the quotation marks that klog puts around a structured message, because reports quote the whole line.
 func unquoteMessage(line string) string {

@@ -105,15 +105,6 @@ func (l *Logs) NotableGroups() []Group {
 	return notable
 }
 
-// WasEtcdOOMKilled reports whether the kernel of a node logged an OOM kill of etcd near the given time.
-func (l *Logs) WasEtcdOOMKilled(node string, at time.Time) bool {
-	const drift = 2 * time.Minute // of the kernel's timestamps
-	return slices.ContainsFunc(l.groups, func(g Group) bool {
-		isKill := g.Log == cluster.KernelLog && controlPlaneOOMKill().MatchString(g.Line) && Etcd.rank(g) >= 0
-		return isKill && g.Nodes[0] == node && min(g.First.Sub(at).Abs(), g.Last.Sub(at).Abs()) < drift
-	})
-}
-
 // HasRepeatedSlowSyncs reports whether etcd on a node logged several slow disk syncs in the last hour.
 func (l *Logs) HasRepeatedSlowSyncs(node string) bool {
 	return slices.ContainsFunc(l.groups, func(g Group) bool {

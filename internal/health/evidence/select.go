@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -42,6 +44,28 @@ func (l *Logs) Select(source *Source, nodes []string) *Group {
 			compareTrueFirst(!isTruncated(a.Line), !isTruncated(b.Line)),
 		)
 	}))
+}
+
+// IsConclusive reports whether the current messages of a source on a node show a fault that can explain other failures
+// now. One old line does not, unless it reports a permanent failure.
+func (l *Logs) IsConclusive(source *Source, node string) bool {
+	const maxAge = time.Minute
+	warnings, failures := 0, 0
+	for _, g := range l.groups {
+		if g.Nodes[0] != node || !g.isCurrent || source.rank(g) < 0 {
+			continue
+		}
+		isFresh := g.Last.IsZero() || l.snapshot.TakenAt.Sub(g.Last).Round(time.Second) <= maxAge
+		if isFresh || logline.IsPermanentDiskError(g.Line) {
+			return true
+		}
+		if g.Level == cluster.LogWarning {
+			warnings += g.finalCount
+		} else {
+			failures += g.finalCount
+		}
+	}
+	return failures > 1 || warnings+failures >= repeatedErrors
 }
 
 // isTruncated reports whether a line has lost its end, as long lines in older snapshots have.

@@ -31,6 +31,14 @@ var diskError = regexp.MustCompile(DiskErrorPattern)
 // IsDiskError reports whether a kernel message is an error of a disk that can be the system disk.
 func IsDiskError(message string) bool { return diskError.MatchString(message) }
 
+var permanentDiskError = regexp.MustCompile(`Device not ready|controller is down|(reset|probe) failure|device offline|[Cc]orruption|log mount failed|has been shut down`)
+
+// IsPermanentDiskError reports whether a kernel message states that a disk or file system has stopped working. The kernel
+// logs such a message only once.
+func IsPermanentDiskError(message string) bool {
+	return IsDiskError(message) && permanentDiskError.MatchString(message)
+}
+
 // ResetReasonPattern matches the messages in which a booting kernel reports why the hardware reset the machine.
 const ResetReasonPattern = `Previous system reset reason|\[Hardware Error\]: .*(fatal|Machine Check)`
 

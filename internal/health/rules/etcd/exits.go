@@ -32,12 +32,14 @@ var (
 func checkExits(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
 		if ago, exitsAgain := d.Nodes.LastEtcdExit(n); exitsAgain && !analysis.IsEtcdStopped(n) {
-			found.Add(&keepsExiting, n.Name).With("ago", ago).BlockedNodes = nodes.NeededDespiteInstability(d, n)
+			s := found.Add(&keepsExiting, n.Name).With("ago", ago)
+			s.BlockedNodes = nodes.NeededDespiteInstability(d, n)
+			s.CheckForKill("etcd")
 		}
 		for _, exit := range exitsOf(d, n) {
 			s := found.Add(&exited, n.Name).At(exit.To)
 			switch {
-			case d.Logs().WasEtcdOOMKilled(n.Name, exit.To):
+			case d.Logs().FindKill(n, "etcd", exit.To, false) != nil:
 				s.With("event", "was OOM-killed and restarted")
 			case exit.Of == "":
 				s.With("event", "exited and restarted")

@@ -106,8 +106,18 @@ func checkRaftProgress(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 // checkSlowDisks reports members that log slow disk writes repeatedly, or while they respond slowly.
 func checkSlowDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	hasSlowSyncs := func(n *cluster.Node) bool { return d.Logs().Select(evidence.SlowDisk, []string{n.Name}) != nil }
-	isSlowNow := func(n *cluster.Node) bool {
+	isSuspect := func(n *cluster.Node) bool {
 		return (analysis.MayHaveSlowDisk(n) || n.LatestEtcd().Reason == cluster.Silent) && hasSlowSyncs(n)
+	}
+	isSlowNow := func(n *cluster.Node) bool {
+		return isSuspect(n) && (d.Logs().IsConclusive(evidence.SlowDisk, n.Name) || d.Logs().HasRepeatedSlowSyncs(n.Name))
+	}
+	for _, n := range d.Nodes.Each() {
+		if isSuspect(n) && !isSlowNow(n) {
+			s := found.Add(&slowDisk, n.Name)
+			s.Severity, s.Needs, s.Impact = diagnosis.Note, 0, ""
+			s.Summary, s.Evidence = "etcd on {nodes} logged a slow disk sync", "An isolated slow sync does not show that the disk is slow."
+		}
 	}
 	slow := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return isSlowNow(n) || d.Logs().HasRepeatedSlowSyncs(n.Name) })
 	if len(slow) == 0 {
@@ -210,6 +220,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	if s.Error == analysis.KilledStatus {
 		s.FixIfUnexplained = []string{"That code means that etcd was killed. Check the kernel log for an OOM kill:", "$ talosctl -n {addresses} dmesg"}
 	}
+	s.CheckForKill("etcd")
 	switch cause {
 	case analysis.BadCertificate:
 		s.Needs |= diagnosis.CorrectTime

@@ -200,6 +200,7 @@ func reportFailedKubelet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 	case kubelet.State == cluster.ServiceFailed, kubelet.State == cluster.ServiceFinished, kubelet.Why == "":
 		s.AddFix("After the fix, start the kubelet:", "$ talosctl -n {addresses} service kubelet start")
 	}
+	s.CheckForKill("kubelet")
 }
 
 func checkNodeIPs(d *diagnosis.Diagnosis, found *diagnosis.Report) {

@@ -28,7 +28,7 @@ var (
 			"If the machine configuration limits the memory of the kube-apiserver, raise the limit.",
 			"Otherwise, check what uses the memory and which requests are frequent, then reduce that load or add memory:",
 			diagnosis.ListProcesses,
-			"$ kubectl get --raw /metrics | grep ^apiserver_request_total",
+			countRequests,
 		},
 	}
 	failedEarlier = diagnosis.Type{
@@ -39,6 +39,8 @@ var (
 	}
 )
 
+const countRequests = "$ kubectl get --raw /metrics | grep ^apiserver_request_total"
+
 // frequentRestarts is the restart count from which a serving kube-apiserver gets a note. The count also includes
 // reboots and the failed starts before etcd is bootstrapped.
 const frequentRestarts = 10
@@ -48,29 +50,55 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	isOOMKilled := func(n *cluster.Node) bool {
 		pod := n.StaticPod.Value
 		isRepeated := pod.Restarts >= analysis.CrashLoopRestarts && d.Nodes.Clocks.Since(n, pod.Ended.At) < time.Hour
+		if kill := d.LastKill(n, "kube-apiserver"); kill != nil && pod.Ended.Reason != cluster.ContainerOOMKilled {
+			return (!pod.Ready && kill.IsCurrent) || (isRepeated && kill.Line.Count > 1)
+		}
 		return pod.Ended.Reason == cluster.ContainerOOMKilled && (!pod.Ready || isRepeated)
 	}
 	isAnyDown := d.Nodes.Any(func(n *cluster.Node) bool { return isOOMKilled(n) && d.Nodes.APIServers.HasFailed(n) })
 	for _, n := range d.Nodes.Each() {
 		pod := n.StaticPod.Value
 		exitedAgo := d.Nodes.Clocks.Since(n, pod.Ended.At)
-		addNote := func(event string) {
-			found.Add(&failedEarlier, n.Name).With("event", event).With("restarts", pod.Restarts).With("ago", exitedAgo).With("exitCode", pod.Ended.ExitCode)
+		add := func(t *diagnosis.Type) *diagnosis.Symptom {
+			return found.Add(t, n.Name).With("restarts", pod.Restarts).With("ago", exitedAgo).With("exitCode", pod.Ended.ExitCode)
 		}
+		kill := d.LastKill(n, "kube-apiserver")
 		failedAfterBoot := pod.Ended.Reason == cluster.ContainerError && !d.Nodes.Boots.HasBootedWithin(exitedAgo+analysis.CrashLoopWindow, n)
 		switch startedAgo, isRestarting := d.Nodes.APIServers.LastRestart(n); {
 		case isOOMKilled(n):
-			if s := found.Add(&outOfMemory, n.Name); isAnyDown {
+			s := add(&outOfMemory)
+			describeKill(d, s, kill)
+			if isAnyDown {
 				s.Severity = diagnosis.Fail
 			}
 		case isRestarting:
-			found.Add(&keepsRestarting, n.Name).With("restarts", pod.Restarts).With("ago", startedAgo)
+			add(&keepsRestarting).With("ago", startedAgo).CheckForKill("kube-apiserver")
+		case kill != nil:
+			s := add(&failedEarlier).With("event", "was OOM-killed earlier by "+kill.Killer())
+			s.Fix = nil
+			s.SetKill(kill)
 		case pod.Ended.Reason == cluster.ContainerOOMKilled:
-			addNote("was OOM-killed earlier")
+			add(&failedEarlier).With("event", "was OOM-killed earlier").Fix = outOfMemory.Fix
 		case pod.Ready && pod.Restarts >= frequentRestarts && failedAfterBoot && exitedAgo < evidence.RecentPeriod:
-			addNote("has restarted often")
+			add(&failedEarlier).With("event", "has restarted often")
 		}
 	}
+}
+
+// describeKill adds the evidence to the symptom of an OOM-killed kube-apiserver. kill is nil if only the kubelet reports the kill.
+func describeKill(d *diagnosis.Diagnosis, s *diagnosis.Symptom, kill *diagnosis.Kill) {
+	n := s.FirstNode()
+	s.ShowMemory()
+	if kill == nil {
+		return
+	}
+	s.SetKill(kill)
+	s.Summary += " by {killer}"
+	s.Evidence = failedEarlier.Evidence
+	if d.Nodes.APIServers.HasFailed(n) {
+		s.With("probe", describeProbe(d.Nodes.APIServers.Probe(n))).Evidence += " Now {probe}."
+	}
+	s.Fix = []string{"To reduce the memory use of the kube-apiserver, remove unused CRDs and objects, and check which requests are frequent:", countRequests}
 }
 
 // DescribeRestartNear describes a restart of a kube-apiserver that can have caused an outage at the given time, or returns

@@ -32,14 +32,14 @@ func checkControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			}
 			for _, pod := range n.StaticPods.Value {
 				if pod.Name == name && !pod.Status.Ready {
-					addPodStatus(d, s, pod.Status)
+					addPodStatus(d, s, name, pod.Status)
 				}
 			}
 		}
 	}
 }
 
-func addPodStatus(d *diagnosis.Diagnosis, s *diagnosis.Symptom, pod cluster.APIServerPod) {
+func addPodStatus(d *diagnosis.Diagnosis, s *diagnosis.Symptom, name string, pod cluster.APIServerPod) {
 	if pod.Phase == cluster.PodPending || d.Nodes.HasPodCrashedRecently(s.FirstNode(), pod) {
 		s.With("status", d.Nodes.DescribePod(s.FirstNode(), pod)).Evidence = "Status on {node}: {status}"
 	}
@@ -49,7 +49,8 @@ func addPodStatus(d *diagnosis.Diagnosis, s *diagnosis.Symptom, pod cluster.APIS
 	if pod.Message != "" { // the pod has no container
 		s.Error, s.Logs = pod.Message, evidence.Kubelet
 	}
-	if pod.Ended.Reason == cluster.ContainerOOMKilled {
+	s.CheckForKill(name)
+	if pod.Ended.Reason == cluster.ContainerOOMKilled && s.Cause != analysis.OutOfMemory {
 		s.AddFix("The container was OOM-killed. If the machine configuration limits its memory, raise the limit. Otherwise, add memory to the node.")
 	}
 }

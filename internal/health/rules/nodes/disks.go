@@ -38,7 +38,7 @@ func checkDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		s := found.Add(&diskFailure, n.Name).With("services", services)
 		s.Error = serviceError
 		// The disk in a kernel message may belong to a workload, so it explains only the failure of several services.
-		if !hasServiceError && len(services) < 2 {
+		if !hasServiceError && (len(services) < 2 || !d.Logs().IsConclusive(evidence.Disk, n.Name)) {
 			s.Severity, s.Breaks = diagnosis.Warn, 0
 		}
 		if !hasKernelError && !strings.Contains(serviceError, "input/output error") { // the hardware may be intact

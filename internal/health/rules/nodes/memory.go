@@ -1,6 +1,8 @@
 package nodes
 
 import (
+	"slices"
+
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
@@ -24,6 +26,7 @@ var MemoryCheck = diagnosis.Check{
 			"MiB, and warns below 200 MiB. The kubelet's eviction signal, `memory.available`, is computed " +
 			"differently.",
 		"The check also warns if a node ran out of memory in the last ten minutes and has not recovered yet.",
+		"If the kernel or the OOM controller of Talos killed a failing component, doctor quotes the kill from `dmesg`.",
 	},
 }
 
@@ -35,6 +38,7 @@ const (
 
 var lowMemory = diagnosis.Type{
 	Check: MemoryID, Severity: diagnosis.Warn, IsLatent: true,
+	Logs:     evidence.OutOfMemory,
 	Summary:  "{nodes} {is|are} low on memory",
 	Evidence: "{node} has {available} of {total} available.",
 	Fix:      []string{"Find the largest processes, then move workloads off the control plane or add memory:", diagnosis.ListProcesses},
@@ -55,6 +59,8 @@ func checkMemory(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
+var controlPlaneComponents = []string{"etcd", "kubelet", "kube-apiserver", "kube-controller-manager", "kube-scheduler"}
+
 // checkOOMKills reports a node that has not recovered from running out of memory. The kill itself frees memory.
 func checkOOMKills(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
 	kill := d.Logs().Select(evidence.OutOfMemory, []string{n.Name})
@@ -62,7 +68,14 @@ func checkOOMKills(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.N
 	if kill == nil || hasRecovered || d.Snapshot.TakenAt.Sub(kill.Last) > analysis.CrashLoopWindow {
 		return
 	}
+	isVictim := func(component string) bool {
+		last := d.LastKill(n, component)
+		return last != nil && last.IsCurrent && last.By == evidence.Kernel
+	}
 	s := found.Add(&lowMemory, n.Name)
-	s.Summary, s.Evidence, s.Logs, s.Fix = "{nodes} ran out of memory", "", evidence.OutOfMemory, nil
-	s.Impair(diagnosis.Memory, n.Name)
+	s.Summary, s.Evidence, s.Fix = "{nodes} ran out of memory", "", nil
+	s.ShowMemory()
+	if d.Logs().IsConclusive(evidence.OutOfMemory, n.Name) || slices.ContainsFunc(controlPlaneComponents, isVictim) {
+		s.Impair(diagnosis.Memory, n.Name)
+	}
 }
