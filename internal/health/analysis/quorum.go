@@ -50,6 +50,22 @@ func (q *Quorum) Shortfall() int {
 	return quorum.Shortfall(run, q.VoterCount())
 }
 
+// RecoveryOptions returns the nodes of the voting members that are down or shutting down, and how many of them must
+// run for quorum.
+func (q *Quorum) RecoveryOptions() (nodes []string, needed int) {
+	running := 0
+	for _, m := range q.votingMembers() {
+		switch {
+		case m.Node == nil, m.State == Replaced:
+		case m.State != Leaving && q.etcd.hasStartedEtcd(m.Node):
+			running++
+		case !q.etcd.MustRejoin(m.Node):
+			nodes = append(nodes, m.Node.Name)
+		}
+	}
+	return nodes, quorum.Shortfall(running, q.VoterCount())
+}
+
 // VoterCount returns the number of voting members. If no node lists the members, each control plane node counts as one.
 func (q *Quorum) VoterCount() int {
 	_, lost := q.etcd.Peers.UnreachableAddresses()

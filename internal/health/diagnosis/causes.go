@@ -116,6 +116,9 @@ func (s *Symptom) explains(other *Symptom, node string) bool {
 	if other.Severity == Fail && s.Severity != Fail {
 		return false
 	}
+	if s.WrongVIP.IsValid() && s.WrongVIP == other.VIP {
+		return true
+	}
 	if s.VIP.IsValid() && other.VIP.IsValid() && s.VIP != other.VIP {
 		return false
 	}

@@ -84,6 +84,8 @@ type Symptom struct {
 	Obstacle *Symptom
 	// VIP is invalid unless the symptom concerns exactly one VIP.
 	VIP netip.Addr
+	// WrongVIP is an address that is configured as a VIP by mistake. The symptom explains all symptoms of that VIP.
+	WrongVIP netip.Addr
 	// Error is the failing component's own error, or else its service status.
 	Error string
 	// Cause selects a fix from errors.go. It defaults to the cause that Error or LogLine names.

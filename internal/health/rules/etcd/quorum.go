@@ -245,10 +245,23 @@ func reportLostQuorum(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	case len(missing) == 0:
 		s.FixIfUnexplained = []string{"Check again in a minute, in case the members have just started.", checkPeerNetwork}
 	}
-	if d.Etcd.Quorum.Shortfall() == 1 && len(recoverable) > 1 {
-		s.Fallback = []remedy.Step{remedy.Instruction("Recovering either " + text.ListAlternatives(recoverable) + " restores etcd quorum and the VIP.")}
+	s.Fallback = slices.Concat(recoveryOptions(d), restoreSteps(d, s))
+}
+
+// recoveryOptions returns a step that states how many members restore quorum, unless all that are down are needed.
+func recoveryOptions(d *diagnosis.Diagnosis) []remedy.Step {
+	nodes, needed := d.Etcd.Quorum.RecoveryOptions()
+	if needed == 0 || needed >= len(nodes) {
+		return nil
 	}
-	s.Fallback = append(s.Fallback, restoreSteps(d, s)...)
+	choice := "either " + text.ListAlternatives(nodes)
+	if needed > 1 {
+		if !slices.ContainsFunc(d.Nodes.FilterByNames(nodes), analysis.IsUnreachable) { // the nodes are starting, or share one fault
+			return nil
+		}
+		choice = fmt.Sprintf("any %d of %s", needed, text.List(nodes))
+	}
+	return []remedy.Step{remedy.Instruction("Recovering " + choice + " restores etcd quorum and the VIP.")}
 }
 
 // restoreSteps returns the steps for an etcd cluster that cannot regain quorum. They start with a backup of the remaining data.

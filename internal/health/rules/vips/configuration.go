@@ -182,7 +182,7 @@ func checkConfiguration(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		usualSubnet := mostCommonSubnet(d, v.Addr)
 		for _, n := range d.Nodes.Each() {
 			if n.VIPs.Known() && !slices.Contains(n.VIPs.Value, v.Addr) {
-				found.Add(&notConfigured, n.Name).On(v.Addr)
+				reportNotConfigured(d, found, n, v.Addr)
 			} else {
 				checkCandidate(d, found, n, v.Addr)
 			}

@@ -1,0 +1,81 @@
+package vips
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// reportNotConfigured reports a node that lacks a VIP. The fix changes the nodes that differ from the rest, so that it
+// does not spread a mistake.
+func reportNotConfigured(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node, addr netip.Addr) {
+	if intendedInsteadOf(d, addr).IsValid() { // reported on the nodes that have the wrong address
+		return
+	}
+	s := found.Add(&notConfigured, n.Name).On(addr)
+	for _, own := range n.VIPs.Value {
+		if intendedInsteadOf(d, own) != addr {
+			continue
+		}
+		s.With("wrong", own).With("others", nodesWithVIP(d, addr)).WrongVIP = own
+		s.Summary, s.Evidence = "{nodes} {has|have} the VIP {wrong} instead of {vip}", "{vip} is configured on {others}."
+		if isClusterEndpoint(d, addr) {
+			s.Evidence = "{vip} is the cluster endpoint, and is configured on {others}."
+		}
+		s.Impact = "{nodes} can never take over {vip}, and {conflicts|conflict} with any other use of {wrong}."
+		s.Fix = []string{"Replace {wrong} with {vip} on {nodes} only:", diagnosis.EditConfig}
+		return
+	}
+	configured := nodesWithVIP(d, addr)
+	isExtra := len(n.VIPs.Value) > 0 && !isClusterEndpoint(d, addr)
+	if isExtra && len(configured) == 1 && len(nodesWithVIP(d, n.VIPs.Value[0])) > 2 {
+		s.With("only", configured).With("onlyAddress", d.Nodes.Node(configured[0]).At())
+		s.Fix = slices.Concat([]string{
+			"Only {only} has {vip}. If that is a mistake, remove the VIP there:", "$ talosctl -n {onlyAddress} edit machineconfig",
+		}, s.Fix)
+	}
+}
+
+// intendedInsteadOf returns the VIP that the nodes with the given VIP should have instead, or the zero address. No node has
+// both, and the intended VIP is the cluster endpoint, or else is configured on more nodes.
+func intendedInsteadOf(d *diagnosis.Diagnosis, addr netip.Addr) netip.Addr {
+	nodes := d.Nodes.FilterByNames(nodesWithVIP(d, addr))
+	if len(nodes) == 0 {
+		return netip.Addr{}
+	}
+	for i := range d.VIPs {
+		other := d.VIPs[i].Addr
+		needsNoReplacement := func(n *cluster.Node) bool {
+			subnet, _ := analysis.SegmentOf(n, other)
+			return slices.Contains(n.VIPs.Value, other) || !subnet.IsValid()
+		}
+		count := len(nodesWithVIP(d, other))
+		if count == 0 || other.Is4() != addr.Is4() || slices.ContainsFunc(nodes, needsNoReplacement) {
+			continue
+		}
+		if cmp.Or(countEndpointUses(d, other)-countEndpointUses(d, addr), count-len(nodes)) > 0 {
+			return other
+		}
+	}
+	return netip.Addr{}
+}
+
+func nodesWithVIP(d *diagnosis.Diagnosis, addr netip.Addr) []string {
+	return d.Nodes.NamesMatching(func(n *cluster.Node) bool { return slices.Contains(n.VIPs.Value, addr) })
+}
+
+func isClusterEndpoint(d *diagnosis.Diagnosis, addr netip.Addr) bool {
+	return countEndpointUses(d, addr) > 0
+}
+
+// countEndpointUses counts the nodes whose cluster endpoint is the address, or resolves to it.
+func countEndpointUses(d *diagnosis.Diagnosis, addr netip.Addr) int {
+	resolved := ResolvedClusterEndpoint(d)
+	return d.Nodes.Count(func(n *cluster.Node) bool {
+		return analysis.AddrFromURL(n.Endpoint.Value) == addr || (n.Endpoint.Value == resolved.Name && slices.Contains(resolved.Addresses, addr))
+	})
+}
