@@ -125,7 +125,7 @@ func TestUpgradesToNewerReleases(t *testing.T) {
 	for versions, want := range map[[3]int]bool{
 		{12, 14, 32}: true, {13, 14, 37}: true, {14, 15, 35}: true,
 		{10, 14, 33}: false, {11, 14, 33}: false, {13, 14, 31}: false, {13, 14, 38}: false,
-		{12, 15, 35}: false, {13, 15, 31}: false, {13, 1, 35}: false,
+		{12, 15, 35}: false, {13, 15, 31}: false, {13, 41, 35}: false, {14, 17, 35}: false, {13, 1, 35}: false,
 		{13, 15, 33}: true, {14, 15, 38}: true, {16, 15, 35}: true, {14, 15, 32}: false, {14, 15, 39}: false, {17, 15, 35}: false,
 	} {
 		if got := allowsUpgrade(versions[0], versions[1], versions[2]); got != want {

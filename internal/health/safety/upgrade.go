@@ -23,7 +23,7 @@ var (
 )
 
 // The versions that the installer of Talos 1.N accepts, as offsets from N. They match Talos's compatibility package
-// (pkg/machinery/compatibility) up to analysis.NewestKnownMinor.
+// (pkg/machinery/compatibility) up to analysis.NewestKnownMinor. The limits of the host are assumed for later releases too.
 const (
 	oldestHost, newestHost             = -2, 1
 	oldestKubernetes, newestKubernetes = 18, 23
@@ -86,7 +86,7 @@ func UpgradeWarning(image string) string {
 	if version == "" {
 		return "cannot verify that Talos supports this upgrade, because the image tag is not a Talos version"
 	}
-	return "vipctl has no data for Talos " + version + ", so the Talos and Kubernetes versions that it requires were not checked"
+	return "vipctl has no data for Talos " + version + ", so the Kubernetes versions that it supports were not checked"
 }
 
 // checkUpgrade returns the reasons why Talos would reject an upgrade of the node.
@@ -123,15 +123,15 @@ func checkCompatibility(n *cluster.Node, minor int) (blockers []Blocker) {
 	if analysis.IsRequestFailure(n.Version) || analysis.IsRequestFailure(n.StaticPods) {
 		return []Blocker{uncertainBlocker(Upgrade.Name, "cannot read the Talos and Kubernetes versions of %s", n.Name).causedBy(n.Name)}
 	}
-	if minor > analysis.NewestKnownMinor { // see UpgradeWarning
-		return nil
-	}
 	const stepwise = "change the Talos version by one minor release at a time"
 	switch host, isKnown := analysis.ParseRelease(n.Version.Value.Tag); {
 	case isKnown && int(host.Minor) < minor+oldestHost, host.Minor == 7 && minor == 9: // Talos 1.9 requires 1.8
 		blockers = append(blockers, certainBlocker(Upgrade.Name, "Talos %s is too old to upgrade to 1.%d", host, minor).WithFix(stepwise))
 	case isKnown && int(host.Minor) > minor+newestHost:
 		blockers = append(blockers, certainBlocker(Upgrade.Name, "Talos %s is too new to downgrade to 1.%d", host, minor).WithFix(stepwise))
+	}
+	if minor > analysis.NewestKnownMinor { // see UpgradeWarning
+		return blockers
 	}
 	oldest, newest := minor+oldestKubernetes, minor+newestKubernetes
 	for _, pod := range n.StaticPods.Value {
