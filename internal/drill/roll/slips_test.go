@@ -65,6 +65,9 @@ func TestCommandMustNotChangeAnotherNode(t *testing.T) {
 		"wrapper": {command: "mise exec -- talosctl -n {},cp-3 reboot", want: refused, wantErr: "would change cp-3"},
 		"etcd":    {command: "talosctl -n {},cp-3 etcd leave", want: refused, wantErr: "would change cp-3"},
 		"patch":   {command: patch + " -n cp-3", want: refused, wantErr: "would change cp-3"},
+		"alias of apply-config, as released": {
+			command: "talosctl -n {},cp-3 apply -f {}.yaml", effect: rebootsInto(noChange), want: chaos.ResultPass, wantActed: allNodes,
+		},
 		"query of all nodes": {
 			command: "sh -c talosctl -n $NODES etcd status && " + reboot, effect: rebootsInto(noChange), want: chaos.ResultPass, wantActed: allNodes,
 		},

@@ -13,10 +13,12 @@ import (
 )
 
 // rejectOtherTargets refuses a command that is certain to take down a control plane node other than the node in progress. A
-// plain talosctl command must not reconfigure another node either.
+// plain talosctl patch or apply-config must not change another node either. Earlier releases accepted every other way to
+// do so, including the aliases of those commands, which therefore cause only a warning.
 func (r *Roll) rejectOtherTargets() error {
 	others := r.plannedOtherTargets(func(call talosctl.Call) bool {
-		if call.ChangesConfig() && r.RunsOnlyTalosctl() && (len(call.Nodes) > 0 || len(r.Left) > 1) {
+		isPlainChange := r.RunsOnlyTalosctl() && call.Does(talosctl.Patch, talosctl.ApplyConfig) && slices.Contains(r.Command, string(call.Verb))
+		if isPlainChange && (len(call.Nodes) > 0 || len(r.Left) > 1) {
 			return true
 		}
 		return call.TakesNodeDown() && call.Verb != talosctl.EtcdRemoveMember
