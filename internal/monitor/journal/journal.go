@@ -54,6 +54,11 @@ func (h Header) marshalLine() []byte {
 	return append(line, '\n')
 }
 
+// conflictsWith reports whether h names another version or kind than want. A missing field is no conflict.
+func (h Header) conflictsWith(want Header) bool {
+	return (h.APIVersion != "" && h.APIVersion != want.APIVersion) || (h.Kind != "" && h.Kind != want.Kind)
+}
+
 // ErrInUse is returned when another process has the journal open for writing.
 var ErrInUse = errors.New("the monitor's journal is locked by another process")
 
@@ -305,8 +310,10 @@ func (j *Journal[E]) replace(write func(to io.Writer, bufferSize int) (int64, er
 
 // writePruned writes the lines that Prune preserves, and returns their size.
 func (j *Journal[E]) writePruned(out *bufio.Writer, count int, keep func(E) bool) (size int64, err error) {
-	headerSize, _ := out.Write(j.header.marshalLine()) // Flush returns write errors
-	size = int64(headerSize)
+	if j.hasHeader() { // within one file, an added header would overwrite lines that have not been read yet
+		headerSize, _ := out.Write(j.header.marshalLine()) // Flush returns write errors
+		size = int64(headerSize)
+	}
 	var copyErr error
 	_, err = scan(j.file, j.header, func(line statefile.Line) bool {
 		if count > 0 {
@@ -325,6 +332,16 @@ func (j *Journal[E]) writePruned(out *bufio.Writer, count int, keep func(E) bool
 		return copyErr == nil
 	})
 	return size, errors.Join(err, copyErr, out.Flush())
+}
+
+// hasHeader reports whether the first line is an intact header.
+func (j *Journal[E]) hasHeader() bool {
+	isIntact := true
+	_, _ = scan(j.file, j.header, func(line statefile.Line) bool { // the caller's own scan returns the error
+		isIntact = line.Offset > 0
+		return false
+	})
+	return isIntact
 }
 
 // Close writes any queued entries and releases the lock.
@@ -367,8 +384,9 @@ func Read[E any](dir string, header Header, visit func(E) bool) (c Status, err e
 	return c, nil
 }
 
-// scan checks the header and calls visit with each later line, until visit returns false. It ignores a partial last
-// line that an interrupted write may have left, and returns the size of the file without that line.
+// scan checks the header and calls visit with each other line, until visit returns false. A damaged header is visited
+// like any other line. scan ignores a partial last line that an interrupted write may have left, and returns the size
+// of the file without that line.
 func scan(file *os.File, want Header, visit func(statefile.Line) bool) (size int64, err error) {
 	for line, err := range statefile.Lines(file.Name(), io.NewSectionReader(file, 0, math.MaxInt64)) {
 		if err != nil {
@@ -378,18 +396,18 @@ func scan(file *os.File, want Header, visit func(statefile.Line) bool) (size int
 			break
 		}
 		size += line.Size
-		if line.Offset > 0 {
-			if !visit(line) {
-				break
+		if line.Offset == 0 {
+			var has Header
+			_ = json.Unmarshal(line.Text, &has) // a damaged header leaves the fields empty
+			if has == want {
+				continue
 			}
-			continue
+			if has.conflictsWith(want) {
+				return 0, &VersionError{Path: file.Name(), Has: has.APIVersion + " " + has.Kind, Want: want.APIVersion + " " + want.Kind}
+			}
 		}
-		if line.Damage != nil {
-			return 0, line.Damage
-		}
-		var has Header
-		if err := json.Unmarshal(line.Text, &has); err != nil || has != want {
-			return 0, &VersionError{Path: file.Name(), Has: has.APIVersion + " " + has.Kind, Want: want.APIVersion + " " + want.Kind}
+		if !visit(line) {
+			break
 		}
 	}
 	return size, nil

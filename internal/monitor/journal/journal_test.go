@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vipctl/vipctl/internal/util/statefile"
 )
 
 type entry struct{ N int }
@@ -136,6 +138,38 @@ func TestJournalWithCorruptedLine(t *testing.T) {
 	contents, err := readAll[entry](dir, header)
 	if err != nil || len(contents.Entries) != 2 || contents.Broken != 1 {
 		t.Errorf("Read = %+v, %v; want two entries, and one broken line", contents, err)
+	}
+}
+
+func TestJournalWithDamagedHeader(t *testing.T) {
+	for _, tt := range []struct {
+		name, firstLine string
+		wantBroken      int
+	}{
+		{name: "zeroed", firstLine: "\x00\x00\x00\n", wantBroken: 1},
+		{name: "cut short", firstLine: `{"apiVersion":"vipctl.d` + "\n", wantBroken: 1},
+		{name: "too long", firstLine: strings.Repeat("x", statefile.MaxLineSize) + "\n", wantBroken: 1},
+		{name: "deleted"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			dir := t.TempDir()
+			path := filepath.Join(dir, entriesFile)
+			if err := os.WriteFile(path, []byte(tt.firstLine+"{\"N\":1}\n{\"N\":2}\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			j := open(t, dir)
+			add(t, j, 3)
+			got, err := readAll[entry](dir, header)
+			if err != nil || !slices.Equal(got.Entries, []entry{{1}, {2}, {3}}) || got.Broken != tt.wantBroken {
+				t.Errorf("Read = %+v, %v; want entries 1 to 3, and %d broken lines", got, err, tt.wantBroken)
+			}
+			if err := errors.Join(j.Prune(1, func(entry) bool { return false }), j.Close()); err != nil {
+				t.Fatal(err)
+			}
+			if text, err := os.ReadFile(path); err != nil || string(text) != tt.firstLine+"{\"N\":2}\n{\"N\":3}\n" {
+				t.Errorf("after Prune, the file has %.80q, %v; want only entry 1 deleted", text, err)
+			}
+		})
 	}
 }
 
