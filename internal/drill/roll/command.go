@@ -85,8 +85,10 @@ func (c *Command) Start(ctx context.Context, node cluster.Node) (<-chan error, e
 	return exited, nil
 }
 
-// Suspend pauses or resumes the command that Start has started.
-func (c *Command) Suspend(isSuspended bool) { child.Suspend(c.started, isSuspended) }
+// Suspend pauses or resumes the command that Start has started. It returns false if this system cannot pause commands.
+func (c *Command) Suspend(isSuspended bool) (isSupported bool) {
+	return child.Suspend(c.started, isSuspended)
+}
 
 // setEnvironment points talosctl at the node, and kubectl at the selected context.
 func (c *Command) setEnvironment(cmd *exec.Cmd, node cluster.Node) error {

@@ -22,13 +22,13 @@ import (
 // Talos completes an installation whose client has disconnected (internal/app/lifecycle/container.go).
 func (s *step) watchOtherNodes(ctx context.Context) error {
 	queried := make(chan error, 1)
-	canSuspend, usualTime := s.mayStillDisrupt(), s.before.queryTime
+	mayDisrupt, usualTime := s.mayStillDisrupt(), s.before.queryTime
 	go func() { queried <- s.refresh(ctx) }()
 	var err error
 	select {
 	case err = <-queried:
 	case <-time.After(usualTime + queryMargin):
-		s.suspend(canSuspend)
+		s.suspend(mayDisrupt)
 		err = <-queried
 	}
 
@@ -53,9 +53,16 @@ func (s *step) watchOtherNodes(ctx context.Context) error {
 	}
 	s.suspend((s.hadHazard || isUnknown) && s.failure == nil && s.mayStillDisrupt())
 	if s.isSuspended {
-		s.showStage("Paused the command until the other nodes are known to work")
+		s.showStage(s.describeSuspension())
 	}
 	return err
+}
+
+func (s *step) describeSuspension() string {
+	if s.canSuspend {
+		return "Paused the command until the other nodes are known to work"
+	}
+	return "Another node may be down, but this OS cannot pause the command"
 }
 
 // areOtherNodesWorking reports whether the core components of the other nodes are known to work as they did before the action.
@@ -81,7 +88,7 @@ func (s *step) mayStillDisrupt() bool {
 func (s *step) suspend(isSuspended bool) {
 	if isSuspended != s.isSuspended {
 		s.isSuspended = isSuspended
-		s.Env.SuspendCommand(isSuspended)
+		s.canSuspend = s.Env.SuspendCommand(isSuspended)
 	}
 }
 

@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -52,4 +53,24 @@ func TestFailedQueryIsNoAllClear(t *testing.T) {
 			command: patch, effect: causes(unreadableControllers), want: chaos.ResultStopped, wantActed: "cp-2", wantErr: "cannot read",
 		},
 	})
+}
+
+func TestPauseIsReportedOnlyIfSupported(t *testing.T) {
+	for name, isSupported := range map[string]bool{"with job control": true, "without job control": false} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.command, c.commandTime = rebootsInto(noChange), 10*time.Second
+			c.offline = [2]time.Duration{4500 * time.Millisecond, 7 * time.Second}
+			r := c.newRoll(reboot)
+			if !isSupported {
+				r.Env.SuspendCommand = func(bool) bool { return false }
+			}
+			if result, err := c.run(t.Context(), r); result != chaos.ResultPass {
+				t.Fatalf("result = %s, %v; want a pass", result, err)
+			}
+			progress := strings.Join(c.progress, "\n")
+			if strings.Contains(progress, "Paused the command") != isSupported || strings.Contains(progress, "cannot pause") == isSupported {
+				t.Errorf("progress:\n%s\nwant a pause, and no warning that it is impossible: %t", progress, isSupported)
+			}
+		})
+	}
 }

@@ -249,8 +249,11 @@ func (c *simulation) env() Env {
 			}
 			return chaos.State{Snapshot: a.Snapshot, Owner: a.VIPs[0].Owner}, ctx.Err()
 		},
-		StartCommand:   c.startCommand,
-		SuspendCommand: c.isSuspended.Store,
+		StartCommand: c.startCommand,
+		SuspendCommand: func(isSuspended bool) bool {
+			c.isSuspended.Store(isSuspended)
+			return true
+		},
 		Save: func(p runstate.Progress) (err error) {
 			c.saved, err = json.Marshal(p)
 			return err

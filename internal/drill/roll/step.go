@@ -33,7 +33,8 @@ type step struct {
 	exitedAt    time.Time
 	terminate   func()
 	hadHazard   bool // the previous query showed a failure of another node
-	isSuspended bool // the command is paused
+	isSuspended bool // the command is paused, or would be if canSuspend were true
+	canSuspend  bool // the result of the last call to Env.SuspendCommand
 	lostQuorum  bool
 	failure     error             // why the node cannot pass, even if the cluster recovers
 	stages      map[string]period // by progress message
