@@ -96,7 +96,7 @@ func IsValidValue(name, value string) bool {
 	return err == nil || value == "" || !slices.Contains(integerFlags, name)
 }
 
-// otherFlags lists the remaining flags of etcd 3.7 (v3.7.4 server/embed/config.go).
+// otherFlags lists the remaining flags of etcd 3.7 (v3.7.4 server/embed/config.go and server/etcdmain/config.go).
 var otherFlags = strings.Fields(`advertise-client-urls auth-token auto-compaction-mode auto-compaction-retention backend-batch-interval
 	backend-bbolt-freelist-type bcrypt-cost cipher-suites client-cert-allowed-hostname client-cert-file client-crl-file client-key-file cors
 	discovery-cacert discovery-cert discovery-dial-timeout discovery-endpoints discovery-insecure-skip-tls-verify discovery-insecure-transport
@@ -106,11 +106,22 @@ var otherFlags = strings.Fields(`advertise-client-urls auth-token auto-compactio
 	initial-cluster-token initial-election-tick-advance listen-metrics-urls log-format log-level log-outputs log-rotation-config-json logger
 	max-learners metrics peer-cert-allowed-cn peer-cert-allowed-hostname peer-client-cert-file peer-client-key-file peer-crl-file pre-vote
 	raft-read-timeout raft-write-timeout self-signed-cert-validity socket-reuse-address socket-reuse-port strict-reconfig-check tls-max-version
-	unsafe-no-fsync wal-dir config-file initial-cluster-state`)
+	unsafe-no-fsync wal-dir config-file initial-cluster-state discovery-fallback v2-deprecation`)
+
+// ignoredFlags lists the obsolete flags that etcd accepts and ignores (v3.7.5 server/etcdmain/config.go).
+var ignoredFlags = strings.Fields(`cluster-active-size cluster-remove-delay cluster-sync-interval config force max-result-buffer
+	max-retry-attempts peer-heartbeat-interval peer-election-timeout retry-interval snapshot v vv`)
+
+// LatestRelease is the latest minor version of Talos 1 whose etcd flags are all known. A later release may ship a
+// newer etcd.
+const LatestRelease = 14
 
 // IsKnown reports whether the flag exists in any etcd release from 3.4 to 3.7. Newer releases may have more
 // flags.
 func IsKnown(name string) bool {
 	_, isListed := FindUnsupported(name)
-	return isListed || slices.Contains(slices.Concat(integerFlags, renamed, otherFlags), name)
+	return isListed || slices.Contains(ListSupported(), name) || slices.Contains(ignoredFlags, name)
 }
+
+// ListSupported returns the known flags that are neither unsupported nor ignored.
+func ListSupported() []string { return slices.Concat(integerFlags, renamed, otherFlags) }

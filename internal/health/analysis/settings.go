@@ -75,7 +75,7 @@ func (s *Nodes) RejectedEtcdArgs(n *cluster.Node) (refused []string) {
 			refused = append(refused, name+" ("+flag.Reason+")")
 		case !etcdflags.IsValidValue(name, args[name]):
 			refused = append(refused, name+": "+args[name]+" ("+etcdflags.DescribeExpectedValue(name)+")")
-		case !etcdflags.IsKnown(name) && !RunsTalosMinorAtLeast(n, 15): // Talos 1.15 may ship a newer etcd
+		case !etcdflags.IsKnown(name) && !RunsTalosMinorAtLeast(n, etcdflags.LatestRelease+1):
 			refused = append(refused, name+" (unknown etcd flag)")
 		case refuses(InvalidArgument, "-"+name):
 			refused = append(refused, name+": "+args[name])
