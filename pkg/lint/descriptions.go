@@ -267,23 +267,25 @@ var descriptions = map[string]string{
 		"the `heartbeat-interval` is an error, because etcd does not start.",
 
 	"etcd-flags": "Talos accepts some flags in the `extraArgs` of `cluster.etcd` or `EtcdMemberConfig` that prevent " +
-		"etcd from starting. lint reports the known cases, but does not detect a misspelled flag name. From Talos 1.15 " +
+		"etcd from starting. From Talos 1.15 " +
 		"on, a changed flag or subnet restarts etcd immediately, so change one node at a time.\n\n" +
 		"| Flag | etcd does not start on |\n" +
 		"|---|---|\n" +
 		"| An integer flag with a unit, such as `election-timeout: 5s` | Any release |\n" +
+		"| A misspelled flag, such as `election-timout` | Any release |\n" +
 		"| A flag that Talos manages, such as `data-dir` | Any release |\n" +
 		"| A flag that etcd 3.6 removed, such as `enable-v2` | Talos 1.11 and later |\n" +
 		"| A flag that etcd 3.7 removed, including the `experimental-...` flags | Talos 1.14 and later |\n" +
 		"| `feature-gates` and a few other flags that Talos 1.14 began to manage | Talos 1.14 and later |\n\n" +
 		"The finding is an error if the configuration is for an affected release, and otherwise a warning. This " +
 		"rule does not take the release from the installer image, so pass `--talos` when you check a machine " +
-		"configuration.",
+		"configuration.\n\n" +
+		"A newer etcd may have more flags. An unknown flag is therefore only a warning if it resembles no known flag, " +
+		"or if the files indicate Talos 1.15 or later.",
 
 	"ipv6-notice": "Talos announces a VIP move with ARP, which covers only IPv4. For an IPv6 VIP, enable the " +
 		"`net.ipv6.conf.all.ndisc_notify` sysctl, so that the kernel announces the address to its neighbors. lint " +
-		"adds a note if a complete configuration has no `ndisc_notify` sysctl. It does not check the sysctl's " +
-		"value.",
+		"adds a note if a complete configuration does not enable an `ndisc_notify` sysctl.",
 
 	"vip-kubespan": "With KubeSpan, the VIP owner advertises the VIP to its peers as one of its own addresses. A " +
 		"crashed owner cannot withdraw the address, so other nodes can keep routing the VIP to that owner until " +

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/etcdflags"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/typo"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
@@ -169,6 +170,7 @@ func checkEtcdFlags(_ *model.Cluster, m *model.Machine, report reportFunc) {
 		}
 		unsupported, ok := etcdflags.FindUnsupported(strings.TrimLeft(key.Value, "-"))
 		if !ok {
+			checkEtcdFlagName(m, key, value, report)
 			continue
 		}
 		severity, fix := finding.Warning, unsupported.Replacement
@@ -189,17 +191,29 @@ func checkEtcdFlags(_ *model.Cluster, m *model.Machine, report reportFunc) {
 	}
 }
 
+// checkEtcdFlagName reports an unknown flag. A newer etcd may have the flag, so only a misspelling is an error.
+func checkEtcdFlagName(m *model.Machine, key, value *tree.Node, report reportFunc) {
+	name := strings.TrimLeft(key.Value, "-")
+	isPassed := slices.ContainsFunc(value.AsList(), func(at *tree.Node) bool { return at.RawText() != "" }) // Talos omits an empty flag
+	if !isPassed || key.HasPlaceholder() || name == "$patch" || etcdflags.IsKnown(name) {
+		return
+	}
+	similar := typo.Closest(name, etcdflags.ListSupported())
+	if similar != "" && max(m.Release, m.NewestRelease) <= etcdflags.LatestRelease {
+		report(key, finding.Error, similar, "etcd will not start with the unknown flag %s", key.Value)
+		return
+	}
+	report(key, finding.Warning, similar, "etcd will not start with the unknown flag %s, unless an etcd release after 3.7 added it", key.Value)
+}
+
 // ndiscNotifySysctl is the kernel parameter that makes a node announce a new IPv6 address. Talos itself
 // announces a VIP only with ARP, which is limited to IPv4.
 const ndiscNotifySysctl = "net.ipv6.conf.all.ndisc_notify"
 
-// checkIPv6Announcement reports an IPv6 VIP on a node that does not set ndisc_notify. Partial configurations
+// checkIPv6Announcement reports an IPv6 VIP on a node that does not enable ndisc_notify. Partial configurations
 // are skipped, because another file may set the parameter.
 func checkIPv6Announcement(m *model.Machine, v *model.VIP, report reportFunc) {
-	if !v.Addr.Is6() || v.Cloud || !m.Complete {
-		return
-	}
-	if m.Sysctls != nil && slices.ContainsFunc(m.Sysctls.Keys, func(k *tree.Node) bool { return strings.HasSuffix(k.Value, "ndisc_notify") }) {
+	if !v.Addr.Is6() || v.Cloud || !m.Complete || mayEnableNDISCNotify(m.Sysctls) {
 		return
 	}
 	fix := strings.TrimSpace(NDISCNotifyPatch)
@@ -208,6 +222,17 @@ func checkIPv6Announcement(m *model.Machine, v *model.VIP, report reportFunc) {
 	}
 	report(v.At, finding.Note, fix,
 		"Talos does not announce IPv6 VIP %s after a failover. Neighbors may send traffic to the previous owner for up to 50s", v.Addr)
+}
+
+// mayEnableNDISCNotify reports whether an ndisc_notify sysctl is a nonzero integer or a placeholder.
+func mayEnableNDISCNotify(sysctls *tree.Node) bool {
+	for key, value := range sysctls.Pairs() {
+		n, _ := strconv.ParseInt(value.RawText(), 0, 32) // the kernel rejects other values, such as true
+		if strings.HasSuffix(key.Text(), "ndisc_notify") && (n != 0 || value.HasPlaceholder()) {
+			return true
+		}
+	}
+	return false
 }
 
 func checkMachineType(_ *model.Cluster, m *model.Machine, report reportFunc) {
