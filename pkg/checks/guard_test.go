@@ -268,6 +268,13 @@ func TestRecovered(t *testing.T) {
 	}
 }
 
+// The remaining nodes are healthy, so only the reboot check can detect the loss.
+func TestRecoveredWithoutTarget(t *testing.T) {
+	drill := DrillTarget{VIP: snap.TestVIP, Target: "cp-4", MayChangeMembers: true}
+	err := Assess(snap.Healthy(3)).Recovered(snap.Healthy(4), drill, true)
+	assertError(t, "the target is missing", err, "cp-4 is no longer in the node list")
+}
+
 // TestRecoveredWithTwoNodes covers a VIP that loses its owner in a cluster that is too small for a drill.
 func TestRecoveredWithTwoNodes(t *testing.T) {
 	err := Assess(snap.Healthy(2, snap.ReleaseVIP())).Recovered(snap.Healthy(2), DrillTarget{VIP: snap.TestVIP, Target: "cp-1"}, false)

@@ -19,6 +19,7 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 		want           string
 		wantBlocker    string  // the ID of one of the blockers
 		wantSeconds    float64 // the predicted downtime
+		canOverride    bool    // --accept lets a drill reboot the node
 	}{
 		{
 			snapshot:    "../owners/partitioned-from-etcd",
@@ -54,6 +55,7 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 			node:        "cp-1",
 			wantSeconds: 1,
 			wantBlocker: nodes.TimeServersID,
+			canOverride: true,
 			want:        CannotSay, // the node did not recover
 		},
 		{snapshot: "talos-healthy", node: "cp-1", wantSeconds: 1, want: Yes},
@@ -85,8 +87,13 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 		refused, isRefused := errors.AsType[*GuardError](a.Guard(DrillTarget{VIP: a.VIPs[0].Addr, Target: tt.node, Owner: tt.node}))
 		if !isRefused {
 			t.Errorf("%s: the guard lets a drill reboot %s", tt.snapshot, tt.node)
-		} else if _, remaining := refused.Accept(Acceptable()); remaining == nil && tt.wantBlocker != nodes.TimeServersID {
-			t.Errorf("%s: --accept lets a drill reboot %s; want a blocker that cannot be overridden", tt.snapshot, tt.node)
+			continue
+		}
+		if _, remaining := refused.Accept(Acceptable()); (remaining == nil) != tt.canOverride {
+			t.Errorf("%s: accepting every ID leaves %v; want all blockers overridden: %t", label, remaining, tt.canOverride)
+		}
+		if accepted, _ := refused.Accept([]string{tt.wantBlocker}); tt.canOverride && len(accepted) == 0 {
+			t.Errorf("%s: --accept %s overrides no blocker", label, tt.wantBlocker)
 		}
 	}
 }
