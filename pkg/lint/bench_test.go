@@ -67,7 +67,7 @@ var large = map[string]func(n int) (all files, patches []string){
 	},
 }
 
-// BenchmarkLintOfMachineDirectories runs at two sizes to reveal superlinear growth.
+// BenchmarkLintOfMachineDirectories runs at two sizes, which TestWorkGrowsLinearlyWithMachines compares.
 func BenchmarkLintOfMachineDirectories(b *testing.B) {
 	for _, n := range []int{150, 1500} {
 		configurations, _ := large["machines"](n)

@@ -1,0 +1,58 @@
+//go:build slow
+
+package lint
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Coverage counters measure the work as executed statements, which do not depend on the host or its load.
+func TestWorkGrowsLinearlyWithMachines(t *testing.T) {
+	dir := t.TempDir()
+	binary, profile := filepath.Join(dir, "lint.test.exe"), filepath.Join(dir, "profile")
+	run := func(name string, args ...string) string {
+		out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", name, err, out)
+		}
+		return string(out)
+	}
+	run("go", "test", "-c", "-covermode=count", "-coverpkg=./...", "-o", binary)
+	perMachine := func(n int) int {
+		benchmark := fmt.Sprintf("BenchmarkLintOfMachineDirectories/%d_machines", n)
+		out := run(binary, "-test.run=^$", "-test.bench="+benchmark, "-test.benchtime=1x", "-test.coverprofile="+profile)
+		if !strings.Contains(out, benchmark) {
+			t.Fatalf("%s did not run:\n%s", benchmark, out)
+		}
+		return countStatements(t, profile) / n
+	}
+	few, many := perMachine(150), perMachine(1500)
+	t.Logf("statements per machine: %d with 150 machines, %d with 1500", few, many)
+	if few == 0 || many > few*5/4 {
+		t.Error("want at most 25% more statements per machine with ten times the machines")
+	}
+}
+
+// countStatements returns the number of executed statements in a coverage profile.
+func countStatements(t *testing.T, profile string) (total int) {
+	t.Helper()
+	data, err := os.ReadFile(profile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, blocks, _ := strings.Cut(string(data), "\n") // the first line names the mode
+	for line := range strings.Lines(blocks) {
+		var position string
+		var statements, count int
+		if _, err := fmt.Sscan(line, &position, &statements, &count); err != nil {
+			t.Fatalf("%q: %v", line, err)
+		}
+		total += statements * count
+	}
+	return total
+}
