@@ -30,6 +30,7 @@ import (
 //   - d4a542c1: versions and overrides in a roll, which was killed after cp-1
 //   - ea91978e: schematics and a quoted log line in the snapshot, and an attempt in a roll that was killed while cp-3 rebooted
 //   - e9ebaf6a: a failing controller in the snapshot, and the downtime in a run
+//   - 0e4faa28: leader Leases in the snapshot, and an accepted fault in a roll, which a NOSPACE alarm on cp-1 stopped at cp-2
 const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.

@@ -21,6 +21,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -134,21 +135,7 @@ func TestReleasedRoll(t *testing.T) {
 				},
 			},
 		} {
-			xdg.StateHome = t.TempDir()
-			if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS("../testdata/releases/"+release+"/roll")); err != nil {
-				t.Fatal(err)
-			}
-			h, clusterInfo := newHarness(t), clusterres.NewInfo()
-			clusterInfo.TypedSpec().ClusterID = tt.clusterID
-			for _, n := range h.SetUpCluster() {
-				n.PutResources(clusterInfo)
-			}
-			h.F.Flags.Timeout = time.Second
-			o := &rollOptions{Roll: roll.Roll{Options: drillenv.Options{Continue: true, DryRun: true}}}
-			_, err := o.loadProgress(t.Context(), h.F)
-			if err != nil {
-				t.Errorf("%s: loadProgress() = %v", release, err)
-			}
+			o := loadReleasedRoll(t, release, tt.clusterID)
 			if !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(slices.Sorted(slices.Values(o.Left)), []string{"cp-2", "cp-3"}) || o.Left[0] != cmp.Or(tt.current, "cp-2") {
 				t.Errorf("%s: done %v, left %v; want cp-1 done, and cp-2 and cp-3 left", release, o.Done, o.Left)
 			}
@@ -166,4 +153,45 @@ func TestReleasedRoll(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestReleasedRollAcceptsOnlyItsOriginalFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+		o := loadReleasedRoll(t, "0e4faa28", "kYr81OxNKKx-m6mXdsw5rwkcCegpxqrGS4deJBOf33k=")
+		if want := []string{"cp-2", "cp-3", "cp-1"}; !slices.Equal(o.Left, want) {
+			t.Errorf("Left = %v; want %v", o.Left, want)
+		}
+		for alarm, want := range map[string]bool{"NOSPACE": true, "CORRUPT": false} {
+			assessment := checks.Assess(snap.Healthy(3, snap.RaiseAlarm(snap.MemberID(1), alarm)))
+			blockers := assessment.Blockers(checks.Request{Action: checks.Reboot, Node: "cp-2", Procedure: checks.Roll})
+			i := slices.IndexFunc(blockers, func(b checks.Blocker) bool { return b.ID == "etcd-alarms" })
+			if i < 0 {
+				t.Fatalf("%s: blockers = %+v; want etcd-alarms", alarm, blockers)
+			}
+			if got := o.Overrides.Scope.Covers(blockers[i]); got != want {
+				t.Errorf("%s: Covers() = %t; want %t", alarm, got, want)
+			}
+		}
+	})
+}
+
+// loadReleasedRoll loads the roll of a release as --continue does. It changes xdg.StateHome.
+func loadReleasedRoll(t *testing.T, release, clusterID string) *rollOptions {
+	t.Helper()
+	xdg.StateHome = t.TempDir()
+	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS("../testdata/releases/"+release+"/roll")); err != nil {
+		t.Fatal(err)
+	}
+	h, clusterInfo := newHarness(t), clusterres.NewInfo()
+	clusterInfo.TypedSpec().ClusterID = clusterID
+	for _, n := range h.SetUpCluster() {
+		n.PutResources(clusterInfo)
+	}
+	h.F.Flags.Timeout = time.Second
+	o := &rollOptions{Roll: roll.Roll{Options: drillenv.Options{Continue: true, DryRun: true}}}
+	if _, err := o.loadProgress(t.Context(), h.F); err != nil {
+		t.Fatalf("%s: loadProgress() = %v", release, err)
+	}
+	return o
 }
