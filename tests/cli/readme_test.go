@@ -50,11 +50,12 @@ func measuredTimes(t *testing.T, prefix string, columns ...int) (shortest, longe
 	return slices.Min(times), slices.Max(times)
 }
 
-// Both columns of the README's failover times must match the rounded values in docs/measurements.md.
+// Both columns of the README's failover times must match the rounded values in docs/measurements.md. The times for
+// a crash span those of the lab and those of Talos's own code.
 func TestREADMEMatchesMeasuredFailoverTimes(t *testing.T) {
 	const (
 		rangeColumn                   = 4    // in the table without fast failover
-		shortestColumn, longestColumn = 3, 5 // in the table with fast failover
+		shortestColumn, longestColumn = 2, 4 // in the table with fast failover
 	)
 	var planned float64
 	for _, mode := range []string{"graceful", "powercycle", "shutdown"} {
@@ -62,9 +63,21 @@ func TestREADMEMatchesMeasuredFailoverTimes(t *testing.T) {
 		planned = max(planned, longest)
 	}
 	rows := []string{fmt.Sprintf("| Reboot or shutdown | less than %.1fs |", math.Ceil(planned*10)/10)}
-	for _, role := range []struct{ readme, measurements string }{{"follower", "follows"}, {"leader", "leads"}} {
+	for _, role := range []struct {
+		readme, measurements string
+		talosColumn          int // in the table of Talos's own code
+	}{
+		{readme: "follower", measurements: "follows", talosColumn: 2},
+		{readme: "leader", measurements: "leads", talosColumn: 1},
+	} {
 		shortest, longest := measuredTimes(t, "| hard | "+role.measurements+" |", rangeColumn)
+		talosShortest, talosLongest := measuredTimes(t, "| Network disconnected and all processes killed |", role.talosColumn)
+		shortest, longest = min(shortest, talosShortest), max(longest, talosLongest)
+
 		fastShortest, fastLongest := measuredTimes(t, "| "+role.measurements+" | agents |", shortestColumn, longestColumn)
+		talosShortest, talosLongest = measuredTimes(t, "| With agents, crash |", role.talosColumn)
+		fastShortest, fastLongest = min(fastShortest, talosShortest), max(fastLongest, talosLongest)
+
 		fast := slices.Compact([]string{fmt.Sprintf("%.1f", fastShortest), fmt.Sprintf("%.1f", fastLongest)})
 		rows = append(rows, fmt.Sprintf("as etcd %s | %.0f-%.0fs | %ss |", role.readme, shortest, longest, strings.Join(fast, "-")))
 	}
