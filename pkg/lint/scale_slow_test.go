@@ -7,11 +7,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
 
-// Coverage counters measure the work as executed statements, which do not depend on the host or its load.
+// Coverage counters measure the work as executed statements, which do not depend on the host or its load. One
+// statement can copy a whole slice, so the test also compares the bytes that a separate process allocates.
 func TestWorkGrowsLinearlyWithMachines(t *testing.T) {
 	dir := t.TempDir()
 	binary, profile := filepath.Join(dir, "lint.test.exe"), filepath.Join(dir, "profile")
@@ -23,18 +26,22 @@ func TestWorkGrowsLinearlyWithMachines(t *testing.T) {
 		return string(out)
 	}
 	run("go", "test", "-c", "-covermode=count", "-coverpkg=./...", "-o", binary)
-	perMachine := func(n int) int {
+	perMachine := func(n int) map[string]int {
 		benchmark := fmt.Sprintf("BenchmarkLintOfMachineDirectories/%d_machines", n)
 		out := run(binary, "-test.run=^$", "-test.bench="+benchmark, "-test.benchtime=1x", "-test.coverprofile="+profile)
-		if !strings.Contains(out, benchmark) {
+		match := regexp.MustCompile(`(\d+) B/op`).FindStringSubmatch(out)
+		if match == nil {
 			t.Fatalf("%s did not run:\n%s", benchmark, out)
 		}
-		return countStatements(t, profile) / n
+		allocated, _ := strconv.Atoi(match[1])
+		return map[string]int{"statements": countStatements(t, profile) / n, "bytes": allocated / n}
 	}
 	few, many := perMachine(150), perMachine(1500)
-	t.Logf("statements per machine: %d with 150 machines, %d with 1500", few, many)
-	if few == 0 || many > few*5/4 {
-		t.Error("want at most 25% more statements per machine with ten times the machines")
+	for unit := range few {
+		t.Logf("%s per machine: %d with 150 machines, %d with 1500", unit, few[unit], many[unit])
+		if few[unit] == 0 || many[unit] > few[unit]*102/100 { // the fixed cost of a machine would hide quadratic work in a wider margin
+			t.Errorf("want at most 2%% more %s per machine with ten times the machines", unit)
+		}
 	}
 }
 
