@@ -119,7 +119,8 @@ func firstProblemOf(a *Assessment, line Line, results []Result, problems []Probl
 func readsHealthy(a *Assessment, category Category) bool {
 	switch category {
 	case VIPs:
-		return !slices.ContainsFunc(a.VIPs, func(v VIP) bool { return len(v.Owners) != 1 || v.IsDown() })
+		// The line does not show a dispute, which may be why a VIP is down.
+		return !slices.ContainsFunc(a.VIPs, func(v VIP) bool { return len(v.Owners) != 1 || (v.IsDown() && v.Verdict != vip.Disputed) })
 	case Kubernetes:
 		return apiServersStatus(a) == Pass || !a.hasAPIServerFacts()
 	case Etcd:

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
@@ -180,5 +181,33 @@ func TestVIPIsNotObservableThroughTheTalosProxy(t *testing.T) {
 	}
 	if verdict := checks.Verdict(views.results, views.problems); verdict == checks.Fail {
 		t.Errorf("doctor fails with %+v", views.problems)
+	}
+}
+
+func TestVIPThatRespondsIsNotDownForAllClients(t *testing.T) {
+	views := viewsOf(func() *cluster.Snapshot {
+		denied := snap.APIServerResponse(1, http.StatusUnauthorized)
+		return snap.Healthy(3, snap.SetVIPResponse(denied), snap.SetNodeResponse(1, denied), snap.EditNode(1, func(n *cluster.Node) {
+			killed := cluster.ContainerEnd{Reason: cluster.ContainerError, ExitCode: 137, At: snap.TestTime.Add(-3 * time.Minute)}
+			n.StaticPod.Value = cluster.APIServerPod{Phase: "Running", Restarts: 10, StartedAt: killed.At, Ended: killed}
+		}))
+	})
+	if got := views.verifyAgreement(t); !slices.Equal(got, []checks.APIState{checks.APIFailing}) {
+		t.Fatalf("states = %v; want %s", got, checks.APIFailing)
+	}
+	if impact := views.problems[0].So; strings.Contains(impact, "down for all clients") {
+		t.Errorf("impact = %q, although the VIP responds", impact)
+	}
+}
+
+func TestOutageDoesNotHideADispute(t *testing.T) {
+	views := viewsOf(func() *cluster.Snapshot {
+		return snap.Load(t, savedSnapshots+"snapshots/load-balancer-announces-the-vip.json")
+	})
+	if status := describeVIPStatus(views.owner.VIPs[0]); !strings.Contains(status, "conflicting evidence") {
+		t.Errorf("owner reports %q; want the dispute", status)
+	}
+	if !strings.Contains(views.vipLine.Text, "another host") {
+		t.Errorf("doctor reports %q; want the other host", views.vipLine.Text)
 	}
 }

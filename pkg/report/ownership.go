@@ -81,6 +81,8 @@ func describeVIPStatus(v checks.VIP) string {
 		return statusSplitBrain
 	case v.Verdict == vip.Unowned:
 		return statusUnowned
+	case v.IsDown() && v.Verdict == vip.Disputed && v.Reachable != nil && *v.Reachable: // the other host may cause the failure
+		return "Down: " + describeOutage(v) + ", with conflicting evidence about the VIP owner"
 	case v.IsDown():
 		return "Down: " + describeOutage(v)
 	case v.Verdict == vip.Disputed:

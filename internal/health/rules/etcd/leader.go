@@ -24,7 +24,7 @@ var LeaderCheck = diagnosis.Check{
 	Impact:   "The VIP can fail over only while a quorum of etcd members agrees on the leader.",
 	Requires: []diagnosis.Requirement{requireStatus},
 	Inputs: []diagnosis.Input{
-		diagnosis.Addresses, diagnosis.Interfaces, diagnosis.EachEtcdMemberList, diagnosis.APIServerPod, LogInput,
+		diagnosis.Addresses, diagnosis.Interfaces, diagnosis.EachEtcdMemberList, diagnosis.Input(diagnosis.APIServerPod).If(hasRepeatedConnections), LogInput,
 	},
 	Rules: []diagnosis.Rule{checkLeaderAgreement, checkElections, checkPastElections},
 	Details: []string{
@@ -166,4 +166,10 @@ func adviseOnTunnel(d *diagnosis.Diagnosis, s *diagnosis.Symptom) bool {
 		diagnosis.EditAllConfigs)
 	s.AddFixIfEtcdNeedsReboot(rebootToApplySettings)
 	return true
+}
+
+// hasRepeatedConnections reports whether some connection was slow or failed. The pod status then helps to tell packet loss
+// from a failed member.
+func hasRepeatedConnections(d *diagnosis.Diagnosis) bool {
+	return d.Nodes.Any(func(n *cluster.Node) bool { return len(n.Tries) > 0 })
 }

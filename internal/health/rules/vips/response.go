@@ -154,7 +154,11 @@ func diagnoseResponse(d *diagnosis.Diagnosis, found *diagnosis.Report, v *analys
 	case analysis.APINotReady:
 		return addNotServing(fmt.Sprintf("/readyz returned HTTP %d.", server.Status))
 	case analysis.APIOwnerFailed:
-		return addNotServing("The kube-apiserver on the VIP owner has failed.")
+		s := addNotServing("The kube-apiserver on the VIP owner has failed.")
+		if server.Answered { // a pod whose probes are rejected serves until the kubelet kills it
+			s.Loss = "Requests to {vip} can fail, because its owner's kube-apiserver is not ready."
+		}
+		return s
 	case analysis.APIUnowned:
 		return addNotServing("No node owns the VIP.")
 	}
