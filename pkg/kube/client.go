@@ -168,7 +168,7 @@ func (c *Client) probe(ctx context.Context, cfg *Config, at netip.AddrPort, name
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	server.Certificate = describeCertificate(conn.ConnectionState().PeerCertificates[0])
 	transport := &http.Transport{
 		DisableKeepAlives:      true,
@@ -218,13 +218,7 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 		at := c.At(about.Addr)
 		server := c.queryServer(ctx, at, readyz, about.VIP)
 		hasCertificate := server.Certificate.Fingerprint != ""
-		var apid cluster.Fact[cluster.Certificate]
-		if !hasCertificate && ctx.Err() == nil {
-			apid = cluster.See(c.Certificate(ctx, netip.AddrPortFrom(about.Addr, c.talosPort)))
-		}
-		if apid.Known() && server.Error == proxy.TargetUnreachable { // the proxy reaches the host, so the port is closed
-			server.Reason = cluster.Refused
-		}
+		apid := c.queryApidInstead(ctx, about.Addr, &server)
 		isCanceled := errors.Is(context.Cause(ctx), context.Canceled) // a canceled probe is no evidence about the server
 		switch {
 		case isCanceled && !hasCertificate && !apid.Known():
@@ -250,6 +244,18 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 			}
 		}
 	}
+}
+
+// queryApidInstead reads the certificate of apid if the kube-apiserver presented none. It corrects the reason of that failure.
+func (c *Client) queryApidInstead(ctx context.Context, addr netip.Addr, server *probeResult) (apid cluster.Fact[cluster.Certificate]) {
+	if server.Certificate.Fingerprint != "" || ctx.Err() != nil {
+		return apid
+	}
+	apid = cluster.See(c.Certificate(ctx, netip.AddrPortFrom(addr, c.talosPort)))
+	if apid.Known() && server.Error == proxy.TargetUnreachable { // the proxy reaches the host, so the port is closed
+		server.Reason = cluster.Refused
+	}
+	return apid
 }
 
 // queryServer reads the certificate of a kube-apiserver and, if readyz is true, its readiness. It uses at

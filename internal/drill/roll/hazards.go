@@ -13,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -112,6 +113,11 @@ func (s *step) findHazard() error {
 	if s.gate.isWaitingForOwnRestarts() {
 		return nil
 	}
+	return s.findFailureOfOtherNode(n)
+}
+
+// findFailureOfOtherNode returns a failure of a vital component that began during the action on the target n, or nil.
+func (s *step) findFailureOfOtherNode(n *cluster.Node) error {
 	vital := []string{nodes.ReachableID, nodes.UpID, etcd.VotersID, etcd.PeersID, kubernetes.APIServerID}
 	for _, b := range s.withoutKnown(n, s.latest.policy.Failures(s.Env.VIPs)) {
 		isNewOnOtherNode := func(name string) bool {

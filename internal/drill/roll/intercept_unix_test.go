@@ -63,7 +63,7 @@ func TestInterceptSubmitsCallsThatChangeThisCluster(t *testing.T) {
 			select {
 			case call := <-calls:
 				call.verdict <- errors.New(call.hosts[0])
-				<-exited //nolint:errcheck // the output has the result
+				<-exited // the output has the result
 			case <-exited:
 			}
 			if output, _ := os.ReadFile(runstate.CommandLogPath(c.RunDirectory, "cp-2")); !strings.Contains(string(output), tt.wantOutput) {

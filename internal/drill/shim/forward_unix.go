@@ -29,10 +29,10 @@ func init() {
 	}
 	if refusal := report(directory); refusal != "" {
 		fmt.Fprintln(os.Stderr, "error: vipctl refused this talosctl call:", refusal)
-		os.Exit(exitRefused)
+		os.Exit(exitRefused) //nolint:forbidigo // this is the shim's own entry
 	}
 	fmt.Fprintln(os.Stderr, "error: cannot run talosctl:", forward(directory))
-	os.Exit(exitCannotRun)
+	os.Exit(exitCannotRun) //nolint:forbidigo // this is the shim's own entry
 }
 
 // findOwnDirectory returns the directory of the shim through which this process was started, or "".

@@ -64,7 +64,7 @@ func parseFlags(verb Verb, s grammar, args []string) Call {
 		if !flags.Changed(name) {
 			return nil
 		}
-		return flags.Lookup(name).Value.(pflag.SliceValue).GetSlice() //nolint:errcheck,forcetypeassert // see define
+		return flags.Lookup(name).Value.(pflag.SliceValue).GetSlice() // see define
 	}
 	last := func(name string) (value string) {
 		if values := all(name); len(values) > 0 {

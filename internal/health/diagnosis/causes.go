@@ -127,6 +127,11 @@ func (s *Symptom) explains(other *Symptom, node string) bool {
 		reachesNode := len(other.Nodes) == 0 || s.Affects(node) || s.Breaks&AllOfCluster != 0
 		return isFault && reachesNode
 	}
+	return s.breaksComponentOf(other, node)
+}
+
+// breaksComponentOf reports whether s breaks a component that the other symptom needs, in a scope that includes the node.
+func (s *Symptom) breaksComponentOf(other *Symptom, node string) bool {
 	broken := s.Breaks & other.Needs
 	inCluster := broken&AllOfCluster != 0
 	onSameVIP := broken&AllOfVIP != 0 && s.VIP == other.VIP

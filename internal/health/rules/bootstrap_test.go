@@ -34,7 +34,7 @@ func TestBootstrapFollowsEtcdMembership(t *testing.T) {
 		s := snap.Healthy(3)
 		for _, n := range s.Each() {
 			others := slices.DeleteFunc(slices.Clone(n.Services.Value), func(s cluster.Service) bool { return s.ID == "etcd" })
-			n.Services.Value, n.EtcdMembership = append(others, tt.service...), tt.membership
+			n.Services.Value, n.EtcdMembership = slices.Concat(others, tt.service), tt.membership
 			n.Members, n.Etcd = snap.Missing[[]cluster.Member](cluster.Absent), snap.Missing[cluster.EtcdStatus](cluster.Absent)
 			n.EtcdLater = n.Etcd
 		}

@@ -47,15 +47,7 @@ const frequentRestarts = 10
 
 // checkRestarts reports kube-apiservers that are OOM-killed, keep restarting, or did so earlier.
 func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	isOOMKilled := func(n *cluster.Node) bool {
-		pod := n.StaticPod.Value
-		isRepeated := pod.Restarts >= analysis.CrashLoopRestarts && d.Nodes.Clocks.Since(n, pod.Ended.At) < time.Hour
-		if kill := d.LastKill(n, "kube-apiserver"); kill != nil && pod.Ended.Reason != cluster.ContainerOOMKilled {
-			return (!pod.Ready && kill.IsCurrent) || (isRepeated && kill.Line.Count > 1)
-		}
-		return pod.Ended.Reason == cluster.ContainerOOMKilled && (!pod.Ready || isRepeated)
-	}
-	isAnyDown := d.Nodes.Any(func(n *cluster.Node) bool { return isOOMKilled(n) && d.Nodes.APIServers.HasFailed(n) })
+	isAnyDown := d.Nodes.Any(func(n *cluster.Node) bool { return isOOMKilled(d, n) && d.Nodes.APIServers.HasFailed(n) })
 	for _, n := range d.Nodes.Each() {
 		pod := n.StaticPod.Value
 		exitedAgo := d.Nodes.Clocks.Since(n, pod.Ended.At)
@@ -65,7 +57,7 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		kill := d.LastKill(n, "kube-apiserver")
 		failedAfterBoot := pod.Ended.Reason == cluster.ContainerError && !d.Nodes.Boots.HasBootedWithin(exitedAgo+analysis.CrashLoopWindow, n)
 		switch startedAgo, isRestarting := d.Nodes.APIServers.LastRestart(n); {
-		case isOOMKilled(n):
+		case isOOMKilled(d, n):
 			s := add(&outOfMemory)
 			describeKill(d, s, kill)
 			if isAnyDown {
@@ -83,6 +75,16 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			add(&failedEarlier).With("event", "has restarted often")
 		}
 	}
+}
+
+// isOOMKilled reports whether the node's kube-apiserver is down after an OOM kill, or was killed repeatedly.
+func isOOMKilled(d *diagnosis.Diagnosis, n *cluster.Node) bool {
+	pod := n.StaticPod.Value
+	isRepeated := pod.Restarts >= analysis.CrashLoopRestarts && d.Nodes.Clocks.Since(n, pod.Ended.At) < time.Hour
+	if kill := d.LastKill(n, "kube-apiserver"); kill != nil && pod.Ended.Reason != cluster.ContainerOOMKilled {
+		return (!pod.Ready && kill.IsCurrent) || (isRepeated && kill.Line.Count > 1)
+	}
+	return pod.Ended.Reason == cluster.ContainerOOMKilled && (!pod.Ready || isRepeated)
 }
 
 // describeKill adds the evidence to the symptom of an OOM-killed kube-apiserver. kill is nil if only the kubelet reports the kill.
