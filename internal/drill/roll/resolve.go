@@ -51,6 +51,10 @@ func readTalosContext(call talosctl.Call, invocation shim.Invocation) (selected 
 		if !filepath.IsAbs(path) {
 			path = invocation.Directory + "/" + path // Join would resolve ".." without regard to symbolic links
 		}
+		if invocation.PipedTalosconfig != nil {
+			selected = parseTalosContext(invocation.PipedTalosconfig, call.Context)
+			break
+		}
 		info, err := os.Stat(path)
 		if isDescriptor(path) || (err == nil && !info.Mode().IsRegular()) { // reading a pipe would leave nothing for talosctl
 			break

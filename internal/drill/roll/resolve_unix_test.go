@@ -50,6 +50,14 @@ func TestResolveHostsAsTalosctlDoes(t *testing.T) {
 	}
 }
 
+func TestPipedTalosconfigSelectsTheNodes(t *testing.T) {
+	call := talosctl.Parse([]string{"reboot", "--talosconfig", "/dev/fd/63"})
+	selected := readTalosContext(call, shim.Invocation{PipedTalosconfig: []byte(`{context: a, contexts: {a: {nodes: [10.5.0.4]}}}`)})
+	if got := resolveHosts(t.Context(), call, selected); !slices.Contains(got, "10.5.0.4") {
+		t.Errorf("hosts = %q; want 10.5.0.4", got)
+	}
+}
+
 func TestIsOtherCluster(t *testing.T) {
 	trusting := func(certificates ...string) talosContext {
 		var bundle []byte

@@ -67,7 +67,7 @@ func report(directory string) (refusal string) {
 		return ""
 	}
 	defer conn.Close()
-	call := Invocation{Args: os.Args[1:], Env: map[string]string{}}
+	call := Invocation{Args: os.Args[1:], Env: map[string]string{}, PipedTalosconfig: readPipedTalosconfig(os.Args[1:])}
 	call.Directory, _ = os.Getwd() // a deleted directory contains no talosconfig
 	for _, name := range []string{"TALOSCONFIG", "TALOS_HOME", "HOME"} {
 		call.Env[name] = os.Getenv(name)

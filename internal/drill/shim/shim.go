@@ -42,6 +42,8 @@ type Invocation struct {
 	Directory string   // the working directory
 	// Env has the variables that select a talosconfig.
 	Env map[string]string
+	// PipedTalosconfig is the content of a talosconfig that only the calling process can read, or nil.
+	PipedTalosconfig []byte
 }
 
 type response struct {
