@@ -62,7 +62,13 @@ func (s *step) decideCalls(isFresh bool) {
 func (s *step) decide(call heldCall, isFresh bool) (isDecided bool, refusal error) {
 	isForTarget, others := s.targetsOf(call.PendingCall)
 	if call.TakesNodeDown() && len(others) > 0 {
-		err := fmt.Errorf("talosctl %s would take down %s while %s is in progress", call.Verb, text.List(others), s.node.Name)
+		err := fmt.Errorf("talosctl %s would take down %s while %s is in progress", describeVerb(call.Call), text.List(others), s.node.Name)
+		if call.Verb == talosctl.EtcdRemoveMember {
+			return true, usererr.WithHint(err, "check the member ID")
+		}
+		if len(call.Nodes) == 0 {
+			err = fmt.Errorf("%w, because the call has no --nodes and uses the defaults of its talosconfig", err)
+		}
 		return true, usererr.WithHint(err, "pass only the node in progress to talosctl --nodes: {} is its address, and $%s is its name", NodeNameVariable)
 	}
 	if call.TakesNodeDown() && isForTarget {
@@ -82,6 +88,14 @@ func (s *step) decide(call heldCall, isFresh bool) (isDecided bool, refusal erro
 		_ = s.save() // Run saves again, and reports the error
 	}
 	return true, nil
+}
+
+// describeVerb returns the talosctl command of a call, with the arguments that make it disruptive.
+func describeVerb(call talosctl.Call) string {
+	if call.Verb == talosctl.Service {
+		return strings.Join([]string{string(call.Verb), call.Service, call.ServiceAction}, " ")
+	}
+	return string(call.Verb)
 }
 
 // targetsOf reports whether a call targets the node in progress, and returns the other control plane nodes that it targets.
@@ -174,7 +188,9 @@ func actionOfCall(call talosctl.Call) checks.Action {
 		return safety.Reboot
 	}
 	upgrade := safety.Upgrade
-	upgrade.Image = installerOf(call)
+	if image := installerOf(call); safety.IsValidImage(image) { // talosctl rejects any other image, and the script may have a fallback
+		upgrade.Image = image
+	}
 	return upgrade
 }
 

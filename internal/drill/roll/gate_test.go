@@ -73,6 +73,20 @@ var gateTests = map[string]struct {
 	},
 	"unsupported image":  {run: calling("-n cp-2 upgrade -i ghcr.io/siderolabs/installer:v1.9.0"), wantError: "too new to downgrade"},
 	"unsupported number": {run: calling("-n cp-2 upgrade --talos-version 1.9.0"), wantError: "too new to downgrade"},
+	"malformed image with a fallback": {
+		run: func(s *script) {
+			s.talosctl("-n cp-2 upgrade -i registry.example/Installer:v1.13.9")
+			s.rebootWith("-n cp-2 upgrade -i registry.example/installer:v1.13.9")
+		},
+		wantRan: "upgrade upgrade",
+	},
+	"upgrade that the script rolls back": {
+		run: func(s *script) {
+			s.talosctl("-n cp-2 upgrade -i registry.example/installer:v1.13.10")
+			s.rebootWith("-n cp-2 rollback")
+		},
+		wantRan: "upgrade rollback",
+	},
 	"accepted image": {
 		run: func(s *script) {
 			s.talosctl("-n cp-2 upgrade -i ghcr.io/siderolabs/installer:v1.9.0", func() {

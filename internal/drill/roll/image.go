@@ -43,8 +43,11 @@ func (l callList) images() (images []string) {
 	return images
 }
 
-// requestedImage returns the version and the schematic on which all images of the calls agree.
+// requestedImage returns the version and the schematic on which all images of the calls agree. A rollback can undo any of them.
 func (l callList) requestedImage() (want safety.Image) {
+	if l.does(talosctl.Rollback) {
+		return want
+	}
 	for i, reference := range l.images() {
 		image := safety.ParseImage(reference)
 		if i == 0 {

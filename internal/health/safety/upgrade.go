@@ -61,7 +61,8 @@ func ParseImage(reference string) Image {
 	return image
 }
 
-func isValidImage(reference string) bool {
+// IsValidImage reports whether a reference can name an installer image.
+func IsValidImage(reference string) bool {
 	lacksSchematic := strings.HasPrefix(reference, "factory.talos.dev/") && ParseImage(reference).Schematic == ""
 	isOnlyVersion := !strings.ContainsAny(reference, "/:") && strings.HasPrefix(strings.TrimPrefix(reference, "v"), "1.")
 	return referencePattern().MatchString(reference) && !lacksSchematic && !isOnlyVersion
@@ -80,7 +81,7 @@ func TalosRelease(version string) string {
 func UpgradeWarning(image string) string {
 	version := ParseImage(image).Version
 	release, isKnown := analysis.ParseRelease(version)
-	if !isValidImage(image) || (isKnown && release.Minor <= analysis.NewestKnownMinor) {
+	if !IsValidImage(image) || (isKnown && release.Minor <= analysis.NewestKnownMinor) {
 		return ""
 	}
 	if version == "" {
@@ -95,7 +96,7 @@ func (p *Policy) checkUpgrade(action Action, node string) (blockers []Blocker) {
 		b := certainBlocker(Upgrade.Name, "an upgrade requires the os:admin role (current roles: %s)", action.Roles)
 		blockers = append(blockers, b.WithFix("pass a talosconfig with that role to --talosconfig"))
 	}
-	if action.Image != "" && !isValidImage(action.Image) {
+	if action.Image != "" && !IsValidImage(action.Image) {
 		b := certainBlocker(Upgrade.Name, "%q is not a valid installer image", action.Image)
 		return append(blockers, b.WithFix(suggestImage(action.Image, p.snapshot.Node(node))))
 	}
