@@ -334,3 +334,13 @@ func TestNewEndpointNamesItsSideEffect(t *testing.T) {
 		t.Errorf("findings = %+v; want endpoint-one-machine with a warning about tokens", result.Findings)
 	}
 }
+
+func TestOmniPatchResourceWithoutReadablePatchIsSkipped(t *testing.T) {
+	for _, data := range []string{"ENC[AES256_GCM,data:YWJj,iv:YWJj,tag:YWJj,type:str]", "${patch}", "|\n    {{- .Values.patch | nindent 4 }}"} {
+		resource := "metadata: {type: ConfigPatches.omni.sidero.dev, id: 400-cluster}\nspec:\n  data: " + data + "\n"
+		got, result := lintDirectory(files{"patch.yaml": resource})
+		if len(got) > 0 || len(result.Left) != 1 || result.Left[0].Why != "" {
+			t.Errorf("%s: findings = %q, skipped = %+v; want the file skipped as unrelated", data, got, result.Left)
+		}
+	}
+}
