@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"math"
 	"slices"
 )
@@ -36,6 +37,7 @@ func growth(before, after []round) float64 {
 	var ratios []float64
 	var factor float64
 	unpaired := 0
+	slowest := []round{slices.MaxFunc(before, func(a, b round) int { return cmp.Compare(a.upper, b.upper) })}
 	for _, ownerLeads := range []bool{true, false} {
 		old, recent := withRole(before, ownerLeads), withRole(after, ownerLeads)
 		if len(old) == 0 || len(recent) == 0 {
@@ -47,7 +49,8 @@ func growth(before, after []round) float64 {
 				ratios = append(ratios, ratio(b.upper, a.lower))
 			}
 		}
-		if ofRole := medianGrowth(old, recent); ofRole > maxSpreadWithinRole {
+		// A role has few rounds, and a forced reboot is either fast or slow, so its median must also exceed every earlier round.
+		if ofRole := medianGrowth(old, recent); ofRole > maxSpreadWithinRole && medianGrowth(slowest, recent) > 1 {
 			factor = max(factor, ofRole)
 		}
 	}

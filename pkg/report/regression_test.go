@@ -53,6 +53,12 @@ func TestOverlappingIntervalsDoNotHideARegression(t *testing.T) {
 			want:   outage.Unclear,
 		},
 		{
+			name:   "forced reboots are fast or slow by chance",
+			before: withLeaders(reportWithDowntimes(0.1, 21, 20, 21, 20, 21), 0),
+			after:  withLeaders(reportWithDowntimes(21, 0.1, 20, 21, 20, 21), 0),
+			want:   outage.Same,
+		},
+		{
 			name:   "only the mix of roles changed",
 			before: withLeaders(reportWithDowntimes(0.4, 0.5, 0.4, 0.5, 0.4, 1.2), 5),
 			after:  withLeaders(reportWithDowntimes(0.4, 0.5, 1.1, 1.3, 1.2, 1.2), 2, 3, 4, 5),
