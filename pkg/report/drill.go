@@ -17,6 +17,8 @@ type DrillReport struct {
 	Meta
 	// DryRun is true if the run was a dry run, which injects no faults.
 	DryRun bool `json:"dryRun"`
+	// NotStarted is true if the run failed before it could query the cluster.
+	NotStarted bool `json:"notStarted,omitempty"`
 	// Result is the most severe result of the drills.
 	Result     chaos.Result `json:"result" jsonschema:"enum=pass,enum=objectiveMissed,enum=notWhole,enum=splitBrain,enum=inconclusive,enum=interrupted,enum=refused,enum=stopped"`
 	VIP        string       `json:"vip"` // "" for a roll of a cluster without a VIP

@@ -138,6 +138,13 @@ func (r *Run) isDryRun() bool {
 	return r.ReadReport(&report) == nil && report.DryRun
 }
 
+func (r *Run) hasFailedToStart() bool {
+	var report struct {
+		NotStarted bool `json:"notStarted"`
+	}
+	return r.ReadReport(&report) == nil && report.NotStarted
+}
+
 // Began returns the start time of the run with millisecond precision, or the zero time if the ID is not a
 // ULID.
 func (r *Run) Began() time.Time {
@@ -167,13 +174,18 @@ func (r *Run) Remove() error { return os.RemoveAll(r.Path) }
 
 // Outdated returns the runs that are not among the newest keep runs or that began earlier than before. A
 // negative keep or a zero before disables the respective limit. The result never includes a run that is
-// unreadable, is still in progress, or has a fault that is not recorded as undone.
+// unreadable, is still in progress, or has a fault that is not recorded as undone. A run that failed to start does
+// not count toward keep, so that connection errors cannot displace results.
 func Outdated(keep int, before time.Time) (list []*Run) {
 	all := All()
 	slices.Reverse(all)
-	for i, id := range all {
+	newer := 0
+	for _, id := range all {
 		r := runByID(id)
-		isTooMany := keep >= 0 && i >= keep
+		isTooMany := keep >= 0 && newer >= keep
+		if !isTooMany && !r.hasFailedToStart() {
+			newer++
+		}
 		isTooOld := r.Began().Before(before)
 		mayBeRemoved := r.checkReadable() == nil && r.hasEnded() && !r.Unfinished()
 		if mayBeRemoved && (isTooMany || isTooOld) {

@@ -103,6 +103,9 @@ func TestLastIsTheDrillThatFailedToConnect(t *testing.T) {
 	if got := latestRunWithFault(); got != withFault {
 		t.Errorf("recover last selects %s; want %s", got, withFault)
 	}
+	if _, stderr, _ := newHarness(t).RunLine("runs prune --keep 3"); !strings.Contains(stderr, "Deleted 0 runs") {
+		t.Errorf("the failed run displaced one of the three results:\n%s", stderr)
+	}
 }
 
 // The samples of a run with two drills and long healthy periods are read one drill at a time, and only a few

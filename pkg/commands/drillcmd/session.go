@@ -100,7 +100,7 @@ func recordFailedStart(f *factory.Factory, dryRun bool, cause error) {
 		defer func() { _ = run.Close() }()
 		doc := report.NewDrillReport("", run.ID, run.Path, dryRun, report.Anchor{Wall: run.Began()})
 		doc.Version, doc.FinishedAt, doc.Result = f.Version, time.Now(), statusForError(cause).result
-		doc.Error, doc.Hint = cause.Error(), usererr.HintOf(cause)
+		doc.NotStarted, doc.Error, doc.Hint = true, cause.Error(), usererr.HintOf(cause)
 		err = run.Report(doc)
 	}
 	if err != nil {
