@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cosi-project/runtime/pkg/state"
+	"github.com/cosi-project/runtime/pkg/state/impl/inmem"
+	"github.com/cosi-project/runtime/pkg/state/impl/namespaced"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
@@ -43,7 +46,7 @@ func TestUpgradeAndConfigChangesAreSimulated(t *testing.T) {
 		}
 		return done.GetMessages()[0].GetModeDetails(), nil
 	}
-	if details, err := apply("version: v1alpha1\nmachine: {type: controlplane}\ncluster: {}\n"); err != nil || !strings.Contains(details, "only the extraArgs") {
+	if details, err := apply("version: v1alpha1\nmachine: {type: controlplane}\ncluster: {}\n"); err != nil || !strings.Contains(details, "only some settings") {
 		t.Errorf("a configuration: %q, %v; want the settings that take effect", details, err)
 	}
 	if _, err := apply("version: v1alpha1\n"); client.StatusCode(err) != codes.InvalidArgument {
@@ -78,7 +81,8 @@ func TestInstallSelectsTheVersionInTheTag(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			fake := &fakeNode{}
-			_, err := Config{TalosVersion: running, Sequencer: fake, Logs: NewLogs()}.install(t.Context(), test.image)
+			empty := state.WrapCore(namespaced.NewState(inmem.Build))
+			_, err := Config{TalosVersion: running, State: empty, Sequencer: fake, Logs: NewLogs()}.install(t.Context(), test.image)
 			if err != nil || fake.installed != test.want {
 				t.Errorf("install(%q) installed %q, %v; want %s", test.image, fake.installed, err, test.want)
 			}
