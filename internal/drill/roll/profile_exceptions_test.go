@@ -17,6 +17,10 @@ var profileExceptions = []profile.Exception{
 		Reason: "only ARP shows a host that receives no connections",
 	},
 	{
+		Profile: "proxy", Fault: "foreign ARP reply", Commands: "roll",
+		Reason: "only ARP shows a host that receives no connections",
+	},
+	{
 		Profile: "talos-1.8", Fault: "old release", Commands: "roll",
 		Reason: "the release is not older than that of the profile, so the node is not downgraded",
 	},
