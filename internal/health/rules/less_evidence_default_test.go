@@ -1,4 +1,4 @@
-//go:build !integration && !slow
+//go:build !race && !integration && !slow
 
 package rules_test
 

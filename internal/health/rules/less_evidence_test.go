@@ -1,3 +1,7 @@
+// The race detector makes these evaluations more than ten times slower, and they share no state.
+
+//go:build !race
+
 package rules_test
 
 import (
