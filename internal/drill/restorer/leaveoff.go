@@ -25,7 +25,11 @@ func (s leaveOffSwitch) Powered(ctx context.Context) (bool, error) {
 	if s.isLeftOff() {
 		return true, nil
 	}
-	return s.PowerSwitch.Powered(ctx)
+	on, err := s.PowerSwitch.Powered(ctx)
+	if s.isLeftOff() { // the user powered off the node during the query
+		return true, nil
+	}
+	return on, err
 }
 
 // Switch changes the node's power state, unless the node must stay off.

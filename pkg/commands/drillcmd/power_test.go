@@ -28,12 +28,12 @@ import (
 )
 
 // powerStripScript fakes a power strip. It stores the state of each outlet in a file and logs every
-// action.
+// action. While the file "delay" exists, it accepts requests without executing them.
 const powerStripScript = `#!/bin/sh
 cd "$(dirname "$0")"
 case $1 in
 status) cat "$2" ;;
-*) echo "$1 $2" >>log; echo "$1" >"$2" ;;
+*) echo "$1 $2" >>log; [ -e delay ] || { echo "$1" >"$2.$$"; mv "$2.$$" "$2"; } ;;
 esac
 `
 

@@ -124,9 +124,14 @@ func newPowerCutCommand(f *factory.Factory, cmd *cobra.Command, consequence stri
 }
 
 // setAndWait changes a node's power state at the user's request and waits for the controller to confirm the
-// change. It also tells any power restorer whether to leave the node off.
+// change. Any power restorer ignores the node from before it is powered off until after it is powered on again.
+// Otherwise the restorer would mistake the user's request for its pending power cut.
 func (sw *powerController) setAndWait(ctx context.Context, on bool) error {
-	runstate.SetLeaveOff(sw.node, sw.config, !on)
+	if on {
+		defer runstate.SetLeaveOff(sw.node, sw.config, false)
+	} else {
+		runstate.SetLeaveOff(sw.node, sw.config, true)
+	}
 	if err := sw.Set(ctx, on); err != nil {
 		return err
 	}

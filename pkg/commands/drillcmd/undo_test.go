@@ -218,6 +218,7 @@ func TestDrillWaitsForRestorersOfOtherUsers(t *testing.T) {
 	}
 }
 
+// The restorer must neither undo the user's request nor mistake it for the pending power cut, which it still has to undo.
 func TestPowerOffStaysOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		run, u, requests := beginPowerCycle(t, "cp-1")
@@ -233,16 +234,17 @@ func TestPowerOffStaysOff(t *testing.T) {
 		if _, err := fmt.Fprintln(toRestorer, chaos.MessageCutPending); err != nil {
 			t.Fatal(err)
 		}
-		for _, step := range []struct{ line, requests string }{
-			{"off cp-1 --yes", "off cp-1"},
-			{"on cp-1", "off cp-1, on cp-1"},
+		for _, step := range []struct{ state, args, requests string }{
+			{"off", "off cp-1 --yes", "off cp-1"},
+			{"on", "on cp-1", "off cp-1, on cp-1"},
 		} {
-			if code := newHarness(t).Run(append([]string{"power"}, strings.Fields(step.line)...)...); code != 0 {
-				t.Fatalf("vipctl power %s = %d", step.line, code)
+			delayNextRequest(t, step.state, 2500*time.Millisecond)
+			if _, stderr, code := newHarness(t).RunLine("power " + step.args); code != 0 {
+				t.Fatalf("vipctl power %s = %d\n%s", step.args, code, stderr)
 			}
 			time.Sleep(3 * time.Second) // the power restorer polls every second
 			if got := requests(); got != step.requests {
-				t.Errorf("after vipctl power %s, requests = %q; want %q", step.line, got, step.requests)
+				t.Errorf("after vipctl power %s, requests = %q; want %q", step.args, got, step.requests)
 			}
 		}
 		applyDelayedPowerCut(t)
@@ -255,12 +257,30 @@ func TestPowerOffStaysOff(t *testing.T) {
 	})
 }
 
+// delayNextRequest makes the power strip change the state of cp-1 only after the delay, like a BMC.
+func delayNextRequest(t *testing.T, state string, delay time.Duration) {
+	t.Helper()
+	marker := powerStripFile("delay")
+	if err := os.WriteFile(marker, []byte(state), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	time.AfterFunc(delay, func() {
+		if err := os.Rename(marker, powerStripFile("cp-1")); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // applyDelayedPowerCut powers cp-1 off, as a controller does that executes a request late.
 func applyDelayedPowerCut(t *testing.T) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(filepath.Dir(os.Getenv("VIPCTL_CONFIG")), "cp-1"), []byte("off"), 0o600); err != nil {
+	if err := os.WriteFile(powerStripFile("cp-1"), []byte("off"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func powerStripFile(name string) string {
+	return filepath.Join(filepath.Dir(os.Getenv("VIPCTL_CONFIG")), name)
 }
 
 func TestInterruptedPowerCycle(t *testing.T) {
