@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -52,7 +53,7 @@ func AnalyzeFirstKey(s *cluster.Snapshot, v *cluster.VIP, queue []cluster.Candid
 	case observation.Stranger != "" && len(observation.Perhaps) == 0:
 		key.StaleReason = key.Hostname + " is not a control plane node"
 	case n == nil:
-	case !holds && hasReplacedFirstKey(n, queue, s.TakenAt):
+	case !holds && hasReplacedFirstKey(n, v.Addr, queue, s.TakenAt):
 		key.StaleReason = n.Name + " has rejoined the election with a newer key"
 	case HasNoCampaigns(n) && isAbandoned:
 		key.StaleReason = n.Name + " has left the election and is not renewing the lease"
@@ -108,14 +109,30 @@ func leaseID(lease string) uint64 {
 }
 
 // hasReplacedFirstKey reports whether the node has replaced the first key of the queue with newer keys. That is the
-// case if its etcd has restarted since, or if it has a newer key for every interface on which it campaigns.
-func hasReplacedFirstKey(n *cluster.Node, queue []cluster.Candidate, at time.Time) bool {
+// case if its etcd has restarted since, or if it has a newer key for every interface on which it campaigns for the VIP.
+func hasReplacedFirstKey(n *cluster.Node, addr netip.Addr, queue []cluster.Candidate, at time.Time) bool {
 	newer := 0
 	for _, later := range queue[1:] {
 		if later.Hostname == queue[0].Hostname {
 			newer++
 		}
 	}
-	hasKeyForEachLink := newer > 0 && n.Campaigns.Known() && newer >= len(n.Campaigns.Value)
+	hasKeyForEachLink := newer > 0 && n.Campaigns.Known() && newer >= countCampaignsFor(n, addr)
 	return hasKeyForEachLink || FindLeftoverKey(queue, at) == &queue[0]
+}
+
+// countCampaignsFor returns the highest number of interfaces on which the node can be campaigning for the VIP. Talos does
+// not report the VIP of each campaign, so only an interface in the subnet of another VIP is ruled out.
+func countCampaignsFor(n *cluster.Node, addr netip.Addr) int {
+	links := slices.Clone(n.Campaigns.Value)
+	subnet, ownLink := SegmentOf(n, addr)
+	if !slices.Contains(links, ownLink) {
+		return len(links)
+	}
+	for _, other := range n.VIPs.Value {
+		if _, link := SegmentOf(n, other); !HasAddressInSubnet(n, link, subnet, addr) {
+			links = slices.DeleteFunc(links, func(name string) bool { return name == link })
+		}
+	}
+	return len(links)
 }

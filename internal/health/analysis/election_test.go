@@ -157,6 +157,16 @@ func TestElectionQueue(t *testing.T) {
 			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Stale: true}, {Node: "cp-2", Next: true}, {Node: "cp-2"}},
 		},
 		{
+			name:     "a node that rejoined the election, and has another VIP on its second interface",
+			snapshot: snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2", "cp-3", "cp-2"), snap.PrivateSecondVIP),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Stale: true}, {Node: "cp-3", Next: true}, {Node: "cp-2"}},
+		},
+		{
+			name:     "two interfaces with the VIP, and another VIP on a third",
+			snapshot: snap.Healthy(3, snap.AddElectionView(9, "cp-1", "cp-2", "cp-2"), onTwoInterfaces, snap.PrivateSecondVIP),
+			want:     []key{{Node: "cp-1"}, {Node: "cp-2", Next: true}, {Node: "cp-2"}},
+		},
+		{
 			name: "two interfaces, and a key from before a crash",
 			snapshot: snap.Healthy(3,
 				snap.AddElectionView(9, "cp-1", "cp-2", "cp-2"),

@@ -35,8 +35,6 @@ var exceptions = []Exception{
 	{"routed", "foreign ARP reply", "owner doctor can-i preflight recovery roll", "only ARP shows a host that receives no connections"},
 	{"routed", "Service has the VIP", "can-i recovery roll",
 		"without ARP, a refused connection looks like a firewall. The probes of a drill still fail"},
-	{"private-vip", "stale election key", "can-i preflight roll",
-		"a node that campaigns on two interfaces may rightly have two keys"},
 
 	{"five-nodes", "waits to join", "can-i", threeVotersRemain},
 	{"five-nodes", "was removed", "can-i", threeVotersRemain},
