@@ -196,7 +196,7 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 		lines = append(lines, "The command must act only on the node in $"+roll.NodeNameVariable+".")
 	}
 	ownsVIP, several := o.Left[len(o.Left)-1] == now.Owner, len(now.Snapshot.VIPs) > 1 // with several VIPs, each may have a different owner
-	if ownsVIP && !several && !o.NoReboot && len(now.Snapshot.Nodes) > 1 {
+	if ownsVIP && !several && !o.NoReboot && len(o.Left) > 1 {
 		lines = append(lines, now.Owner+" owns the VIP and goes last, so the VIP moves only once.")
 	}
 	if len(o.Env.VIPs) == 0 {

@@ -46,3 +46,13 @@ func TestPlanQuotesTheCommand(t *testing.T) {
 		t.Errorf("plan = %q; want the line %q", lines, want)
 	}
 }
+
+func TestPlanExplainsTheOrderOnlyOfSeveralNodes(t *testing.T) {
+	for nodes, want := range map[string]bool{"cp-1": false, "cp-2 cp-1": true} {
+		o := rollOptions{Roll: roll.Roll{Progress: runstate.Progress{Left: strings.Fields(nodes)}}}
+		plan := strings.Join(o.describePlan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"}), "\n")
+		if got := strings.Contains(plan, "goes last"); got != want {
+			t.Errorf("the plan for %s explains the order = %t; want %t:\n%s", nodes, got, want, plan)
+		}
+	}
+}
