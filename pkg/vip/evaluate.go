@@ -123,7 +123,7 @@ func findContradictions(witnesses []Witness, owners, silent []string) []Finding 
 		case w.Source == Address && w.By == ByNobody:
 			note(LeftoverAddress, w.From, "leftover address: %s has the VIP on an interface, but Talos did not assign the address", w.From)
 		case w.Source == Address && w.By == ByConfig:
-			note(StaticAddress, w.From, "static address: %s has the VIP configured as a static address and keeps it regardless of the VIP election", w.From)
+			note(StaticAddress, w.From, "static or DHCP address: %s has the VIP as its own address and keeps it regardless of the VIP election", w.From)
 		case w.Source == Address:
 		case w.Source == Election:
 			found = append(found, findElectionMismatches(w, owners, excused)...)

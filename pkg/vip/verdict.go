@@ -38,7 +38,7 @@ const (
 	NoOwner           Trouble = "noOwner"           // every node responded, and none has the address
 	ForeignHost       Trouble = "foreignHost"       // a host other than a control plane node responds for the VIP
 	LeftoverAddress   Trouble = "leftoverAddress"   // a node has the address although Talos did not assign it
-	StaticAddress     Trouble = "staticAddress"     // a node has the address configured statically, regardless of the election
+	StaticAddress     Trouble = "staticAddress"     // a node has the VIP as a static or DHCP address, regardless of the election
 	StaleARP          Trouble = "staleARP"          // ARP replies or this machine's active neighbor entry point to a former owner
 	ProxyARP          Trouble = "proxyARP"          // a node without the address replies to ARP in addition to the owner
 	AnsweredElsewhere Trouble = "answeredElsewhere" // connections from this machine reach a node other than the owner

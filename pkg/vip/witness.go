@@ -65,6 +65,6 @@ type Origin string
 // The origins of an address.
 const (
 	ByElection Origin = "election"      // the VIP operator assigned the address
-	ByConfig   Origin = "configuration" // the machine configuration or the kernel command line assigned the address
+	ByConfig   Origin = "configuration" // the machine configuration, the kernel command line or DHCP assigned the address
 	ByNobody   Origin = "nobody"        // a leftover address: the kernel has it, but Talos did not assign it
 )

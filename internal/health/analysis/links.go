@@ -51,6 +51,14 @@ func IsAddressExcludedByTalos(n *cluster.Node) bool {
 	return isOwn && n.Apid.Known() && !slices.Contains(n.Apid.Value.Addresses, n.Addr)
 }
 
+// IsDHCPAddress reports whether the node got the address from DHCP. The VIP operator uses the same layer, but assigns a
+// single-address prefix.
+func IsDHCPAddress(n *cluster.Node, addr netip.Addr) bool {
+	return n != nil && slices.ContainsFunc(n.Layers.Value, func(l cluster.Layered) bool {
+		return l.Prefix.Addr() == addr && l.Layer == cluster.LayerOperator && !l.Prefix.IsSingleIP()
+	})
+}
+
 // IsExtraDHCPAddress reports whether the node got the address from DHCP and also has a static address in the
 // same subnet.
 func IsExtraDHCPAddress(n *cluster.Node, addr netip.Addr) bool {

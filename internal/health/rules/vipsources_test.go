@@ -264,6 +264,12 @@ func TestEachVIPFindingHasFix(t *testing.T) {
 			snapshot: snap.Healthy(3, secondOwner, snap.AddAddressSpec(3, "192.0.2.50/32", "eth0", "configuration")),
 			want:     "talosctl -n 192.0.2.3 edit machineconfig",
 		},
+		{
+			name: "two owners, one with a DHCP lease",
+			snapshot: snap.Healthy(3, snap.AddAddress(3, "192.0.2.50/24", "eth0"),
+				snap.AddAddressSpec(3, "192.0.2.50/24", "eth0", cluster.LayerOperator)),
+			want: "", // the fix is on the DHCP server
+		},
 		{name: "a foreign host", snapshot: snap.Healthy(3, foreignHost), want: "kubectl get services -A; ip neigh show 192.0.2.50"},
 		{
 			name:     "a foreign host, and no Service has the address",

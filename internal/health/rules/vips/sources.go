@@ -193,6 +193,11 @@ func adviseOnUnelectedOwner(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *ana
 		s.Severity, s.Breaks, s.Needs = diagnosis.Warn, 0, 0
 		s.Evidence, s.Impact = "No node has the address configured as a VIP.", "vipctl cannot move the VIP or predict its next owner."
 		s.AddFix("Find the pod that manages the address, such as kube-vip or keepalived:", "$ kubectl get pods -A -o wide")
+	case kind == vip.StaticAddress && analysis.IsDHCPAddress(d.Nodes.Node(s.Nodes[0]), v.Addr):
+		s.Needs = 0
+		s.Evidence = "A DHCP server has leased {vip} to {node}, which keeps the address regardless of the VIP election."
+		s.AddFix("Exclude {vip} from the DHCP server's range, and delete any reservation for it. " +
+			"{node} gets another address when it renews its DHCP lease.")
 	case kind == vip.StaticAddress:
 		s.Needs = 0
 		s.AddFix("Remove {vip} from the static addresses of {nodes}, and keep it only as a VIP:", diagnosis.EditConfig)
