@@ -326,6 +326,23 @@ spec:
 	}
 }
 
+func TestOmniPatchResourcesAreComparedWithinTheirCluster(t *testing.T) {
+	const resource = `metadata: {type: ConfigPatches.omni.sidero.dev, labels: {omni.sidero.dev/cluster: %s}}
+spec:
+  data: |
+    machine: {network: {hostname: cp-1, interfaces: [{interface: eth0, addresses: [%s/24], vip: {ip: 10.5.0.50}}]}}
+`
+	for cluster, wantDuplicate := range map[string]bool{"home": true, "office": false} {
+		got, _ := lintDirectory(files{
+			"a.yaml": fmt.Sprintf(resource, "home", "10.5.0.2"),
+			"b.yaml": fmt.Sprintf(resource, cluster, "10.5.0.3"),
+		})
+		if strings.Contains(strings.Join(got, " "), "machines-apart") != wantDuplicate {
+			t.Errorf("findings in the clusters home and %s = %q; want a duplicate hostname: %t", cluster, got, wantDuplicate)
+		}
+	}
+}
+
 func TestNewEndpointNamesItsSideEffect(t *testing.T) {
 	config := replaceText(talconfig, "https://10.5.0.50:6443", "https://10.5.0.2:6443")
 	_, result := lintDirectory(files{"talconfig.yaml": config})

@@ -120,7 +120,8 @@ func (b *Builder) readOmniPatchResources(s *input.Source) {
 			continue
 		}
 		if documents := b.parseInlinePatch(data).documents; len(documents) > 0 {
-			b.addMachine(model.Tool{}, documents[0], documents, b.Patches)
+			omni := model.Tool{ClusterName: d.Get("metadata", "labels", "omni.sidero.dev/cluster").KnownText()}
+			b.addMachine(omni, documents[0], documents, b.Patches)
 		}
 	}
 }
