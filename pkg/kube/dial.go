@@ -31,7 +31,7 @@ func (c *Client) selectProxy(addr string) *url.URL {
 	var u *url.URL
 	if cfg.hasProxyURL() {
 		u, _ = cfg.full.Proxy(&http.Request{URL: target}) // a fixed URL, which client-go has validated
-	} else {
+	} else if !c.router.hasDirectNeighbor(addr) { // the variable is not specific to this cluster
 		u, _ = httpproxy.FromEnvironment().ProxyFunc()(target) // an invalid variable leaves the direct path
 	}
 	return u

@@ -112,3 +112,16 @@ func TestSelectProxy(t *testing.T) {
 		}
 	}
 }
+
+// A proxy that inspects TLS responds for any address, so a VIP that is down would look like another host.
+func TestEnvironmentProxyDoesNotReplaceANodeThatIsDown(t *testing.T) {
+	t.Setenv("HTTPS_PROXY", "http://environment.example:3128")
+	t.Setenv("NO_PROXY", "192.0.2.1")
+	c := newClient(t, &Config{}, time.Minute)
+	c.router.remember("192.0.2.1:6443", pathDirect)
+	for addr, wantProxy := range map[string]bool{"192.0.2.50:6443": false, "192.0.2.1:2379": false, "192.0.2.2:2379": true, "k8s.example:6443": true} {
+		if u := c.selectProxy(addr); (u != nil) != wantProxy {
+			t.Errorf("proxy for %s = %v; want a proxy: %t", addr, u, wantProxy)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package kube
 import (
 	"context"
 	"net"
+	"net/netip"
 	"net/url"
 	"sync"
 	"syscall"
@@ -62,6 +63,23 @@ func (r *router) isProxyOnly() bool { return r.hasUsed(pathProxied) && !r.hasUse
 
 // hasDirectPath reports whether any address has been reached directly.
 func (r *router) hasDirectPath() bool { return r.hasUsed(pathDirect) }
+
+// hasDirectNeighbor reports whether addr is an IP address with a port that has been reached directly at any address. The
+// nodes and their VIP share a network, so a failure at addr is then an outage, for which a proxy may respond instead.
+func (r *router) hasDirectNeighbor(addr string) bool {
+	target, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for reached, path := range r.paths {
+		if neighbor, _ := netip.ParseAddrPort(reached); path == pathDirect && neighbor.Port() == target.Port() {
+			return true
+		}
+	}
+	return false
+}
 
 type dialResult struct {
 	conn net.Conn
