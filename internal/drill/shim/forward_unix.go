@@ -23,7 +23,11 @@ const (
 // init takes over a process that was started through a shim. It cannot be left to main, because a program that embeds
 // vipctl's commands may print, or parse its arguments, before it calls them.
 func init() {
-	directory := findOwnDirectory()
+	directory := findLinkDirectory()
+	if len(os.Args) > 1 && strings.HasPrefix(os.Args[1], directoryFlag) {
+		directory = strings.TrimPrefix(os.Args[1], directoryFlag)
+		os.Args = append([]string{programName}, os.Args[2:]...)
+	}
 	if directory == "" {
 		return
 	}
@@ -35,8 +39,8 @@ func init() {
 	os.Exit(exitCannotRun) //nolint:forbidigo // this is the shim's own entry
 }
 
-// findOwnDirectory returns the directory of the shim through which this process was started, or "".
-func findOwnDirectory() string {
+// findLinkDirectory returns the directory of the shim's link through which this process was started, or "".
+func findLinkDirectory() string {
 	if len(os.Args) == 0 || filepath.Base(os.Args[0]) != programName {
 		return ""
 	}

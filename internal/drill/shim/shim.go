@@ -1,7 +1,7 @@
 // Package shim lets a roll see each talosctl call of its command before the call runs.
 //
-// The shim is a symbolic link named talosctl that points to this program, so it also works on a file system that is mounted
-// noexec. A process that was started through the link sends its arguments to the roll, and then replaces itself with the
+// The shim is a shell script named talosctl that runs this program. On a file system that is mounted noexec, it is a symbolic
+// link instead. A process that was started through the shim sends its arguments to the roll, and then replaces itself with the
 // real talosctl. If the roll is unreachable, the call runs unchecked. The shim catches mistakes, and is no security boundary.
 package shim
 
@@ -19,6 +19,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -29,6 +30,9 @@ const (
 	socketName      = ".socket"
 	originalName    = ".original" // a link to the talosctl that the shim hides
 )
+
+// directoryFlag starts the first argument of a process that the shim's script has started. The shim's directory follows it.
+const directoryFlag = "--talosctl-shim="
 
 // IsSupported is false on Windows, which cannot replace a process.
 const IsSupported = runtime.GOOS != "windows"
@@ -114,16 +118,30 @@ func (s *Shim) create(parent, original string) error {
 	if s.directory, err = os.MkdirTemp(parent, directoryPrefix); err != nil {
 		return err
 	}
-	err = cmp.Or(os.Symlink(self, s.Path()), os.Symlink(original, filepath.Join(s.directory, originalName)))
-	if err == nil {
-		_, err = exec.LookPath(s.Path())
-	}
+	err = cmp.Or(s.writeProgram(self), os.Symlink(original, filepath.Join(s.directory, originalName)))
 	if err == nil {
 		s.listener, err = net.Listen("unix", filepath.Join(s.directory, socketName))
 	}
 	if err != nil {
 		_ = os.RemoveAll(s.directory)
 	}
+	return err
+}
+
+// writeProgram prefers a script to a link, because a caller that resolves the link would run vipctl instead of talosctl.
+func (s *Shim) writeProgram(self string) error {
+	escape := strings.NewReplacer(`'`, `'\''`).Replace
+	script := fmt.Sprintf("#!/bin/sh\nexec '%s' '%s' \"$@\"\n", escape(self), escape(directoryFlag+s.directory))
+	syscall.ForkLock.RLock() // a child process that inherits the open file would make the script fail with ETXTBSY
+	err := os.WriteFile(s.Path(), []byte(script), 0o700)
+	syscall.ForkLock.RUnlock()
+	if err != nil || (isExecutable(s.Path()) && isExecutable("/bin/sh")) {
+		return err
+	}
+	if err := cmp.Or(os.Remove(s.Path()), os.Symlink(self, s.Path())); err != nil {
+		return err
+	}
+	_, err = exec.LookPath(s.Path())
 	return err
 }
 

@@ -35,6 +35,15 @@ func install(t testing.TB, original string, handle Handler) *Shim {
 	return s
 }
 
+// replaceScriptWithLink gives the shim the form that it has on a file system that is mounted noexec.
+func replaceScriptWithLink(t *testing.T, s *Shim) {
+	t.Helper()
+	self, err := os.Executable()
+	if err := errors.Join(err, os.Remove(s.Path()), os.Symlink(self, s.Path())); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func allow(context.Context, Invocation) error { return nil }
 
 // shell runs a script whose PATH starts with the directories of the programs, and returns its output and exit status.
@@ -61,6 +70,7 @@ func TestShimIsInvisible(t *testing.T) {
 		"process ID":        {`test $$ = $1`, `exec talosctl $$`},
 		"environment":       {`echo "$PATH $NAME"`, `NAME=value talosctl`},
 		"empty environment": {`echo ran`, `env -i "$(command -v talosctl)"`},
+		"resolved path":     {`echo "$@"`, `"$(readlink -f "$(command -v talosctl)")" -n node`},
 		"only PATH":         {`echo ran`, `env -i PATH="$PATH" talosctl`},
 		"other directory":   {`pwd`, `cd /; talosctl`},
 		"parallel calls":    {`echo ran`, `talosctl & talosctl & talosctl & wait`},
@@ -75,6 +85,14 @@ func TestShimIsInvisible(t *testing.T) {
 			got, want := shell(t, tt.script, s.Path(), original), shell(t, tt.script, original)
 			if got != want || !isReported.Load() {
 				t.Errorf("result = %q, reported: %t; want %q and a report", got, isReported.Load(), want)
+			}
+			if name == "resolved path" { // only the script supports this case
+				return
+			}
+			replaceScriptWithLink(t, s)
+			isReported.Store(false)
+			if got := shell(t, tt.script, s.Path(), original); got != want || !isReported.Load() {
+				t.Errorf("result with a link = %q, reported: %t; want %q and a report", got, isReported.Load(), want)
 			}
 		})
 	}
@@ -145,7 +163,7 @@ func TestHandlerLearnsThatTheCallerHasExited(t *testing.T) {
 
 func TestInstallAvoidsUnusableTemporaryDirectories(t *testing.T) {
 	original, base := writeTalosctl(t, "#!/bin/sh\necho ran"), t.TempDir()
-	for _, name := range []string{strings.Repeat("long", 30), "a:b"} {
+	for _, name := range []string{strings.Repeat("long", 30), "a:b", "it's"} {
 		parent := filepath.Join(base, name)
 		if err := os.Mkdir(parent, 0o700); err != nil {
 			t.Fatal(err)
