@@ -87,15 +87,16 @@ func TestObservedCallsDecideWhatWasIntended(t *testing.T) {
 		want              chaos.Result
 		wantErr           string
 	}{
-		"script rolls back":            {command: "./script {}", observed: "rollback", want: pass},
-		"script names the image":       {command: "./script {}", observed: toOlder, want: pass},
-		"script names another image":   {command: "./script {}", observed: "upgrade -i installer:v1.14.1", want: stopped, wantErr: "instead of v1.14.1"},
-		"rollback in an argument":      {command: "./script {} --no-rollback", observed: "upgrade", want: stopped, wantErr: "downgraded"},
-		"rollback in a message":        {command: "sh -c echo 'no rollback'; " + upgradeWithoutImage, want: stopped, wantErr: "downgraded"},
-		"planned call did not run":     {command: "sh -c " + upgradeWithoutImage + " || talosctl rollback", observed: "upgrade", want: stopped, wantErr: "downgraded"},
-		"rollback bypasses the shim":   {command: "mise run talos:rollback {}", want: pass},
-		"image bypasses the shim":      {command: "./script {} registry.example/installer:stable", want: pass},
-		"only the upgrade bypasses it": {command: "mise exec -- " + upgrade + ":v1.14.1", observed: "patch mc", want: stopped, wantErr: "instead of v1.14.1"},
+		"script rolls back":               {command: "./script {}", observed: "rollback", want: pass},
+		"script names the image":          {command: "./script {}", observed: toOlder, want: pass},
+		"script names another image":      {command: "./script {}", observed: "upgrade -i installer:v1.14.1", want: stopped, wantErr: "instead of v1.14.1"},
+		"rollback in an argument":         {command: "./script {} --no-rollback", observed: "upgrade", want: stopped, wantErr: "downgraded"},
+		"rollback with an older talosctl": {command: "./rollback.sh {}", observed: "upgrade", want: pass},
+		"rollback in a message":           {command: "sh -c echo 'no rollback'; " + upgradeWithoutImage, want: stopped, wantErr: "downgraded"},
+		"planned call did not run":        {command: "sh -c " + upgradeWithoutImage + " || talosctl rollback", observed: "upgrade", want: stopped, wantErr: "downgraded"},
+		"rollback bypasses the shim":      {command: "mise run talos:rollback {}", want: pass},
+		"image bypasses the shim":         {command: "./script {} registry.example/installer:stable", want: pass},
+		"only the upgrade bypasses it":    {command: "mise exec -- " + upgrade + ":v1.14.1", observed: "patch mc", want: stopped, wantErr: "instead of v1.14.1"},
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			c.command = rebootsInto(release("v1.12.6"))

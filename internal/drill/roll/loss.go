@@ -48,8 +48,11 @@ func (r *Roll) checkLoss(before, after *cluster.Node) error {
 }
 
 // selectsImage reports whether the user has selected both the version and the schematic. If the roll knows no upgrade call,
-// the only evidence is in the arguments of the command, as in "task rollback" or "./upgrade {} IMAGE".
+// the only evidence is in the arguments of the command, as in "./upgrade {} IMAGE".
 func (r *Roll) selectsImage() bool {
+	if r.runsRollbackTask() {
+		return true
+	}
 	calls := r.calls()
 	if calls.does(talosctl.Upgrade, talosctl.Rollback) {
 		return calls.has(func(c talosctl.Call) bool {
@@ -59,6 +62,14 @@ func (r *Roll) selectsImage() bool {
 	return slices.ContainsFunc(strings.Fields(strings.Join(r.Command, " ")), func(word string) bool {
 		_, afterInstaller, _ := strings.Cut(word, "installer")
 		return strings.Contains(word, "rollback") || strings.Contains(afterInstaller, ":")
+	})
+}
+
+// runsRollbackTask reports whether the command is a script or task that is named as a rollback, as in "task rollback".
+// Such a script may downgrade by running an older talosctl without --image.
+func (r *Roll) runsRollbackTask() bool {
+	return len(r.plannedCalls()) == 0 && slices.ContainsFunc(r.Command, func(arg string) bool {
+		return strings.Contains(arg, "rollback") && !strings.HasPrefix(arg, "-")
 	})
 }
 
