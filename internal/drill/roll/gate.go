@@ -143,8 +143,12 @@ func (s *step) checkDisruption(call heldCall, isFresh bool) (isDecided bool, ref
 	// The plan did not know this action, so the accepted IDs also cover the faults that preceded the command.
 	request := checks.Request{Action: actionOfCall(call.Call), Procedure: checks.Roll, Node: s.node.Name, VIPs: s.Env.VIPs, Restarts: s.Restarts}
 	earlier := s.before.policy.Blockers(request)
-	accepted, _ := checks.Override(earlier, s.Accept)
-	remaining := s.Overrides.Scope.With(accepted...).Remaining(s.blockersAtCall(request), s.Accept)
+	accept := s.Accept
+	if s.observedCalls().appliesConfigIn(talosctl.ModeStaged) { // a staged repair takes effect only with this reboot
+		accept = append(slices.Clone(accept), checks.BlockerReturn)
+	}
+	accepted, _ := checks.Override(earlier, accept)
+	remaining := s.Overrides.Scope.With(accepted...).Remaining(s.blockersAtCall(request), accept)
 	if len(remaining) == 0 {
 		return true, nil
 	}

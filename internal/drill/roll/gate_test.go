@@ -98,6 +98,22 @@ var gateTests = map[string]struct {
 	"unannounced reboot of a node that would not return": {
 		run: calling("-n cp-2 reboot"), fault: badEtcdFlag, noReboot: true, wantError: "add --accept return",
 	},
+	"reboot that applies a staged repair": {
+		run: func(s *script) {
+			s.talosctl("-n cp-2 patch mc -m staged")
+			s.talosctl("-n cp-2 reboot", func() { s.reboot(2, snap.EditNode(2, func(n *cluster.Node) { n.EtcdConfig.Value.ExtraArgs = nil })) })
+		},
+		fault: badEtcdFlag, noReboot: true, wantRan: "patch reboot",
+	},
+	"staged change, and a patch after which the node would not return": {
+		run: func(s *script) {
+			s.talosctl("-n cp-2 patch mc -m staged")
+			s.talosctl("-n cp-2 patch mc", s.cause(forever, badEtcdFlag))
+			s.rebootWith("-n cp-2 reboot")
+		},
+		noReboot: true, wantRan: "patch patch", wantError: "return",
+	},
+	"private image with a high version of its own": {run: calling("-n cp-2 upgrade -i registry.example/node:1.30.2"), wantRan: "upgrade"},
 	"patch after which the node would not return": {
 		run: func(s *script) {
 			s.talosctl("-n cp-2 patch mc", s.cause(forever, badEtcdFlag))

@@ -44,9 +44,11 @@ func HasExtensions(schematic string) bool { return schematic != "" && schematic 
 // Image identifies a Talos image. A field is "" if the image reference does not show the value.
 type Image struct{ Version, Schematic string }
 
-// oldestPlausibleMinor is the oldest minor release to which Talos 1.8 can be downgraded. A lower tag of a private image is
-// the image's own version.
-const oldestPlausibleMinor = 7
+// Outside this range of minor releases, the tag of a private image is the image's own version.
+const (
+	oldestPlausibleMinor = 7                             // the oldest release to which Talos 1.8 can be downgraded
+	newestPlausibleMinor = analysis.NewestKnownMinor + 3 // about a year of Talos releases
+)
 
 // ParseImage returns the Talos release and the schematic in the reference of an installer image, or in a roll's placeholder
 // "installer:VERSION".
@@ -55,7 +57,9 @@ func ParseImage(reference string) Image {
 	name, tag, _ := strings.Cut(path.Base(reference), ":")
 	image := Image{Version: TalosRelease(tag), Schematic: schematicPattern().FindString(name)}
 	isOfficial := image.Schematic != "" || strings.Contains(reference, "siderolabs/") || strings.HasPrefix(reference, "installer:v")
-	if release, _ := analysis.ParseRelease(image.Version); !isOfficial && release.Minor < oldestPlausibleMinor {
+	release, _ := analysis.ParseRelease(image.Version)
+	isPlausible := release.Minor >= oldestPlausibleMinor && release.Minor <= newestPlausibleMinor
+	if !isOfficial && !isPlausible {
 		image.Version = ""
 	}
 	return image
