@@ -16,13 +16,21 @@ func (p *Policy) checkSettled(node string) (blockers []Blocker) {
 		return nil
 	}
 	for _, n := range p.nodes.Each() {
-		components := slices.DeleteFunc(p.nodes.RestartingComponents(n), func(name string) bool { return !p.reliesOnOthers(target, name) })
+		components := slices.DeleteFunc(p.nodes.RestartingComponents(n), func(name string) bool {
+			return !p.reliesOnOthers(target, name) || (name == "kubelet" && p.hasKubeletCrashed(n))
+		})
 		if n.Name != node && len(components) > 0 {
 			b := certainBlocker(BlockerRestart, "%s has not finished restarting its %s", n.Name, text.List(components))
 			blockers = append(blockers, b.causedBy(n.Name).WithFix("wait until the restart has finished, which can take up to 2m"))
 		}
 	}
 	return blockers
+}
+
+// hasKubeletCrashed reports whether the node's kubelet has just exited unexpectedly. A crash is a fault, which the other
+// rules evaluate, and not a restart after a change.
+func (p *Policy) hasKubeletCrashed(n *cluster.Node) bool {
+	return p.nodes.RecentExits(n, analysis.Service(n, "kubelet")) > 0
 }
 
 // reliesOnOthers reports whether taking the target down makes the cluster rely on a component of the other nodes.

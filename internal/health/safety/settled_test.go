@@ -38,6 +38,17 @@ func kubeletStarting(i int) snap.Change {
 	})
 }
 
+func kubeletCrashed(i int) snap.Change {
+	return snap.EditNode(i, func(n *cluster.Node) {
+		exitedAt := snap.TestTime.Add(-time.Second)
+		for j, service := range n.Services.Value {
+			if service.ID == "kubelet" {
+				n.Services.Value[j] = cluster.Service{ID: "kubelet", State: cluster.ServiceWaiting, Since: exitedAt, EndedAt: cluster.TimesOf(exitedAt)}
+			}
+		}
+	})
+}
+
 // expectRestartBlockers is expectBlockers for BlockerRestart alone.
 func expectRestartBlockers(t *testing.T, name string, p *Policy, r Request, want string) {
 	t.Helper()
@@ -75,6 +86,7 @@ func TestEveryProcedureRequiresSettledNodes(t *testing.T) {
 		"etcd change needed no restart":   {policyOf(3, etcdChanged(3, "v1.15.0", 30*time.Second)), ""},
 		"etcd change waits for next boot": {policyOf(3, etcdChanged(3, "v1.14.1", time.Second)), ""},
 		"successor's kubelet is starting": {policyOf(3, kubeletStarting(3)), blocked},
+		"successor's kubelet has crashed": {policyOf(3, kubeletCrashed(3)), ""},
 	} {
 		for _, r := range []Request{
 			{Action: Reboot, Procedure: Manual},
