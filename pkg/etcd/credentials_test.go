@@ -30,7 +30,11 @@ func TestConnReloadsCredentialsAfterCARotation(t *testing.T) {
 	current.Store(&tls.Config{RootCAs: pool, Certificates: []tls.Certificate{cert}})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	conn.conn.WaitForStateChange(ctx, connectivity.TransientFailure)
+	for state := conn.conn.GetState(); state != connectivity.Ready; state = conn.conn.GetState() {
+		if !conn.conn.WaitForStateChange(ctx, state) {
+			t.Fatalf("the connection is %s after the credentials were replaced; want it to be ready", state)
+		}
+	}
 	if _, err := conn.Leadership(ctx); err != nil {
 		t.Errorf("Leadership = %v after the credentials were replaced; want no error", err)
 	}

@@ -83,9 +83,17 @@ func TestClosedPortBehindProxyIsRefused(t *testing.T) {
 	}
 }
 
-func TestSelectProxy(t *testing.T) {
+// setProxyVariables selects the proxy environment.example, regardless of the variables that the test has inherited.
+func setProxyVariables(t *testing.T, noProxy string) {
+	t.Helper()
+	t.Setenv("https_proxy", "")
+	t.Setenv("no_proxy", "")
 	t.Setenv("HTTPS_PROXY", "http://environment.example:3128")
-	t.Setenv("NO_PROXY", "198.51.100.0/24")
+	t.Setenv("NO_PROXY", noProxy)
+}
+
+func TestSelectProxy(t *testing.T) {
+	setProxyVariables(t, "198.51.100.0/24")
 	withURL := &Config{full: &rest.Config{Proxy: http.ProxyURL(&url.URL{Scheme: "socks5", Host: "kubeconfig.example:1080"})}}
 	_, direct := serve(t, respondReady)
 	for name, tt := range map[string]struct {
@@ -115,8 +123,7 @@ func TestSelectProxy(t *testing.T) {
 
 // A proxy that inspects TLS responds for any address, so a VIP that is down would look like another host.
 func TestEnvironmentProxyDoesNotReplaceANodeThatIsDown(t *testing.T) {
-	t.Setenv("HTTPS_PROXY", "http://environment.example:3128")
-	t.Setenv("NO_PROXY", "192.0.2.1")
+	setProxyVariables(t, "192.0.2.1")
 	c := newClient(t, &Config{}, time.Minute)
 	c.router.remember("192.0.2.1:6443", pathDirect)
 	for addr, wantProxy := range map[string]bool{"192.0.2.50:6443": false, "192.0.2.1:2379": false, "192.0.2.2:2379": true, "k8s.example:6443": true} {

@@ -149,15 +149,20 @@ func TestLookDoesNotWaitForBody(t *testing.T) {
 	}
 }
 
-// closedPort returns an address with no listener.
+// closedPort returns an address with no listener. An open connection reserves the port, so that no other test gets it.
 func closedPort(t *testing.T) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = l.Close() }()
-	return netip.MustParseAddrPort(l.Addr().String())
+	t.Cleanup(func() { _ = l.Close() })
+	conn, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	return netip.MustParseAddrPort(conn.LocalAddr().String())
 }
 
 func TestNewRejectsZeroTimeout(t *testing.T) {

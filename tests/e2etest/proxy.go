@@ -42,6 +42,6 @@ func runWithProxy(cmd *exec.Cmd) error {
 	}
 	defer listener.Close()
 	go func() { _ = http.Serve(listener, proxytest.Proxy{}) }()
-	cmd.Env = append(os.Environ(), "HTTPS_PROXY="+proxytest.URL(listener.Addr()).String(), "NO_PROXY=", "no_proxy=")
+	cmd.Env = append(os.Environ(), "HTTPS_PROXY="+proxytest.URL(listener.Addr()).String(), "https_proxy=", "NO_PROXY=", "no_proxy=")
 	return cmd.Run()
 }

@@ -26,7 +26,7 @@ func TestWaitsForEveryChangedAPIServer(t *testing.T) {
 	t.Parallel()
 	for name, command := range map[string]string{
 		"can-i": "vipctl can-i reboot --wait 2m",
-		"drill": "vipctl failover-test --mode graceful --dry-run --baseline 1s",
+		"drill": "vipctl failover-test --mode graceful --dry-run --baseline 1s --interval 100ms --probe-timeout 500ms",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -87,8 +87,10 @@ func TestRollRunsSafeCalls(t *testing.T) {
 		task = "sh task.sh"
 	}
 	l.since = truth.Now()
-	r := rollResult{Result: l.shell(`mkdir noexec; export XDG_STATE_HOME=$PWD/noexec TMPDIR=$PWD/noexec
-		unshare --mount sh -c 'mount -t tmpfs -o noexec tmpfs noexec && vipctl roll $A --yes -o json --timeout 2s -- ` + task + `'`)}
+	// In a directory whose path is too long for a socket, the shim would be installed in /tmp instead.
+	const useShortTempDir = `TMPDIR=$(mktemp -d /tmp/roll.XXXXXX) || exit; export TMPDIR; trap 'rm -rf "$TMPDIR"' EXIT; `
+	r := rollResult{Result: l.shell(useShortTempDir + `export XDG_STATE_HOME=$TMPDIR
+		unshare --mount sh -c 'mount -t tmpfs -o noexec tmpfs "$TMPDIR" && vipctl roll $A --yes -o json --timeout 2s -- ` + task + `'`)}
 	r.Decode(t, &r)
 	warning := l.expand("warning: the command also changes the configuration of $B")
 	if r.Code != 0 || !strings.Contains(r.Stderr, warning) || !r.hasCaveat(l.expand("configuration of $B")) || r.hasCaveat("in advance") {
@@ -101,7 +103,7 @@ func TestRollRunsSafeCalls(t *testing.T) {
 	}
 
 	l.writeFile("orphan.sh", `kill -9 $PPID; while kill -0 $PPID; do sleep 0.1; done; talosctl -n $1 reboot --wait=false; echo exit $? >result`)
-	l.shell(`mkfifo result; TMPDIR=$PWD vipctl roll $A --yes -- sh orphan.sh {}; timeout 60 cat result`).AssertOutput(t, 0, "exit 0")
+	l.shell(useShortTempDir+`mkfifo result; vipctl roll $A --yes -- sh orphan.sh {}; timeout 60 cat result`).AssertOutput(t, 0, "exit 0")
 	l.shell(`timeout 60 sh -c 'while vipctl etcd --timeout 1s; do :; done'; vipctl doctor --wait 1m`)
 	if got, want := l.nodesWith(truth.PowerOn), l.expand("$A $A $A"); got != want {
 		t.Errorf("booted nodes = %q; want %q", got, want)

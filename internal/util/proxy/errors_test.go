@@ -15,9 +15,9 @@ import (
 func TestErrorsOmitProxyURL(t *testing.T) {
 	t.Parallel()
 	closed := httptest.NewServer(nil)
-	closed.Close()
 	server := httptest.NewServer(proxytest.Proxy{Routes: map[string]string{}})
 	defer server.Close()
+	closed.Close() // only now, so that the proxy cannot get the same port
 	working := server.Listener.Addr()
 	credentials := url.UserPassword(proxytest.User, proxytest.Password)
 	for want, urls := range map[string][]*url.URL{
