@@ -38,7 +38,16 @@ func TestEveryResult(t *testing.T) {
 			lab.Fault("inject", "lose-garp") // unlike a rebooting owner, a powered-off owner forwards no packets
 			return drill("--mode", "hard")
 		}, func() { lab.Fault("undo", "lose-garp") }},
-		{"inconclusive", chaos.ResultInconclusive, func() *e2etest.Process { return drill("--mode", "soft", "--max-outage", "10ms") }, nil},
+		{"inconclusive", chaos.ResultInconclusive, func() *e2etest.Process {
+			target, _, _ := lab.Roles()
+			r := drill("--mode", "soft", "--settle", "10s")
+			r.WaitForStderr(" acquired 10.5.0.50")
+			owner, _, _ := lab.Roles()
+			third := slices.DeleteFunc([]string{"cp-1", "cp-2", "cp-3"}, func(n string) bool { return n == target || n == owner })[0]
+			lab.Fault("inject", "power-off", third) // the third node reboots during the measurement
+			lab.Fault("undo", "power-off")
+			return r
+		}, nil},
 		{"interrupted", chaos.ResultInterrupted, func() *e2etest.Process {
 			r := drill("--mode", "graceful")
 			r.WaitForStderr(" acquired 10.5.0.50")

@@ -80,7 +80,7 @@ func TestMonitorIdentifiesCauses(t *testing.T) {
 			run; sleep 5
 			for node in cp-1 cp-2 cp-3; do fault undo power-off $node; done
 			until_recorded "$known" 1; sleep 10`,
-			"unknown", "cp-1, cp-2 and cp-3 booted at about the same time, each after a crash or power loss", [2]float64{0.1, 0.99}},
+			"crashed", "all control plane nodes went down, as in a power failure", [2]float64{0.1, 0.99}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			lab := lab.ForSubtest(t)
