@@ -31,10 +31,23 @@ func (c *Client) selectProxy(addr string) *url.URL {
 	var u *url.URL
 	if cfg.hasProxyURL() {
 		u, _ = cfg.full.Proxy(&http.Request{URL: target}) // a fixed URL, which client-go has validated
-	} else if !c.router.hasDirectNeighbor(addr) { // the variable is not specific to this cluster
+	} else if !c.expectsDirectPath(addr) { // the variable is not specific to this cluster
 		u, _ = httpproxy.FromEnvironment().ProxyFunc()(target) // an invalid variable leaves the direct path
 	}
 	return u
+}
+
+// expectsDirectPath reports whether other IP addresses have shown that addr needs no proxy. The nodes and their VIP share a
+// network, so a failure at addr is then an outage, and a proxy that inspects TLS would respond in place of the node.
+func (c *Client) expectsDirectPath(addr string) bool {
+	at, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return false
+	}
+	if at.Port() == c.talosPort { // apid is queried only after a kube-apiserver has failed, so no other node may have been tried
+		return c.router.hasDirectPath()
+	}
+	return c.router.hasDirectPort(at.Port())
 }
 
 func (c *Config) hasProxyURL() bool { return c.full != nil && c.full.Proxy != nil }

@@ -126,7 +126,12 @@ func TestEnvironmentProxyDoesNotReplaceANodeThatIsDown(t *testing.T) {
 	setProxyVariables(t, "192.0.2.1")
 	c := newClient(t, &Config{}, time.Minute)
 	c.router.remember("192.0.2.1:6443", pathDirect)
-	for addr, wantProxy := range map[string]bool{"192.0.2.50:6443": false, "192.0.2.1:2379": false, "192.0.2.2:2379": true, "k8s.example:6443": true} {
+	for addr, wantProxy := range map[string]bool{
+		"192.0.2.50:6443":  false,
+		"192.0.2.50:50000": false,
+		"192.0.2.2:2379":   true,
+		"k8s.example:6443": true,
+	} {
 		if u := c.selectProxy(addr); (u != nil) != wantProxy {
 			t.Errorf("proxy for %s = %v; want a proxy: %t", addr, u, wantProxy)
 		}

@@ -64,17 +64,12 @@ func (r *router) isProxyOnly() bool { return r.hasUsed(pathProxied) && !r.hasUse
 // hasDirectPath reports whether any address has been reached directly.
 func (r *router) hasDirectPath() bool { return r.hasUsed(pathDirect) }
 
-// hasDirectNeighbor reports whether addr is an IP address with a port that has been reached directly at any address. The
-// nodes and their VIP share a network, so a failure at addr is then an outage, for which a proxy may respond instead.
-func (r *router) hasDirectNeighbor(addr string) bool {
-	target, err := netip.ParseAddrPort(addr)
-	if err != nil {
-		return false
-	}
+// hasDirectPort reports whether the port has been reached directly at any IP address.
+func (r *router) hasDirectPort(port uint16) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for reached, path := range r.paths {
-		if neighbor, _ := netip.ParseAddrPort(reached); path == pathDirect && neighbor.Port() == target.Port() {
+		if at, _ := netip.ParseAddrPort(reached); path == pathDirect && at.Port() == port {
 			return true
 		}
 	}
