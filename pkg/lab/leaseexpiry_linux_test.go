@@ -58,8 +58,8 @@ type roundResult struct {
 	overlap time.Duration // how long two nodes owned the VIP; if negative, how long it had no owner
 	renewed time.Duration // time from the last lease keep-alive to the fault
 	expired time.Duration // how long after its last keep-alive the lease expired
-	// reelectionDelay is how much longer than one round etcd took to elect its last leader, after a split vote or on a
-	// busy host. Each new leader resets the lease to its full TTL.
+	// reelectionDelay is the time from the first etcd leader election to the last, if a busy host caused more than
+	// one. Each new leader resets the lease to its full TTL.
 	reelectionDelay time.Duration
 }
 
@@ -206,9 +206,8 @@ func (s *leaseLab) completeResult(t *testing.T, r *roundResult, sc scenario, own
 			r.expired = e.At - cut + r.renewed
 		}
 	}
-	const electionRound = 2 * time.Second
-	if n := len(elected); n > 0 {
-		r.reelectionDelay = max(0, elected[n-1]-cut-electionRound)
+	if n := len(elected); n > 1 {
+		r.reelectionDelay = elected[n-1] - elected[0]
 	}
 }
 
