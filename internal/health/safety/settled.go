@@ -17,7 +17,10 @@ func (p *Policy) checkSettled(node string) (blockers []Blocker) {
 	}
 	for _, n := range p.nodes.Each() {
 		components := slices.DeleteFunc(p.nodes.RestartingComponents(n), func(name string) bool {
-			return !p.reliesOnOthers(target, name) || (name == "kubelet" && p.hasKubeletCrashed(n))
+			if name == "kubelet" && p.isToleratedKubeletCrash(n, target) {
+				return true
+			}
+			return !p.reliesOnOthers(target, name)
 		})
 		if n.Name != node && len(components) > 0 {
 			b := certainBlocker(BlockerRestart, "%s has not finished restarting its %s", n.Name, text.List(components))
@@ -27,10 +30,13 @@ func (p *Policy) checkSettled(node string) (blockers []Blocker) {
 	return blockers
 }
 
-// hasKubeletCrashed reports whether the node's kubelet has just exited unexpectedly. A crash is a fault, which the other
-// rules evaluate, and not a restart after a change.
-func (p *Policy) hasKubeletCrashed(n *cluster.Node) bool {
-	return p.nodes.RecentExits(n, analysis.Service(n, "kubelet")) > 0
+// isToleratedKubeletCrash reports whether the node's kubelet has just exited unexpectedly, and a node other than the target
+// still has a healthy kubelet. Unlike a configuration change, a crash gives no reason to expect further restarts.
+func (p *Policy) isToleratedKubeletCrash(n, target *cluster.Node) bool {
+	if p.nodes.RecentExits(n, analysis.Service(n, "kubelet")) == 0 {
+		return false
+	}
+	return p.nodes.Any(func(other *cluster.Node) bool { return other.Name != target.Name && analysis.IsKubeletHealthy(other) })
 }
 
 // reliesOnOthers reports whether taking the target down makes the cluster rely on a component of the other nodes.

@@ -87,6 +87,7 @@ func TestEveryProcedureRequiresSettledNodes(t *testing.T) {
 		"etcd change waits for next boot": {policyOf(3, etcdChanged(3, "v1.14.1", time.Second)), ""},
 		"successor's kubelet is starting": {policyOf(3, kubeletStarting(3)), blocked},
 		"successor's kubelet has crashed": {policyOf(3, kubeletCrashed(3)), ""},
+		"all other kubelets have crashed": {policyOf(3, kubeletCrashed(2), kubeletCrashed(3)), "restart(cp-2) restart(cp-3)"},
 	} {
 		for _, r := range []Request{
 			{Action: Reboot, Procedure: Manual},
