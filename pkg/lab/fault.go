@@ -145,6 +145,8 @@ func Faults() []Fault { //nolint:funlen // a table
 		{Name: "apiserver-unready", Scope: ScopeNode, Lasting: true, What: "make the kube-apiserver return HTTP 500 for /readyz while serving other requests normally"},
 		{Name: "apiserver-absent", Scope: ScopeNode, What: "remove the kube-apiserver static pod"},
 		{Name: "kubelet-stop", Scope: ScopeNode, What: "crash the kubelet and prevent it from restarting"},
+		{Name: "kubelet-slow", Scope: ScopeNode, What: "make the kubelet slow to stop when it is restarted",
+			Flags: map[string]string{flagDelay: "how long the kubelet takes to stop (default: 10s)"}},
 		{Name: "split-brain", Scope: ScopeNode, What: "make the node acquire and announce the VIP without winning the VIP election", Flags: vip},
 		{Name: "static-vip", Scope: ScopeNode, What: "add the VIP as a static address in the node's machine configuration", Flags: vip},
 		{Name: "node-ip-vip", Scope: ScopeNode, What: "make the kubelet use the VIP as its node IP", Flags: vip},

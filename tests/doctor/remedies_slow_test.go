@@ -115,6 +115,7 @@ var faultCases = []faultCase{
 	{fault: "apiserver-firewall NODE", reason: "Only connections between nodes are affected."},
 	{fault: "etcd-firewall", reason: "Established connections keep etcd working until a member restarts."},
 	{fault: "ghost NODE", reason: "`vipctl owner --election` shows the stale key."},
+	{fault: "kubelet-slow NODE", reason: "The fault only takes effect when the kubelet is restarted."},
 	{fault: "upgrade-rollback NODE", reason: "The fault only takes effect during an upgrade."},
 }
 

@@ -41,7 +41,7 @@ func (f *fakeNode) Bootstrap() error                              { return nil }
 func (f *fakeNode) Install(image labnode.Image) error             { f.installed = image.Version; return nil }
 func (f *fakeNode) SelectPrevious() error                         { return nil }
 func (f *fakeNode) ApplyConfig(talosconfig.Provider, bool) error  { return nil }
-func (f *fakeNode) RestartKubelet() error                         { f.kubelets++; return nil }
+func (f *fakeNode) RestartKubelet(context.Context) error          { f.kubelets++; return nil }
 func (f *fakeNode) StartKubelet() error                           { f.kubelets++; return nil }
 func (f *fakeNode) List() []*machine.ServiceInfo {
 	return []*machine.ServiceInfo{{Id: "kubelet", State: "Running"}, {Id: "etcd", State: "Running"}}

@@ -140,12 +140,12 @@ func (s *machineService) ServiceStart(_ context.Context, req *machine.ServiceSta
 }
 
 // ServiceRestart restarts the kubelet, or starts it if it is not running.
-func (s *machineService) ServiceRestart(_ context.Context, req *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
+func (s *machineService) ServiceRestart(ctx context.Context, req *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
 	running, err := s.isServiceRunning(req.GetId())
 	switch {
 	case err != nil:
 	case running:
-		err = runKubeletOnlyOperation(req.GetId(), "restart", s.cfg.Services.RestartKubelet)
+		err = runKubeletOnlyOperation(req.GetId(), "restart", func() error { return s.cfg.Services.RestartKubelet(ctx) })
 	default:
 		err = runKubeletOnlyOperation(req.GetId(), "start", s.cfg.Services.StartKubelet)
 	}
@@ -188,7 +188,7 @@ func (s *machineService) isServiceRunning(id string) (bool, error) {
 	return !slices.Contains([]string{"Finished", "Failed", "Skipped"}, list[i].GetState()), nil
 }
 
-// Reboot starts a reboot.
+// Reboot starts a reboot. As on Talos, canceling the request does not stop a reboot or a shutdown.
 func (s *machineService) Reboot(_ context.Context, req *machine.RebootRequest) (*machine.RebootResponse, error) {
 	return &machine.RebootResponse{Messages: []*machine.Reboot{{ActorId: s.cfg.Sequencer.Reboot(req.GetMode())}}}, nil
 }

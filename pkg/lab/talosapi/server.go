@@ -125,8 +125,9 @@ type Sequencer interface {
 // Services lists and controls the machine's services.
 type Services interface {
 	List() []*machine.ServiceInfo
-	// RestartKubelet returns once the kubelet has been stopped and started again.
-	RestartKubelet() error
+	// RestartKubelet returns once the kubelet has been stopped and started again. If ctx is canceled, the kubelet stays
+	// stopped.
+	RestartKubelet(ctx context.Context) error
 	// StartKubelet starts a kubelet that was stopped.
 	StartKubelet() error
 }

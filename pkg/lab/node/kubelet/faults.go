@@ -19,6 +19,7 @@ func (k *Kubelet) Faults() map[string]node.Fault {
 		"apiserver-hang":    node.NewToggleFault(k.setAPIServerHanging),
 		"apiserver-kill":    node.NewFault(k.setAPIServerKilled),
 		"apiserver-unready": node.NewFault(k.setAPIServerUnready),
+		"kubelet-slow":      node.NewFault(k.setSlowStop).AllowOnWorkers(),
 		"kubelet-stop":      node.NewToggleFault(k.setCrashed).AllowOnWorkers(),
 		"node-ip-vip":       node.NewFault(k.setVIPAsNodeIP).AllowOnWorkers(),
 	}
@@ -86,5 +87,19 @@ func (k *Kubelet) setVIPAsNodeIP(on bool, args node.FaultArgs) error {
 		return err
 	}
 	k.PublishNodeIP()
+	return nil
+}
+
+// killTimeout is how long Talos waits for a service to exit before it kills the service.
+const killTimeout = 10 * time.Second
+
+// setSlowStop sets how long the kubelet takes to stop for a restart.
+func (k *Kubelet) setSlowStop(on bool, args node.FaultArgs) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.slowStopTime = 0
+	if on {
+		k.slowStopTime = args.Duration("delay", killTimeout)
+	}
 	return nil
 }

@@ -5,6 +5,7 @@
 package kubelet
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"sync"
@@ -28,8 +29,9 @@ const (
 	// containerRestartDelay approximates how long a kubelet waits before restarting a container that has
 	// exited.
 	containerRestartDelay = time.Second
-	// kubeletRestartTime is how long a restart of the kubelet takes.
-	kubeletRestartTime = 500 * time.Millisecond
+	// How long the kubelet takes to stop for a restart, on Talos and in a lab without TalosTiming.
+	talosStopTime = 3 * time.Second
+	labStopTime   = 500 * time.Millisecond
 	// The intervals between kube-apiserver probes while the server is unready and while it is ready.
 	probeUntilReady = 50 * time.Millisecond
 	probePeriod     = time.Second
@@ -61,11 +63,13 @@ type Kubelet struct {
 	manifest manifest
 	resync   chan struct{} // buffered; wakes replaceOutdatedPods
 
-	mu      sync.Mutex // guards the following fields
-	running bool
-	down    bool               // true while a fault prevents the kubelet from starting
-	absent  bool               // true while a fault has removed the kube-apiserver's static pod
-	cancel  context.CancelFunc // stops the tasks of a running or crash-looping kubelet
+	mu           sync.Mutex // guards the following fields
+	running      bool
+	stopping     bool               // true while the kubelet stops for a restart
+	slowStopTime time.Duration      // the stop time that a fault has set, or 0
+	down         bool               // true while a fault prevents the kubelet from starting
+	absent       bool               // true while a fault has removed the kube-apiserver's static pod
+	cancel       context.CancelFunc // stops the tasks of a running or crash-looping kubelet
 
 	spec           Spec // the settings in the machine configuration
 	isSpecRejected bool
@@ -116,7 +120,7 @@ func (k *Kubelet) Run(ctx context.Context) {
 func (k *Kubelet) Start() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.running {
+	if k.running || k.stopping {
 		return
 	}
 	if k.awaitsSpec = k.isSpecRejected && k.firstStart.IsZero(); k.awaitsSpec {
@@ -181,15 +185,34 @@ func (k *Kubelet) startAgent() {
 	}
 }
 
-// Stop stops the kubelet. The static pod statuses are removed immediately, which makes a VIP owner release
-// the VIP.
+// Stop stops the kubelet.
 func (k *Kubelet) Stop() {
+	k.beginStop()
+	k.finishStop()
+}
+
+// beginStop removes the static pod statuses, which makes a VIP owner release the VIP. It returns how long the kubelet
+// then takes to exit.
+func (k *Kubelet) beginStop() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.cancel() // ends a crash loop
 	if k.running {
 		k.Services.SetState("kubelet", machineapi.ServiceStateEvent_STOPPING, "Sending SIGTERM to task kubelet", services.Unknown)
 		k.stopTasks()
+		k.stopping = true
+	}
+	if k.Config.TalosTiming {
+		return cmp.Or(k.slowStopTime, talosStopTime)
+	}
+	return cmp.Or(k.slowStopTime, labStopTime)
+}
+
+func (k *Kubelet) finishStop() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.stopping {
+		k.stopping = false
 		k.Services.SetState("kubelet", machineapi.ServiceStateEvent_FINISHED, "Service finished successfully", services.Unknown)
 	}
 }
@@ -204,11 +227,12 @@ func (k *Kubelet) stopTasks() {
 	}
 }
 
-// Restart stops the kubelet and starts it again, unless the machine has begun to shut down.
-func (k *Kubelet) Restart() {
-	k.Stop()
-	time.Sleep(kubeletRestartTime)
-	if !k.GoingDown() {
+// Restart stops the kubelet and starts it again, unless the machine has begun to shut down. If ctx is canceled, the
+// kubelet still stops, but is not started (APIRestart in Talos's internal/app/machined/pkg/system/system.go).
+func (k *Kubelet) Restart(ctx context.Context) {
+	time.Sleep(k.beginStop())
+	k.finishStop()
+	if ctx.Err() == nil && !k.GoingDown() {
 		k.Start()
 	}
 }

@@ -3,6 +3,7 @@
 package kubelet
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -93,7 +94,7 @@ func (k *Kubelet) reconcileSpec(backoff time.Duration) {
 // The caller holds mu.
 func (k *Kubelet) applyArgs(args node.Args) {
 	if k.awaitsSpec || (!args.Equal(k.args) && !k.firstStart.IsZero()) {
-		go k.Restart()
+		go k.Restart(context.Background())
 	}
 	k.args, k.awaitsSpec = args, false
 }

@@ -3,6 +3,7 @@
 package machined
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -142,7 +143,9 @@ type apiServices struct{ m *machine }
 func (s apiServices) List() []*machineapi.ServiceInfo { return s.m.Services.List() }
 
 // RestartKubelet restarts the kubelet.
-func (s apiServices) RestartKubelet() error { return s.runUnlessShuttingDown(s.m.kubelet.Restart) }
+func (s apiServices) RestartKubelet(ctx context.Context) error {
+	return s.runUnlessShuttingDown(func() { s.m.kubelet.Restart(ctx) })
+}
 
 // StartKubelet starts the kubelet if it is not running.
 func (s apiServices) StartKubelet() error { return s.runUnlessShuttingDown(s.m.kubelet.Start) }

@@ -107,7 +107,7 @@ func TestOperatorsCannotResignWhileEtcdIsUnreachable(t *testing.T) {
 func TestKubeletRestartReleasesVIPOnly(t *testing.T) {
 	m, d, _ := newFake(t, nil)
 	eventually(t, "a booted machine with the VIP", func() bool { return d.has("booted ") && d.has("vip taken") })
-	if err := (apiServices{m}).RestartKubelet(); err != nil {
+	if err := (apiServices{m}).RestartKubelet(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "release of the VIP", func() bool { return d.has("vip released") })
