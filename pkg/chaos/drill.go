@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/util/detach"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -129,7 +130,7 @@ func (d Drill) Run(ctx context.Context) Outcome {
 		r.endBeforeFault(ctx, err)
 	} else {
 		// From the Injected phase through Verifying, the fault is undone unless the drill is abandoned.
-		undoCtx, leave := r.contextUntilAbandoned(ctx)
+		undoCtx, leave := detach.Until(ctx, d.Abandon)
 		defer leave()
 		defer r.undoAfterPanic(undoCtx)
 		if r.inject(ctx, undoCtx) {
@@ -146,19 +147,6 @@ func (d Drill) Run(ctx context.Context) Outcome {
 	r.observation.Measure(&r.out, r.limits)
 	r.out.Result = r.out.Verdict()
 	return r.out
-}
-
-// contextUntilAbandoned returns a context that outlives ctx and is canceled when the drill is abandoned.
-func (r *run) contextUntilAbandoned(ctx context.Context) (context.Context, context.CancelFunc) {
-	undoCtx, leave := context.WithCancel(context.WithoutCancel(ctx))
-	go func() {
-		select {
-		case <-r.drill.Abandon:
-			leave()
-		case <-undoCtx.Done():
-		}
-	}()
-	return undoCtx, leave
 }
 
 func (r *run) elapsed() time.Duration { return outage.Elapsed(r.world.Start, time.Now()) }

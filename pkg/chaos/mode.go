@@ -113,7 +113,7 @@ type Target struct {
 	Power PowerSwitch // nil unless Mode.NeedsPower is set
 }
 
-// TalosAPI is the Talos API of one node. Each method returns as soon as the node has accepted the request. If
+// TalosAPI is the Talos API of one node. Reboot and Shutdown return as soon as the node has accepted the request. If
 // the node rejects the request without acting on it, the error is a *RejectedError.
 type TalosAPI interface {
 	// Reboot reboots the node in one of the modes of talosctl reboot: default, powercycle or force.

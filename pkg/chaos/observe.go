@@ -17,12 +17,9 @@ func (r *run) inject(ctx, undoCtx context.Context) (accepted bool) {
 	if r.isManual {
 		return r.awaitManualCut(ctx)
 	}
-	injecting, cancel := context.WithTimeout(undoCtx, injectTimeout)
-	defer cancel()
-	defer context.AfterFunc(ctx, cancel)() // Ctrl-C cancels the pending request
-	r.out.Phase = Injected                 // nothing slow may happen between this instant and the request
+	r.out.Phase = Injected // nothing slow may happen between this instant and the request
 	r.out.FaultAt = r.elapsed()
-	err := r.fault.Inject(injecting)
+	err := r.requestFault(ctx, undoCtx)
 	if rejected, ok := errors.AsType[*RejectedError](err); ok {
 		r.stopRestorer()
 		r.addError(rejected)
@@ -31,7 +28,7 @@ func (r *run) inject(ctx, undoCtx context.Context) (accepted bool) {
 	}
 	if err != nil {
 		r.recordInterrupt()
-		if !r.out.Interrupted {
+		if isCanceled := r.out.Interrupted && r.drill.Mode.CutsPower; !isCanceled {
 			r.recordFailure(fmt.Errorf("cannot inject the fault: %w", err))
 		}
 		return false
@@ -39,6 +36,27 @@ func (r *run) inject(ctx, undoCtx context.Context) (accepted bool) {
 	r.out.AckAt = r.elapsed()
 	_ = r.record(KindAccepted, "")
 	return true
+}
+
+// requestFault calls Fault.Inject. An interrupt cancels only a power cut, which TrackedSwitch reverts even if it takes
+// effect late. Talos would leave a canceled request half done.
+func (r *run) requestFault(ctx, undoCtx context.Context) error {
+	injecting, cancel := context.WithTimeout(undoCtx, injectTimeout)
+	defer cancel()
+	if r.drill.Mode.CutsPower {
+		defer context.AfterFunc(ctx, cancel)()
+	}
+	journaled := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() { // explains the wait. This goroutine does not use r until then.
+		defer close(journaled)
+		r.recordInterrupt()
+	})
+	defer func() {
+		if !stop() {
+			<-journaled
+		}
+	}()
+	return r.fault.Inject(injecting)
 }
 
 // awaitFailover waits for the VIP to serve the Kubernetes API again and journals each change of its state. It returns

@@ -137,6 +137,8 @@ func (o Outcome) Hint() string {
 		return off.Hint()
 	case o.Phase == NotRecovered && o.Mode.NeedsPower:
 		return o.Target + " may still be powered off. To restore power, run: vipctl recover"
+	case o.Phase == NotRecovered && o.Mode.Name == "soft":
+		return "the kubelet on " + o.Target + " may be stopped. To start it, run: vipctl recover"
 	case o.Phase == NotRecovered:
 		return "to wait for the cluster to recover, run: vipctl doctor --wait 10m"
 	case errors.As(o.Err, &hinted):

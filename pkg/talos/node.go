@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
@@ -15,12 +16,18 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// NodeClient performs actions on one node. Each call is limited by the client's timeout and is never retried.
-// A call is not sent if the machine at the node's address reports a different node ID.
+// NodeClient performs actions on one node. A call is not sent if the machine at the node's address reports a different
+// node ID, and is never retried.
+//
+// The client's timeout limits only the connection. Talos abandons some actions halfway if their request is canceled, so
+// a request that has been sent gets at least 30s, and callers should cancel ctx only if the user insists.
 type NodeClient struct {
 	client *Client
 	node   cluster.Node
 }
+
+// actionTimeout is how long a node may take to perform an action. Talos kills a service that has not stopped after 10s.
+const actionTimeout = 30 * time.Second
 
 // Node returns a client for a node in a snapshot. If the node has no known address, every call returns an
 // error.
@@ -80,24 +87,15 @@ func (n *NodeClient) ForfeitLeadership(ctx context.Context) error {
 	})
 }
 
-// RestartService restarts a service. Talos allows this only for the kubelet and extension services
-// (ext-...).
-func (n *NodeClient) RestartService(ctx context.Context, id string) error {
-	return n.call(ctx, id+" restart", func(ctx context.Context, c *connection) error {
-		_, err := c.ServiceRestart(ctx, id)
-		return err
-	})
-}
-
 // call verifies the node's identity and then sends the request once.
 func (n *NodeClient) call(ctx context.Context, action string, do func(context.Context, *connection) error) error {
-	ctx, cancel := context.WithTimeout(ctx, n.client.cfg.Timeout)
-	defer cancel()
 	conn, ctx, err := n.client.connectToNode(ctx, n.node)
 	if err != nil {
 		return &CallError{Node: n.node.Name, Call: action, Err: err, advice: "check the status of the nodes", command: "vipctl owner -o wide"}
 	}
 	defer conn.close()
+	ctx, cancel := context.WithTimeout(ctx, max(actionTimeout, n.client.cfg.Timeout))
+	defer cancel()
 	err = do(ctx, conn)
 	if err == nil {
 		return nil

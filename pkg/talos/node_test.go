@@ -26,6 +26,13 @@ func TestNodeActions(t *testing.T) {
 		return func(n *NodeClient, ctx context.Context) error { return n.Reboot(ctx, mode) }
 	}
 	shutdown := (*NodeClient).Shutdown
+	restart := func(n *NodeClient, ctx context.Context) error { return n.RestartService(ctx, "kubelet") }
+	loseRestartResponse := func(kubeletState string) func(*talostest.Network, *talostest.Node) {
+		return func(_ *talostest.Network, n *talostest.Node) {
+			n.SetResponseHook(hangRequest("ServiceRestart"))
+			n.AddUnhealthyService("kubelet", kubeletState, "")
+		}
+	}
 	failCall := func(call string, err error) func(*talostest.Network, *talostest.Node) {
 		return func(_ *talostest.Network, n *talostest.Node) { n.SetResponseHook(failRequest(call, err)) }
 	}
@@ -44,10 +51,16 @@ func TestNodeActions(t *testing.T) {
 		{name: "unknown mode", action: reboot("hard"), wantErr: `"hard"`},
 		{name: "shutdown", action: shutdown, wantAction: "shutdown"},
 		{name: "etcd leadership transfer", action: (*NodeClient).ForfeitLeadership, wantAction: "forfeit"},
+		{name: "restart", action: restart, wantAction: "restart kubelet"},
+		{name: "restart that only stops the service", action: restart, arrange: loseRestartResponse("Finished"), wantAction: "start kubelet"},
+		{name: "restart that may not have arrived", action: restart, arrange: loseRestartResponse("Running"), wantErr: "timed out", wantUnsure: true},
 		{
-			name:       "restart",
-			action:     func(n *NodeClient, ctx context.Context) error { return n.RestartService(ctx, "kubelet") },
-			wantAction: "restart kubelet",
+			name:       "restart of a service that never stops",
+			action:     restart,
+			arrange:    loseRestartResponse("Stopping"),
+			wantErr:    ErrServiceMayBeStopped.Error(),
+			wantHint:   "talosctl -n 10.5.0.2 service kubelet start",
+			wantUnsure: true,
 		},
 		{
 			name:    "restart that fails",

@@ -24,8 +24,8 @@ func DismissUnfinishedRun(logf Logf, run *runs.Run) error {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		open = true
-	case u.Mode == runstate.PowerCycleMode:
-		logf("Dismissed the unfinished power cycle of %s. The node may still be powered off.", u.Target)
+	case u.IsTemporary():
+		logf("Dismissed the unfinished %s of %s. The node may still be down.", u.Mode, u.Target)
 		return u.MarkUndone(run)
 	default:
 		lock, err := clusterlock.AcquireHostLock(u.Before, u.VIP)

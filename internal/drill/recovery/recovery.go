@@ -1,5 +1,5 @@
-// Package recovery cleans up after a drill, roll or power cycle that did not finish. It restores power, waits for the
-// cluster to recover, and keeps a new drill from starting while an earlier power cut can still take effect.
+// Package recovery cleans up after a drill, roll or power cycle that did not finish. It restores power, starts a
+// stopped kubelet, waits for the cluster to recover, and keeps a new drill from starting while an earlier power cut can still take effect.
 package recovery
 
 import (
@@ -82,6 +82,12 @@ func (r Recoverer) undo(ctx context.Context, run *runs.Run, u runstate.Undo) err
 	if err != nil {
 		return err
 	}
+	if u.Mode == runstate.KubeletRestartMode {
+		if err := r.startKubelet(ctx, env, u); err != nil {
+			return err
+		}
+		return u.MarkUndone(run)
+	}
 	env.VIP, env.Options.Accept = u.VIP, u.Accept
 	env.MayChangeMembers = true // a node may have been replaced since
 	lock, err := clusterlock.AcquireHostLock(u.Before, u.VIP)
@@ -96,7 +102,35 @@ func (r Recoverer) undo(ctx context.Context, run *runs.Run, u runstate.Undo) err
 	if mode, _ := chaos.ModeNamed(u.Mode); mode.CutsPower && controller == nil {
 		r.requestPowerOn(ctx, env)
 	}
+	if u.Mode == "soft" {
+		if err := r.startKubelet(ctx, env, u); err != nil {
+			r.Logf("warning: %v", err) // the node may have been replaced, so the state of the cluster decides
+		}
+	}
 	return r.recoverDrill(ctx, env, run, u, controller)
+}
+
+// kubeletTimeout limits the wait for a kubelet to stop and start. Talos kills a service that has not stopped after 10s.
+const kubeletTimeout = 30 * time.Second
+
+// startKubelet completes a kubelet restart whose request was canceled.
+func (r Recoverer) startKubelet(ctx context.Context, env *drillenv.Env, u runstate.Undo) error {
+	if u.Before == nil || u.Before.Node(u.Target) == nil {
+		return fmt.Errorf("the run does not record the address of %s", u.Target)
+	}
+	waiting, cancel := context.WithTimeout(ctx, min(r.Timeout, kubeletTimeout))
+	defer cancel()
+	defer r.OnWait("Checking the kubelet on " + u.Target)()
+	wasStopped, err := env.Observer.Talos.Node(*u.Before.Node(u.Target)).EnsureServiceRunning(waiting, "kubelet")
+	switch {
+	case err != nil:
+		return cmp.Or[error](ctx.Err(), &NotRecoveredError{Err: err})
+	case wasStopped:
+		r.Logf("Started the kubelet on %s", u.Target)
+	default:
+		r.Logf("The kubelet on %s is not stopped", u.Target)
+	}
+	return nil
 }
 
 // requestPowerOn names the nodes that a manual drill may have left off. The user may have unplugged the wrong node.

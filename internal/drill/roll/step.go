@@ -151,7 +151,7 @@ func (s *step) act(ctx context.Context) (err error) {
 	if len(s.Command) > 0 {
 		s.exited, err = s.Env.StartCommand(ctx, *s.node)
 	} else {
-		err = s.Env.World.Talos(*s.node).Reboot(ctx, "default")
+		err = s.Env.World.Talos(*s.node).Reboot(context.WithoutCancel(ctx), "default") // an interrupt would leave the outcome unknown
 	}
 	if _, isRejected := errors.AsType[*chaos.RejectedError](err); isRejected {
 		return err

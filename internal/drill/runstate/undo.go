@@ -15,8 +15,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// PowerCycleMode is the mode that "vipctl power cycle" records in the journal and in Undo.
-const PowerCycleMode = "power cycle"
+// The values of Undo.Mode that are not drills. Such a run has no report, and exists only until nothing is left to undo.
+const (
+	PowerCycleMode     = "power cycle"     // vipctl power cycle
+	KubeletRestartMode = "kubelet restart" // vipctl failover, and monitor --fast-failover
+)
 
 // Undo holds everything that is needed to undo a fault. It stays in the run directory until the fault is undone. The
 // power restorer reads it, and so does "vipctl recover", possibly on another host.
@@ -47,11 +50,14 @@ type Undo struct {
 	Before *cluster.Snapshot `json:"before"`
 }
 
-// MarkUndone records that the fault is undone. The run of a power cycle is deleted. The run of a drill remains
+// IsTemporary reports whether the run exists only to hold its undo record.
+func (u Undo) IsTemporary() bool { return u.Mode == PowerCycleMode || u.Mode == KubeletRestartMode }
+
+// MarkUndone records that the fault is undone. A temporary run is deleted. The run of a drill remains
 // unfinished unless the cluster was seen to recover, so that "vipctl recover" still checks the cluster.
 func (u Undo) MarkUndone(run *runs.Run) error {
 	switch {
-	case u.Mode == PowerCycleMode:
+	case u.IsTemporary():
 		return run.Remove()
 	case u.Recovered:
 		return run.DropUndo()

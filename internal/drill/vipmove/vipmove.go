@@ -2,9 +2,7 @@
 package vipmove
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -13,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/detach"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/timeout"
@@ -39,6 +38,14 @@ type Move struct {
 	leases []string
 	// etcdConn is the connection that revoked the leases. It is nil until they are revoked.
 	etcdConn *etcd.Conn
+}
+
+// Options connects a move to the user.
+type Options struct {
+	// Logf reports a change of method, and warnings.
+	Logf func(format string, args ...any)
+	// Abandon is closed if the user does not want to wait for a request that changes a node.
+	Abandon <-chan struct{}
 }
 
 // Result describes a finished move.
@@ -103,7 +110,7 @@ func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP)
 // RecheckAndExecute plans the move again, because the cluster may have changed during the prompt or an earlier move. It
 // executes the move only if the plan is still safe and names the same nodes. An earlier move may have moved this VIP too,
 // because a kubelet restart releases all VIPs.
-func (m *Move) RecheckAndExecute(ctx context.Context, followsMove bool) (Result, error) {
+func (m *Move) RecheckAndExecute(ctx context.Context, opts Options, followsMove bool) (Result, error) {
 	assessment, err := m.Collect(ctx)
 	if err != nil {
 		return Result{}, err
@@ -114,7 +121,7 @@ func (m *Move) RecheckAndExecute(ctx context.Context, followsMove bool) (Result,
 	}
 	now, err := planMove(m.Observer, assessment, v)
 	if followsMove && now.From != "" && now.From != m.From {
-		return m.measure(ctx, func(context.Context) error { return nil })
+		return m.measure(ctx, func() error { return nil })
 	}
 	if err != nil {
 		return Result{}, err
@@ -123,7 +130,7 @@ func (m *Move) RecheckAndExecute(ctx context.Context, followsMove bool) (Result,
 		return Result{}, usererr.WithHint(usererr.Refusef("the owner or next candidate of %s changed after the move was planned", m.VIP.Addr()),
 			"run the command again")
 	}
-	return now.Execute(ctx)
+	return now.Execute(ctx, opts)
 }
 
 // preflight refuses the move if the safety policy reports a blocker.
@@ -166,27 +173,34 @@ const (
 	moveSettleTime = 2 * time.Second
 )
 
-// Execute moves the VIP.
-func (m *Move) Execute(ctx context.Context) (Result, error) {
-	return m.measure(ctx, m.forceRelease)
+// Execute moves the VIP. Once it has begun to change a node, it finishes that change even if ctx is canceled.
+func (m *Move) Execute(ctx context.Context, opts Options) (Result, error) {
+	releasing, cancel := detach.Until(ctx, opts.Abandon)
+	defer cancel()
+	return m.measure(ctx, func() error {
+		defer context.AfterFunc(ctx, func() { opts.Logf("Interrupted. Waiting for %s to finish (press Ctrl-C again to exit now)", m.From) })()
+		return m.forceRelease(releasing, opts.Logf)
+	})
 }
 
 // measure calls release, waits until the VIP is reachable on another node, and measures the downtime. If this
 // machine has no path to the VIP, measure waits only for the new owner.
-func (m *Move) measure(ctx context.Context, release func(context.Context) error) (done Result, err error) {
+func (m *Move) measure(ctx context.Context, release func() error) (done Result, err error) {
 	pacer := m.AdaptPacer(ctx, probe.Pacer{Interval: 10 * time.Millisecond, Timeout: timeout.Connect}, m.snapshot, m.VIP.Addr())
-	waiting, cancel := context.WithTimeout(ctx, moveTimeout)
-	defer cancel()
+	probing, stopProbing := context.WithCancel(ctx)
+	defer stopProbing()
 	clock, samples := probe.NewClock(), &probe.Recorder{}
 	clock.CountsSleep = true
-	go probe.Run(waiting, clock, pacer, m.PortProber(m.VIP), samples.Add)
-	if err := pause.For(waiting, pacer.Timeout); err != nil { // the first probes must complete before the move
+	go probe.Run(probing, clock, pacer, m.PortProber(m.VIP), samples.Add)
+	if err := pause.For(ctx, pacer.Timeout); err != nil { // the first probes must complete before the move
 		return done, err
 	}
 	began := clock.Now()
-	if err := release(waiting); err != nil {
-		return done, cmp.Or(ctx.Err(), err)
+	if err := release(); err != nil {
+		return done, err
 	}
+	waiting, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
 	if m.etcdConn != nil {
 		defer func() { _ = m.etcdConn.Close() }()
 	}
@@ -235,63 +249,4 @@ func (m *Move) nextOwner(ctx context.Context) string {
 		return v.Owner
 	}
 	return ""
-}
-
-// forceRelease makes the current owner release the VIP, by revoking its leases or restarting its kubelet.
-func (m *Move) forceRelease(ctx context.Context) error {
-	ownerResponds := m.owner != nil && m.owner.Reachable.Known()
-	if len(m.leases) > 0 && ownerResponds && m.revokeLeasesViaNode(ctx, *m.owner) == nil {
-		return nil
-	}
-	// If the owner's etcd member hangs, the owner does not notice that its lease was revoked. Without a
-	// kubelet restart, it would keep the address alongside the next owner.
-	if len(m.leases) == 0 || ownerResponds {
-		if err := m.Talos.Node(*m.owner).RestartService(ctx, "kubelet"); err != nil || len(m.leases) == 0 {
-			return err
-		}
-	}
-	err := errors.New("no other node is reachable")
-	for _, n := range m.others {
-		if err = m.revokeLeasesViaNode(ctx, n); err == nil {
-			return nil
-		}
-	}
-	return err
-}
-
-// revokeLeasesViaNode revokes the owner's leases through the etcd member on the given node.
-func (m *Move) revokeLeasesViaNode(ctx context.Context, through cluster.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, m.Talosconfig.Timeout)
-	defer cancel()
-	conn, err := m.Etcd().Open(ctx, through.Addr)
-	if err != nil {
-		return err
-	}
-	if err = m.revokeLeases(ctx, conn); err != nil {
-		_ = conn.Close()
-		return err
-	}
-	m.etcdConn = conn
-	return nil
-}
-
-// revokeLeases revokes stale leases, which would delay the election, and then the owner's leases until
-// another node is elected.
-func (m *Move) revokeLeases(ctx context.Context, conn *etcd.Conn) error {
-	for ; ; _ = pause.For(ctx, 20*time.Millisecond) { // the pause lets the owner notice that its next lease has won
-		queue, err := conn.Queue(ctx, m.VIP.Addr())
-		if err != nil {
-			return err
-		}
-		old := analysis.FindLeftoverKey(queue, time.Now())
-		switch {
-		case old == nil && (len(queue) == 0 || !slices.Contains(m.leases, queue[0].Lease)):
-			return nil
-		case old == nil:
-			old = &queue[0]
-		}
-		if _, err := conn.Revoke(ctx, old.Lease); err != nil {
-			return err
-		}
-	}
 }

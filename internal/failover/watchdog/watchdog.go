@@ -51,6 +51,8 @@ type Cluster struct {
 	Nodes []cluster.Node // the control plane
 	VIPs  []netip.Addr
 	Talos *talos.Client
+	// RestartKubelet returns when the kubelet of a node has been stopped and started.
+	RestartKubelet func(context.Context, cluster.Node) error
 }
 
 // Action is a failover decision that the watchdog has carried out.
@@ -125,8 +127,10 @@ func New(clock probe.Clock, report func(Action), sampled func(netip.Addr, outage
 // RestorePastRevocation must be called before SetTargets.
 func (w *Watchdog) RestorePastRevocation(a Action) { w.pastRevocations = append(w.pastRevocations, a) }
 
-// Run polls the elections and moves VIPs until ctx is canceled.
+// Run polls the elections and moves VIPs until ctx is canceled. It then waits for any kubelet restart to finish.
 func (w *Watchdog) Run(ctx context.Context) {
+	var reconciling sync.WaitGroup
+	defer reconciling.Wait()
 	w.waitForFirstContact(ctx)
 	go w.maintainEtcdConnections(ctx)
 	go w.refreshKubernetesCredentials(ctx)
@@ -149,7 +153,8 @@ func (w *Watchdog) Run(ctx context.Context) {
 			}
 			w.queryNodeAddresses(ctx, v, isFailing)
 			for _, n := range w.selectNodesToQuery(isFailing || v.probes.Ready.FailingSince > 0 || v.listening.FailingSince > 0) {
-				go w.reconcile(ctx, v, n, n.etcd)
+				conn := n.etcd
+				reconciling.Go(func() { w.reconcile(ctx, v, n, conn) })
 			}
 		}
 		w.mu.Unlock()
@@ -277,12 +282,12 @@ func (w *Watchdog) decideAction(v *vip, from *node, began time.Duration, queue [
 // member.
 func (w *Watchdog) restartKubelet(ctx context.Context, host string) error {
 	w.mu.Lock()
-	client, n := w.cluster.Talos, w.nodeByName(host)
+	restart, n := w.cluster.RestartKubelet, w.nodeByName(host)
 	w.mu.Unlock()
 	if n == nil {
 		return fmt.Errorf("%s is no longer a control plane node", host)
 	}
-	return client.Node(n.Node).RestartService(ctx, "kubelet")
+	return restart(ctx, n.Node)
 }
 
 // ReasonNotMoved returns why an unavailable VIP is not being moved, or "" if there is no such reason.

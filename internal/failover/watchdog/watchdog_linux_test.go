@@ -187,6 +187,7 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 		t.Cleanup(s.Stop)
 	}
 	c.Talos = newTalosClient(t, c.network, c.network)
+	c.RestartKubelet = func(ctx context.Context, n cluster.Node) error { return c.Talos.Node(n).RestartService(ctx, "kubelet") }
 	return c
 }
 

@@ -3,14 +3,17 @@ package watch
 import (
 	"context"
 	"net/netip"
+	"sync"
 
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/failover/watchdog"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// startFastFailover starts fast failover, which acts once a poll has found the nodes and the VIPs.
-func (w *Watch) startFastFailover(ctx context.Context) {
+// startFastFailover starts fast failover, which acts once a poll has found the nodes and the VIPs. After ctx is
+// canceled, wait returns when no kubelet restart is in progress.
+func (w *Watch) startFastFailover(ctx context.Context) (wait func()) {
 	w.fastFailover = watchdog.New(w.clock,
 		func(a watchdog.Action) { w.handleFailoverAction(ctx, a) },
 		func(vip netip.Addr, s outage.Sample) { w.loop.Send(ctx, probeResult{vip: vip, sample: s}) })
@@ -20,7 +23,9 @@ func (w *Watch) startFastFailover(ctx context.Context) {
 		}
 	}
 	w.tracker.detector.notRevoked, w.tracker.planner.lastReached = w.fastFailover.ReasonNotMoved, w.fastFailover.LastContact
-	go w.fastFailover.Run(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { w.fastFailover.Run(ctx) })
+	return running.Wait
 }
 
 // handleFailoverAction passes a lease revocation or kubelet restart to the tracker, or warns if the restart failed.
@@ -28,6 +33,9 @@ func (w *Watch) handleFailoverAction(ctx context.Context, a watchdog.Action) {
 	switch {
 	case a.Err != nil:
 		w.Warn("warning: fast failover could not restart kubelet on %s to release %s: %v", a.Host, a.VIP, a.Err)
+		if hint := usererr.HintOf(a.Err); hint != "" {
+			w.Warn("hint: %s", hint)
+		}
 	case a.Restart && a.Fault == failover.StaleNeighbors: // the VIP stays with its owner
 	default:
 		w.loop.Send(ctx, a)
@@ -39,7 +47,7 @@ func (w *Watch) updateWatchdog(ctx context.Context, l pollResult) {
 	if w.fastFailover == nil {
 		return
 	}
-	c := watchdog.Cluster{Nodes: l.Snapshot.Nodes, Talos: l.Nodes}
+	c := watchdog.Cluster{Nodes: l.Snapshot.Nodes, Talos: l.Nodes, RestartKubelet: l.RestartKubelet}
 	for _, v := range l.VIPs {
 		c.VIPs = append(c.VIPs, v.Addr)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/probe"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -68,6 +69,8 @@ type Observation struct {
 	Nodes       *talos.Client
 	Credentials string
 	Expires     time.Time // when the credentials expire, or zero
+	// RestartKubelet returns when the kubelet of a node has been stopped and started.
+	RestartKubelet func(context.Context, cluster.Node) error
 	// TLS, Token and Authenticated configure the requests to kube-apiservers, as in probe.API.
 	TLS           *tls.Config
 	Token         probe.TokenSource
@@ -126,7 +129,8 @@ func New(c Cluster) *Watch {
 // Run watches the cluster until ctx is canceled.
 func (w *Watch) Run(ctx context.Context) {
 	if w.FastFailover {
-		w.startFastFailover(ctx)
+		wait := w.startFastFailover(ctx)
+		defer wait()
 	}
 	w.nextTick = time.Now().Add(tick)
 	_ = w.loop.Run(ctx, handler{w}) // Handle never fails, so the only possible error is ctx.Err()

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/vipmove"
@@ -131,21 +132,27 @@ func executeMoves(ctx context.Context, f *factory.Factory, moves []*vipmove.Move
 			return usererr.WithHint(usererr.Refusef("not confirmed"), "no changes were made. To move the VIP, run the command again and type yes")
 		}
 	}
-	doc := report.NewFailover()
+	flush := f.Streams.Detach() // a closed output pipe must not end vipctl halfway
+	defer flush()
+	doc, opts := report.NewFailover(), vipmove.Options{Logf: f.Streams.Errorf, Abandon: f.Interrupts.Abandon}
 	for i, m := range moves {
 		stop := f.Streams.Waiting("Moving " + m.VIP.Addr().String())
 		var done vipmove.Result
 		if isFresh := yes && i == 0; isFresh {
-			done, err = m.Execute(ctx)
+			done, err = m.Execute(ctx, opts)
 		} else {
-			done, err = m.RecheckAndExecute(ctx, i > 0)
+			done, err = m.RecheckAndExecute(ctx, opts, i > 0)
 		}
 		stop()
+		if errors.Is(err, talos.ErrServiceMayBeStopped) {
+			return &cli.CodeError{Code: cli.ExitNotRecovered, Err: err}
+		}
 		if err != nil {
-			return err
+			return cmp.Or(ctx.Err(), err)
 		}
 		doc.Moves = append(doc.Moves, report.Move(done))
 	}
+	flush()
 	return f.WriteDocument(doc)
 }
 

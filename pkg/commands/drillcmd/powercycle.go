@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/drill/restorer"
 	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/detach"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -34,15 +35,10 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerController, be
 	if err != nil {
 		return err
 	}
-	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), powerOnTimeout)
+	back, leave := detach.Until(ctx, f.Interrupts.Abandon)
+	defer leave()
+	back, cancel := context.WithTimeout(back, powerOnTimeout)
 	defer cancel()
-	go func() { // waits for the second Ctrl-C
-		select {
-		case <-f.Interrupts.Abandon:
-			cancel()
-		case <-back.Done():
-		}
-	}()
 	f.Streams.Errorf("Cutting power to %s", sw.node)
 	defer f.Streams.Waiting("Waiting for " + sw.node)()
 	cutErr, restoreErr := chaos.PowerCycle(ctx, back, tracked)

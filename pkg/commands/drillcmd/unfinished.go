@@ -39,8 +39,8 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 		}
 		what, next := "drill", []string{"$ vipctl recover " + text.ShellQuote(run.ID)}
 		var roll runstate.Progress
-		if u.Mode == runstate.PowerCycleMode {
-			what = "power cycle of " + u.Target
+		if u.IsTemporary() {
+			what = u.Mode + " of " + u.Target
 		} else if run.Roll(&roll) == nil {
 			what = "roll"
 		}

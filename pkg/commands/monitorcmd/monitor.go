@@ -19,6 +19,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/kubelet"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/journal"
 	"github.com/vipctl/vipctl/internal/monitor/notify"
@@ -28,6 +29,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -322,11 +324,15 @@ func pollCluster(ctx context.Context, f *factory.Factory, facts talos.Facts) (wa
 	running := clusterlock.Restrict(ctx, o.Kube, assessment.Snapshot, mayReboot)
 	config, _ := o.Kube.ProbeTLS()
 	return watch.Observation{
-		IsDrillRunning: running != nil,
-		TLS:            config, Token: o.Kube, Authenticated: o.IsAuthenticated(assessment.Snapshot), ProxyTo: o.ProxyTo,
+		IsDrillRunning: running != nil, RestartKubelet: kubeletRestarter(f, o),
+		TLS: config, Token: o.Kube, Authenticated: o.IsAuthenticated(assessment.Snapshot), ProxyTo: o.ProxyTo,
 		Assessment: assessment, Nodes: o.Talos, Credentials: o.Talosconfig.Fingerprint(), Expires: o.Talosconfig.Expires(),
 		Results: factory.ApplySuppressions(o.Settings, assessment.Run(checks.All())), MayReboot: mayReboot,
 	}, err
+}
+
+func kubeletRestarter(f *factory.Factory, o *observer.Observer) func(context.Context, cluster.Node) error {
+	return func(ctx context.Context, n cluster.Node) error { return kubelet.Restart(ctx, o, n, f.Streams.Errorf) }
 }
 
 // discoveryTimeout is how long a node may take to respond during discovery.
@@ -346,7 +352,10 @@ func discoverCluster(ctx context.Context, f *factory.Factory) (watch.Observation
 	defer cancel()
 	assessment, err := o.Collect(ctx)
 	config, _ := o.Kube.ProbeTLS()
-	return watch.Observation{TLS: config, Assessment: assessment, Nodes: o.Talos, Credentials: quick.Fingerprint(), Expires: quick.Expires()}, err
+	return watch.Observation{
+		TLS: config, Assessment: assessment, Nodes: o.Talos, Credentials: quick.Fingerprint(), Expires: quick.Expires(),
+		RestartKubelet: kubeletRestarter(f, o),
+	}, err
 }
 
 // contextsWithReload is like Factory.Contexts, but reloads the talosconfig whenever the file changes. If a

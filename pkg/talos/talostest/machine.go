@@ -203,3 +203,9 @@ func (n *Node) Netstat(context.Context, *machineapi.NetstatRequest) (*machineapi
 	defer n.mu.Unlock()
 	return &machineapi.NetstatResponse{Messages: []*machineapi.Netstat{{Connectrecord: n.sockets}}}, nil
 }
+
+// ServiceStart records the call.
+func (n *Node) ServiceStart(_ context.Context, req *machineapi.ServiceStartRequest) (*machineapi.ServiceStartResponse, error) {
+	n.withLock(func() { n.done = append(n.done, "start "+req.GetId()) })
+	return &machineapi.ServiceStartResponse{Messages: []*machineapi.ServiceStart{{}}}, nil
+}
