@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/logs/logline"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -49,22 +50,26 @@ type Options struct {
 }
 
 // Collect discovers the control plane nodes and VIPs, and queries the selected facts. Unreachable nodes are
-// included in the snapshot with the reason. Collect returns within cfg.Timeout.
+// included in the snapshot with the reason. Collect returns within cfg.Timeout, except that a node or VIP that is
+// discovered late still gets half of that time. A pause of this process does not count.
 //
 // The error is a *NoNodeAvailableError if no node responded, or the error of ctx. In both cases, the snapshot
 // holds the data collected so far.
 func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts Options) (*cluster.Snapshot, error) {
 	c := &collector{
-		client: client, cfg: cfg, opts: opts,
+		client: client, cfg: cfg, opts: opts, started: time.Now(),
 		updates: make(chan func()), finished: make(chan struct{}),
 	}
 	if opts.Sparing {
 		c.resume = make(chan struct{})
 	}
 	defer close(c.finished)
-	timeoutCtx, cancel := context.WithTimeout(ctx, cfg.Timeout)
+	defer c.stopTimers()
+	requestCtx, cancelRequests := context.WithCancel(ctx)
+	defer cancelRequests()
+	timeoutCtx, cancel := timeout.WhileRunning(requestCtx, cfg.Timeout)
 	defer cancel()
-	sourceCtx, cancelSources := context.WithCancel(timeoutCtx)
+	sourceCtx, cancelSources := context.WithCancel(requestCtx)
 	defer cancelSources()
 
 	c.queryEndpoints(timeoutCtx)
@@ -72,7 +77,7 @@ func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts 
 		c.identifyNodes()
 		c.abandonLostNodes(timeoutCtx)
 		c.retryEndpoints(timeoutCtx)
-		c.queryNodes(timeoutCtx)
+		c.queryNodes(requestCtx)
 		c.querySources(sourceCtx)
 		if c.canStopWaitingForNodes() {
 			isEnough := opts.Enough != nil && opts.Enough(c.snapshot())

@@ -1,9 +1,11 @@
 package collect
 
 import (
+	"context"
 	"net/netip"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -14,6 +16,9 @@ type collector struct {
 	client *talos.Client
 	cfg    *talos.Config
 	opts   Options
+
+	started time.Time
+	timers  []func() // each function stops a timer
 
 	resume            chan struct{} // closed to request the deferred facts; nil if no facts are deferred
 	deferredRequested bool
@@ -51,7 +56,21 @@ func (c *collector) update(apply func()) {
 
 // setAfter sets a flag of a call or subject after a delay.
 func (c *collector) setAfter(delay time.Duration, flag *bool) {
-	time.AfterFunc(delay, func() {
+	c.timers = append(c.timers, timeout.AfterRunning(delay, func() {
 		c.update(func() { *flag = true })
-	})
+	}))
+}
+
+// limitNewQuery returns the context for a query that starts now. It ends with the collection's timeout, but lasts long
+// enough to connect and to probe a kube-apiserver, because a shorter timeout would be no evidence of a failure.
+func (c *collector) limitNewQuery(ctx context.Context) context.Context {
+	ctx, cancel := timeout.WhileRunning(ctx, max(c.cfg.Timeout-time.Since(c.started), c.cfg.Timeout/2))
+	c.timers = append(c.timers, cancel)
+	return ctx
+}
+
+func (c *collector) stopTimers() {
+	for _, stop := range c.timers {
+		stop()
+	}
 }

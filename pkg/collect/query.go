@@ -105,12 +105,12 @@ func (c *collector) queryNodes(ctx context.Context) {
 			if c.cfg.Forwarded {
 				route = talos.Route{Node: n.addr.String()}
 			}
-			n.direct = c.startCall(ctx, &call{route: route, addr: n.addr, node: n})
+			n.direct = c.startCall(c.limitNewQuery(ctx), &call{route: route, addr: n.addr, node: n})
 		case isUnresponsive && n.forwarded == nil:
 			route := talos.Route{Addr: c.relayEndpoint(), Node: n.addr.String()}
 			wasTried := slices.ContainsFunc(c.calls, func(call *call) bool { return call.route == route }) // a different node responded on this route
 			if route.Addr != "" && !wasTried {
-				n.forwarded = c.startCall(ctx, &call{route: route, addr: n.addr, node: n})
+				n.forwarded = c.startCall(c.limitNewQuery(ctx), &call{route: route, addr: n.addr, node: n})
 			}
 		}
 	}
@@ -173,7 +173,7 @@ func (c *collector) querySources(ctx context.Context) {
 		if slices.ContainsFunc(c.subjects, func(s *subject) bool { return s.Subject == about }) {
 			continue
 		}
-		sourceCtx, stop := context.WithCancelCause(ctx)
+		sourceCtx, stop := context.WithCancelCause(c.limitNewQuery(ctx))
 		tracked := &subject{Subject: about, abandon: func() { stop(context.DeadlineExceeded) }}
 		c.subjects = append(c.subjects, tracked)
 		c.setAfter(synRetryWait, &tracked.synRetried)

@@ -29,6 +29,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -58,7 +59,7 @@ func (c *Client) Source(ctx context.Context, about cluster.Subject) func(*cluste
 		return nil
 	}
 	started := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	ctx, cancel := timeout.WhileRunning(ctx, c.Timeout)
 	defer cancel()
 	elections, revision, err := c.readElections(ctx, about.Addr)
 	err = classifyError(ctx, err, started)

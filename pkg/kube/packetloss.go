@@ -81,7 +81,7 @@ func countLostConnections(ctx context.Context, at netip.AddrPort) (tries cluster
 // are lost or stall. Each connection continues until the server's certificate arrives, which is the first
 // large packet. Try needs no credentials.
 func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
-	ctx, cancel := context.WithTimeout(ctx, timeout.Handshake)
+	ctx, cancel := timeout.WhileRunning(ctx, timeout.Handshake)
 	defer cancel()
 	var (
 		tries = cluster.Tries{Port: at.Port()}

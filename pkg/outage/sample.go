@@ -27,7 +27,7 @@ const (
 )
 
 // Sample records one probe. A Suspect sample is unreliable and is ignored, for example because the prober
-// sent it more than one interval late.
+// was too late to send it.
 type Sample struct {
 	Sent, Done time.Duration
 	Result     Result

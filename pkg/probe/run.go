@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -41,9 +42,9 @@ type Pacer struct {
 // sample to sink on completion, so sink is called concurrently and out of order. Recorder.Add is a suitable
 // sink.
 //
-// Run also detects when this host is overloaded. A probe that is overdue by more than one interval is
-// recorded as suspect instead of being sent. A probe that completes more than one interval after its timeout
-// is also suspect.
+// Run also detects when this host is overloaded. A probe that is overdue by more than one interval is not sent. Its
+// sample is suspect and has no result, and lasts from when the probe was due until the stall ended. A stall does not
+// count toward the timeout of a probe in flight.
 func Run(ctx context.Context, clock Clock, pacer Pacer, prober Prober, sink func(outage.Sample)) {
 	run(ctx, clock, pacer, prober, sink, pause.For)
 }
@@ -58,28 +59,32 @@ func run(ctx context.Context, clock Clock, pacer Pacer, prober Prober, sink func
 
 	for due := clock.Now(); pause(ctx, due-clock.Now()) == nil; due += pacer.Interval {
 		if now := clock.Now(); now-due > pacer.Interval { // too late to be sent
-			sink(outage.Sample{Sent: now, Done: now, Suspect: true})
+			sink(outage.Sample{Sent: due, Done: now, Suspect: true})
 			due = max(due, now-maxBacklog)
 			continue
 		}
 		inFlight.Go(func() {
-			sink(probeOnce(context.WithoutCancel(ctx), clock, pacer, prober, due))
+			sink(probeOnce(context.WithoutCancel(ctx), clock, pacer, prober))
 		})
 	}
 }
 
-// probeOnce sends one probe and returns its sample when the probe completes.
-func probeOnce(ctx context.Context, clock Clock, pacer Pacer, prober Prober, due time.Duration) outage.Sample {
+// maxStall is the longest stall that a probe in flight survives. After a longer one, this host was probably suspended, and
+// its network may not be up yet.
+const maxStall = 5 * time.Second
+
+// probeOnce sends one probe and returns its sample when the probe completes. A success is evidence however late this host
+// sent or noticed it, because the service was up at some instant between Sent and Done.
+func probeOnce(ctx context.Context, clock Clock, pacer Pacer, prober Prober) outage.Sample {
 	s := outage.Sample{Sent: clock.Now()}
-	ctx, cancel := context.WithTimeout(ctx, pacer.Timeout)
+	ctx, cancel := timeout.WhileRunning(ctx, pacer.Timeout)
 	defer cancel()
 	s.Result, s.By = prober.Probe(ctx)
 	s.Done = clock.Now()
-	if s.Result == outage.OK && s.Done-s.Sent > pacer.Timeout {
+	if s.Result == outage.OK && ctx.Err() != nil {
 		s.Result = outage.Late
 	}
-	noticedLate := s.Done-s.Sent > pacer.Timeout+pacer.Interval // the response may or may not have arrived in time
-	s.Suspect = s.Result == "" || s.Sent-due > pacer.Interval || noticedLate
+	s.Suspect = s.Result == "" || s.Done-s.Sent > pacer.Timeout+maxStall
 	return s
 }
 

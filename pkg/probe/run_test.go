@@ -115,9 +115,9 @@ func TestRunClassifiesEachSample(t *testing.T) {
 			result: outage.Refused,
 		},
 		{
-			name: "the prober stalled past the timeout",
+			name: "the host was suspended",
 			prober: func(context.Context) (outage.Result, string) {
-				time.Sleep(250 * ms)
+				time.Sleep(time.Minute)
 				return outage.Timeout, ""
 			},
 			result:  outage.Timeout,

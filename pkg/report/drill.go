@@ -252,7 +252,7 @@ type Probe struct {
 	Outage  *Outage `json:"outage" jsonschema:"nullable"` // null if there are no samples
 	Samples int     `json:"samples"`
 	// Late counts the responses that arrived after the timeout, which are treated as failures. Suspect counts
-	// the samples that were sent late, which are ignored.
+	// the samples that are ignored, such as those that this host was too busy to send.
 	Late    int `json:"late"`
 	Suspect int `json:"suspect"`
 }

@@ -29,6 +29,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -126,7 +127,8 @@ func (c *Client) connect(ctx context.Context, route Route) (*connection, context
 				conn.accepted.Store(err == nil)
 				return lenientConn{tcp}, err
 			}),
-			grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: c.cfg.Timeout}),
+			// The context of each request decides when to give up, because it excludes pauses of this process.
+			grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: c.cfg.Timeout + time.Minute}),
 		),
 	}
 	if c.tls != nil {
@@ -139,7 +141,7 @@ func (c *Client) connect(ctx context.Context, route Route) (*connection, context
 	if conn.Client, err = talosclient.New(ctx, options...); err != nil {
 		return nil, ctx, conn.classifyError(err)
 	}
-	connecting, cancel := context.WithTimeout(ctx, c.cfg.Timeout/2)
+	connecting, cancel := timeout.WhileRunning(ctx, c.cfg.Timeout/2)
 	defer cancel()
 	if err := conn.waitReady(connecting); err != nil {
 		conn.close()

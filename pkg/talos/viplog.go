@@ -17,6 +17,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -72,7 +73,7 @@ func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error
 		return vip.Log{}, err
 	}
 	defer conn.close()
-	queryCtx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	queryCtx, cancel := timeout.WhileRunning(ctx, c.cfg.Timeout)
 	defer cancel()
 	stat, err := readBootTimeAndUptime(queryCtx, conn)
 	if err != nil {

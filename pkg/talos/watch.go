@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -126,7 +127,7 @@ func (c *Client) watchOnce(ctx context.Context, n cluster.Node, onResponse func(
 // stops responding, or nil when ctx is done.
 func (c *Client) runHeartbeat(ctx context.Context, conn *connection, alive chan<- time.Time) error {
 	for ctx.Err() == nil {
-		queryCtx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
+		queryCtx, cancel := timeout.WhileRunning(ctx, heartbeatTimeout)
 		_, err := readHostname(queryCtx, conn)
 		cancel()
 		timedOut := isTimeout(err)

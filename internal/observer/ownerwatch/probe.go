@@ -7,6 +7,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -28,7 +29,7 @@ func (w *Watch) runProbes(ctx context.Context, addr netip.Addr, lacksPath bool) 
 	var lastSuccess time.Time
 	failures := 0
 	for ctx.Err() == nil {
-		probing, cancel := context.WithTimeout(ctx, probeInterval)
+		probing, cancel := timeout.WhileRunning(ctx, probeInterval)
 		reason, at := w.Probe(probing, addr), time.Now()
 		cancel()
 		wasDown := failures >= failureThreshold

@@ -1,0 +1,42 @@
+package timeout
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestWhileRunningExpiresLikeWithTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		ctx, cancel := WhileRunning(t.Context(), 2500*time.Millisecond)
+		defer cancel()
+		child, cancelChild := context.WithCancel(ctx)
+		defer cancelChild()
+		<-child.Done()
+		if cause := context.Cause(child); time.Since(start) != 2500*time.Millisecond || !errors.Is(cause, context.DeadlineExceeded) {
+			t.Errorf("the context ended after %s with %v; want an exceeded deadline after 2.5s", time.Since(start), cause)
+		}
+	})
+}
+
+func TestWhileRunningEndsWithItsParent(t *testing.T) {
+	reason := errors.New("no longer needed")
+	parent, cancelParent := context.WithCancelCause(t.Context())
+	ctx, cancel := WhileRunning(parent, time.Hour)
+	defer cancel()
+	cancelParent(reason)
+	<-ctx.Done()
+	if !errors.Is(ctx.Err(), context.Canceled) || !errors.Is(context.Cause(ctx), reason) {
+		t.Errorf("Err() = %v, cause %v; want those of the parent", ctx.Err(), context.Cause(ctx))
+	}
+}
+
+func TestPauseDoesNotUseUpTheTimeout(t *testing.T) {
+	const step = 20 * time.Millisecond
+	if left := remaining(step, step, time.Second); left <= 0 || left >= step {
+		t.Errorf("after a pause in the last step, %s is left; want a part of the step", left)
+	}
+}
