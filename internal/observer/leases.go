@@ -9,7 +9,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/internal/logs/redact"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -23,7 +23,7 @@ func (o *Observer) readLeaderLeases(ctx context.Context, d *diagnosis.Diagnosis)
 		}
 		return nil, ""
 	}
-	ctx, cancel := timeout.WhileRunning(ctx, o.Talosconfig.Timeout)
+	ctx, cancel := stall.WithTimeout(ctx, o.Talosconfig.Timeout)
 	defer cancel()
 	leases, err := o.Kube.ReadLeaderLeases(ctx, ready[0].Addr)
 	if err != nil {

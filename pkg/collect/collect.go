@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/logs/logline"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -67,7 +67,7 @@ func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts 
 	defer c.stopTimers()
 	requestCtx, cancelRequests := context.WithCancel(ctx)
 	defer cancelRequests()
-	timeoutCtx, cancel := timeout.WhileRunning(requestCtx, cfg.Timeout)
+	timeoutCtx, cancel := stall.WithTimeout(requestCtx, cfg.Timeout)
 	defer cancel()
 	sourceCtx, cancelSources := context.WithCancel(requestCtx)
 	defer cancelSources()

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -56,7 +56,7 @@ func (c *collector) update(apply func()) {
 
 // setAfter sets a flag of a call or subject after a delay.
 func (c *collector) setAfter(delay time.Duration, flag *bool) {
-	c.timers = append(c.timers, timeout.AfterRunning(delay, func() {
+	c.timers = append(c.timers, stall.AfterFunc(delay, func() {
 		c.update(func() { *flag = true })
 	}))
 }
@@ -64,7 +64,7 @@ func (c *collector) setAfter(delay time.Duration, flag *bool) {
 // limitNewQuery returns the context for a query that starts now. It ends with the collection's timeout, but lasts long
 // enough to connect and to probe a kube-apiserver, because a shorter timeout would be no evidence of a failure.
 func (c *collector) limitNewQuery(ctx context.Context) context.Context {
-	ctx, cancel := timeout.WhileRunning(ctx, max(c.cfg.Timeout-time.Since(c.started), c.cfg.Timeout/2))
+	ctx, cancel := stall.WithTimeout(ctx, max(c.cfg.Timeout-time.Since(c.started), c.cfg.Timeout/2))
 	c.timers = append(c.timers, cancel)
 	return ctx
 }

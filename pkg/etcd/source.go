@@ -28,8 +28,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -59,7 +59,7 @@ func (c *Client) Source(ctx context.Context, about cluster.Subject) func(*cluste
 		return nil
 	}
 	started := time.Now()
-	ctx, cancel := timeout.WhileRunning(ctx, c.Timeout)
+	ctx, cancel := stall.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	elections, revision, err := c.readElections(ctx, about.Addr)
 	err = classifyError(ctx, err, started)

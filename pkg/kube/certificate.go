@@ -16,8 +16,8 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/internal/util/proxy"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -31,7 +31,7 @@ const TalosPort = 50000
 // The server has proved possession of the certificate's private key: in TLS 1.2 by its signature, and in TLS
 // 1.3 by completing the handshake.
 func (c *Client) Certificate(ctx context.Context, at netip.AddrPort) (cluster.Certificate, error) {
-	ctx, cancel := timeout.WhileRunning(ctx, c.timeout)
+	ctx, cancel := stall.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	started := time.Now()
 	var (

@@ -17,7 +17,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/clientcert"
 	"github.com/vipctl/vipctl/internal/util/proxy"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -75,7 +75,7 @@ func New(cfg *Config, timeout time.Duration) (*Client, error) {
 // Server returns the server in the kubeconfig with its resolved addresses. It returns nil if no kubeconfig was
 // specified, or if a proxy resolves the server. The default kubeconfig is not reported, because it must never cause a finding.
 func (c *Client) Server(ctx context.Context) *cluster.Endpoint {
-	ctx, cancel := timeout.WhileRunning(ctx, c.timeout)
+	ctx, cancel := stall.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	at, full := c.resolveEndpoint(ctx, c.cfg.Server), c.cfg.full
 	if at == nil || full.Proxy != nil {
@@ -128,7 +128,7 @@ type probeResult struct {
 // probeWithServerName is like Look, but sends a server name. A proxy can route by that name, and a server can
 // select its certificate by it.
 func (c *Client) probeWithServerName(ctx context.Context, at netip.AddrPort, name string) probeResult {
-	ctx, cancel := timeout.WhileRunning(ctx, c.timeout)
+	ctx, cancel := stall.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	started := time.Now()
 	var server probeResult
@@ -262,7 +262,7 @@ func (c *Client) queryApidInstead(ctx context.Context, addr netip.Addr, server *
 // queryServer reads the certificate of a kube-apiserver and, if readyz is true, its readiness. It uses at
 // most half of the timeout, to leave time for querying apid.
 func (c *Client) queryServer(ctx context.Context, at netip.AddrPort, readyz, isVIP bool) (server probeResult) {
-	ctx, cancel := timeout.WhileRunning(ctx, c.timeout/2)
+	ctx, cancel := stall.WithTimeout(ctx, c.timeout/2)
 	defer cancel()
 	if !readyz {
 		cert := cluster.See(c.Certificate(ctx, at))

@@ -16,8 +16,8 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	certutil "k8s.io/client-go/util/cert"
 
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/internal/util/timeout"
 )
 
 // LoadDefault reads ~/.kube/config, which can have contexts for any number of clusters. A Client starts anonymous,
@@ -112,7 +112,7 @@ func (c *Client) verifyContext(ctx context.Context, nodes []netip.Addr) (cfg *Co
 		VerifyConnection:   cfg.verifyServer,
 	}
 	for _, node := range nodes {
-		dialing, cancel := timeout.WhileRunning(ctx, c.timeout)
+		dialing, cancel := stall.WithTimeout(ctx, c.timeout)
 		conn, err := c.dialTLS(dialing, c.At(node), config)
 		cancel()
 		if err == nil {

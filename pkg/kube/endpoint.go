@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -20,7 +20,7 @@ func (c *Client) AskEndpoint(ctx context.Context, snap *cluster.Snapshot) {
 	if endpoint == "" || snap.Forwarded {
 		return
 	}
-	ctx, cancel := timeout.WhileRunning(ctx, c.timeout/2)
+	ctx, cancel := stall.WithTimeout(ctx, c.timeout/2)
 	defer cancel()
 	snap.ClusterEndpoint = c.resolveEndpoint(ctx, endpoint)
 	isProbed := func(addr netip.Addr) bool {

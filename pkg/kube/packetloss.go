@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -81,7 +82,7 @@ func countLostConnections(ctx context.Context, at netip.AddrPort) (tries cluster
 // are lost or stall. Each connection continues until the server's certificate arrives, which is the first
 // large packet. Try needs no credentials.
 func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
-	ctx, cancel := timeout.WhileRunning(ctx, timeout.Handshake)
+	ctx, cancel := stall.WithTimeout(ctx, timeout.Handshake)
 	defer cancel()
 	var (
 		tries = cluster.Tries{Port: at.Port()}

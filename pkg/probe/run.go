@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -77,7 +77,7 @@ const maxStall = 5 * time.Second
 // sent or noticed it, because the service was up at some instant between Sent and Done.
 func probeOnce(ctx context.Context, clock Clock, pacer Pacer, prober Prober) outage.Sample {
 	s := outage.Sample{Sent: clock.Now()}
-	ctx, cancel := timeout.WhileRunning(ctx, pacer.Timeout)
+	ctx, cancel := stall.WithTimeout(ctx, pacer.Timeout)
 	defer cancel()
 	s.Result, s.By = prober.Probe(ctx)
 	s.Done = clock.Now()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
 	"github.com/vipctl/vipctl/internal/logs/redact"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -72,14 +72,14 @@ func listContainers(ctx context.Context, c *connection, name string) ([]*machine
 // AgentMoves returns the VIP moves in the log of a node's agent, oldest first. The result is empty if the
 // node has no agent. It requires the os:reader role.
 func (c *Client) AgentMoves(ctx context.Context, n cluster.Node) (moves []agentlog.Move, err error) {
-	ctx, cancel := timeout.WhileRunning(ctx, logTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	conn, ctx, err := c.connectToNode(ctx, n)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.close()
-	queryCtx, cancel := timeout.WhileRunning(ctx, c.cfg.Timeout)
+	queryCtx, cancel := stall.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	agents, err := listContainers(queryCtx, conn, agentContainer)
 	if err != nil {

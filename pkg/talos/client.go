@@ -29,7 +29,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -141,7 +141,7 @@ func (c *Client) connect(ctx context.Context, route Route) (*connection, context
 	if conn.Client, err = talosclient.New(ctx, options...); err != nil {
 		return nil, ctx, conn.classifyError(err)
 	}
-	connecting, cancel := timeout.WhileRunning(ctx, c.cfg.Timeout/2)
+	connecting, cancel := stall.WithTimeout(ctx, c.cfg.Timeout/2)
 	defer cancel()
 	if err := conn.waitReady(connecting); err != nil {
 		conn.close()

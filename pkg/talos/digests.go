@@ -11,7 +11,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/internal/logs/redact"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -21,7 +21,7 @@ const maxServiceLogs = 12
 // digestQuery returns a query that adds the results of read to the node's digests.
 func digestQuery(n *cluster.Node, read readFunc[[]cluster.LogDigest]) query {
 	return query{Complete, func(ctx context.Context, c *connection) (func(), error) {
-		ctx, cancel := timeout.WhileRunning(ctx, slowQueryTimeout)
+		ctx, cancel := stall.WithTimeout(ctx, slowQueryTimeout)
 		defer cancel()
 		digests, err := read(ctx, c)
 		return func() { addDigests(n, digests) }, c.classifyError(err)

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/logs/logline"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -21,7 +21,7 @@ const etcdLogLines = 3000
 // all logs are requested, the log of a healthy etcd is not read.
 func etcdLogQuery(n *cluster.Node) query {
 	return query{Complete, func(ctx context.Context, c *connection) (func(), error) {
-		ctx, cancel := timeout.WhileRunning(ctx, slowQueryTimeout)
+		ctx, cancel := stall.WithTimeout(ctx, slowQueryTimeout)
 		defer cancel()
 		services, err := readServices(ctx, c)
 		service := cluster.Service{State: cluster.ServiceRunning}

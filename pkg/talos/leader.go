@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -22,7 +22,7 @@ func (c *Client) Leaders(ctx context.Context, n cluster.Node, report func(member
 	}
 	defer conn.close()
 	for last := ""; ctx.Err() == nil; _ = pause.For(ctx, leaderPollInterval) {
-		queryCtx, cancel := timeout.WhileRunning(ctx, c.cfg.Timeout)
+		queryCtx, cancel := stall.WithTimeout(ctx, c.cfg.Timeout)
 		status, err := readEtcdStatus(queryCtx, conn)
 		cancel()
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
 	"github.com/vipctl/vipctl/internal/logs/logline"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -43,7 +43,7 @@ func (c *Client) CurrentLog(ctx context.Context, n cluster.Node, name string) (s
 }
 
 func (c *Client) readLog(ctx context.Context, n cluster.Node, name, preferredStatus string) (string, error) {
-	ctx, cancel := timeout.WhileRunning(ctx, tailTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, tailTimeout)
 	defer cancel()
 	conn, ctx, err := c.connectToNode(ctx, n)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -95,7 +95,7 @@ func (n *NodeClient) call(ctx context.Context, action string, do func(context.Co
 		return &CallError{Node: n.node.Name, Call: action, Err: err, advice: "check the status of the nodes", command: "vipctl owner -o wide"}
 	}
 	defer conn.close()
-	ctx, cancel := timeout.WhileRunning(ctx, max(actionTimeout, n.client.cfg.Timeout))
+	ctx, cancel := stall.WithTimeout(ctx, max(actionTimeout, n.client.cfg.Timeout))
 	defer cancel()
 	err = do(ctx, conn)
 	if err == nil {
@@ -123,7 +123,7 @@ func (c *Client) connectToNode(ctx context.Context, n cluster.Node) (*connection
 	if err != nil {
 		return nil, ctx, err
 	}
-	queryCtx, cancel := timeout.WhileRunning(ctx, c.cfg.Timeout/2) // opening the connection may have used the other half of the timeout
+	queryCtx, cancel := stall.WithTimeout(ctx, c.cfg.Timeout/2) // opening the connection may have used the other half of the timeout
 	defer cancel()
 	id, err := readID(queryCtx, conn)
 	err = conn.classifyError(err)

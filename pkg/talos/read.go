@@ -13,7 +13,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -96,7 +96,7 @@ type query struct {
 func factQuery[T any](step Step, field *cluster.Fact[T], read readFunc[T]) query {
 	return query{step, func(ctx context.Context, c *connection) (func(), error) {
 		if step == Complete {
-			limited, cancel := timeout.WhileRunning(ctx, slowQueryTimeout)
+			limited, cancel := stall.WithTimeout(ctx, slowQueryTimeout)
 			defer cancel()
 			ctx = limited
 		}

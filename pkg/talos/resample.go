@@ -4,13 +4,13 @@ import (
 	"context"
 
 	"github.com/vipctl/vipctl/internal/logs/redact"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // ResampleEtcd reads the status of a node's etcd member again and stores the result, or the error, in n.EtcdLater.
 func (c *Client) ResampleEtcd(ctx context.Context, n *cluster.Node) {
-	ctx, cancel := timeout.WhileRunning(ctx, c.cfg.Timeout)
+	ctx, cancel := stall.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	conn, ctx, err := c.connectToNode(ctx, *n)
 	if err != nil {

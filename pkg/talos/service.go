@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -36,7 +36,7 @@ func (n *NodeClient) RestartService(ctx context.Context, id string) error {
 	if !ok || !failed.Unsure {
 		return err
 	}
-	ctx, cancel := timeout.WhileRunning(ctx, repairTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, repairTimeout)
 	defer cancel()
 	wasStopped, err := n.EnsureServiceRunning(ctx, id)
 	if err == nil && !wasStopped {
@@ -84,7 +84,7 @@ func (n *NodeClient) serviceState(ctx context.Context, id string) (string, error
 		return "", err
 	}
 	defer conn.close()
-	ctx, cancel := timeout.WhileRunning(ctx, n.client.cfg.Timeout)
+	ctx, cancel := stall.WithTimeout(ctx, n.client.cfg.Timeout)
 	defer cancel()
 	services, err := readServices(ctx, conn)
 	for _, s := range services {

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/vipctl/vipctl/internal/logs/logline"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -73,7 +73,7 @@ func (c *Client) readVIPLog(ctx context.Context, n cluster.Node) (vip.Log, error
 		return vip.Log{}, err
 	}
 	defer conn.close()
-	queryCtx, cancel := timeout.WhileRunning(ctx, c.cfg.Timeout)
+	queryCtx, cancel := stall.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	stat, err := readBootTimeAndUptime(queryCtx, conn)
 	if err != nil {

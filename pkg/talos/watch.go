@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -127,7 +127,7 @@ func (c *Client) watchOnce(ctx context.Context, n cluster.Node, onResponse func(
 // stops responding, or nil when ctx is done.
 func (c *Client) runHeartbeat(ctx context.Context, conn *connection, alive chan<- time.Time) error {
 	for ctx.Err() == nil {
-		queryCtx, cancel := timeout.WhileRunning(ctx, heartbeatTimeout)
+		queryCtx, cancel := stall.WithTimeout(ctx, heartbeatTimeout)
 		_, err := readHostname(queryCtx, conn)
 		cancel()
 		timedOut := isTimeout(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/kubelet"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/pause"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/etcd"
 )
@@ -56,7 +56,7 @@ func (m *Move) whyLeaseIsUnknown() string {
 
 // revokeLeasesViaNode revokes the owner's leases through the etcd member on the given node.
 func (m *Move) revokeLeasesViaNode(ctx context.Context, through cluster.Node) error {
-	ctx, cancel := timeout.WhileRunning(ctx, m.Talosconfig.Timeout)
+	ctx, cancel := stall.WithTimeout(ctx, m.Talosconfig.Timeout)
 	defer cancel()
 	conn, err := m.Etcd().Open(ctx, through.Addr)
 	if err != nil {

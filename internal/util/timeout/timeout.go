@@ -1,5 +1,5 @@
 // Package timeout holds the network timeouts of the machine that runs vipctl. --timeout limits all other requests. The
-// agent, which runs on the nodes, has its own timeouts. WhileRunning applies a timeout whose expiry counts as evidence.
+// agent, which runs on the nodes, has its own timeouts.
 package timeout
 
 import "time"

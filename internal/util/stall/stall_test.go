@@ -1,4 +1,4 @@
-package timeout
+package stall
 
 import (
 	"context"
@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-func TestWhileRunningExpiresLikeWithTimeout(t *testing.T) {
+func TestTimeoutExpiresOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		ctx, cancel := WhileRunning(t.Context(), 2500*time.Millisecond)
+		ctx, cancel := WithTimeout(t.Context(), 2500*time.Millisecond)
 		defer cancel()
 		child, cancelChild := context.WithCancel(ctx)
 		defer cancelChild()
@@ -22,10 +22,10 @@ func TestWhileRunningExpiresLikeWithTimeout(t *testing.T) {
 	})
 }
 
-func TestWhileRunningEndsWithItsParent(t *testing.T) {
+func TestWithTimeoutEndsWithItsParent(t *testing.T) {
 	reason := errors.New("no longer needed")
 	parent, cancelParent := context.WithCancelCause(t.Context())
-	ctx, cancel := WhileRunning(parent, time.Hour)
+	ctx, cancel := WithTimeout(parent, time.Hour)
 	defer cancel()
 	cancelParent(reason)
 	<-ctx.Done()

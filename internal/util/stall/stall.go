@@ -1,4 +1,5 @@
-package timeout
+// Package stall has timeouts that exclude the time in which this process was paused or starved of CPU.
+package stall
 
 import (
 	"context"
@@ -6,14 +7,14 @@ import (
 	"time"
 )
 
-// WhileRunning is like context.WithTimeout, but counts only the time in which this process was running. A request that
+// WithTimeout is like context.WithTimeout, but counts only the time in which this process was running. A request that
 // times out has therefore had its full time, and its failure is evidence about the server.
-func WhileRunning(parent context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+func WithTimeout(parent context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	c := &runningContext{Context: parent, done: make(chan struct{})}
 	if err := parent.Err(); err != nil {
 		c.end(err)
 	}
-	stopTimer := AfterRunning(limit, func() { c.end(context.DeadlineExceeded) })
+	stopTimer := AfterFunc(limit, func() { c.end(context.DeadlineExceeded) })
 	stopParent := context.AfterFunc(parent, func() { c.end(parent.Err()) })
 	return c, func() {
 		stopTimer()
@@ -48,11 +49,11 @@ func (c *runningContext) Err() error {
 	}
 }
 
-// steps is the number of timers into which AfterRunning divides a delay.
+// steps is the number of timers into which AfterFunc divides a delay.
 const steps = 10
 
-// AfterRunning is like time.AfterFunc, but counts only the time in which this process was running.
-func AfterRunning(delay time.Duration, f func()) (stop func()) {
+// AfterFunc is like time.AfterFunc, but counts only the time in which this process was running.
+func AfterFunc(delay time.Duration, f func()) (stop func()) {
 	c := &countdown{left: delay, step: max(delay/steps, time.Millisecond), f: f}
 	c.mu.Lock()
 	defer c.mu.Unlock()
