@@ -22,7 +22,8 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 	if err := r.awaitFirstResponse(ctx); err != nil {
 		return err
 	}
-	return cmp.Or(r.requireReliableVIP(from), r.requireConclusiveBaseline(), r.requireMeasurableLimit())
+	r.awaitObservedEnd(ctx)
+	return cmp.Or(ctx.Err(), r.requireReliableVIP(from), r.requireConclusiveBaseline(), r.requireMeasurableLimit())
 }
 
 // awaitFirstResponse waits for a request to succeed or time out, which can take longer than a short baseline.

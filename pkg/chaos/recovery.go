@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // recoverAndVerify undoes the fault and waits up to Limits.Recovery for the cluster to recover. It returns
@@ -54,6 +56,7 @@ func (r *run) awaitRecovery(undoCtx, recoveryCtx context.Context) {
 			err = r.requireStableVIPs()
 		}
 		if err == nil {
+			r.awaitObservedEnd(recoveryCtx)
 			r.out.NewOwner, r.out.Rebooted = now.Owner, r.otherRebootedNodes(now)
 			r.stopRestorer()
 			_ = r.enterPhase(Recovered, "Cluster recovered"+r.pendingCutWarning())
@@ -97,6 +100,20 @@ func (r *run) requireStableVIPs() error {
 		}
 	}
 	return nil
+}
+
+// observedEndTimeout is how long a drill waits for this host to probe without a stall.
+const observedEndTimeout = 10 * time.Second
+
+// awaitObservedEnd waits until the VIP was observed for the last outage.Apart. If a baseline or a drill ended just after a
+// stall of this host, its downtime would have no upper bound.
+func (r *run) awaitObservedEnd(ctx context.Context) {
+	for deadline := r.elapsed() + observedEndTimeout; r.elapsed() < deadline && ctx.Err() == nil; r.pause(ctx, samplePollInterval) {
+		stalled := func(s outage.Sample) bool { return s.Result == "" && s.Done > r.elapsed()-outage.Apart }
+		if !slices.ContainsFunc(r.recentSamples(r.vipProber), stalled) {
+			return
+		}
+	}
 }
 
 func (r *run) otherRebootedNodes(now State) (names []string) {

@@ -143,8 +143,7 @@ func (o Outcome) findDoubt() doubt {
 		return doubt{reason, checkHostHint}
 	}
 	for _, p := range o.Probes {
-		if p.isOfOtherNode(o.Target, o.FaultAt) && p.Record.Downtime().Upper > o.tolerance() {
-			unreachable := outage.Union(p.Record.Down, p.Record.Unobserved).Outages().Longest()
+		if unreachable := p.longestWithoutResponse(); p.isOfOtherNode(o.Target, o.FaultAt) && unreachable.Length() > o.tolerance() {
 			return doubt{p.Node + " was also unreachable " + o.describeSpan(unreachable), checkClusterHint}
 		}
 	}
@@ -152,16 +151,36 @@ func (o Outcome) findDoubt() doubt {
 	case downtime.Open:
 		return doubt{"probing ended before the Kubernetes API was stable", checkClusterHint}
 	case downtime.Upper > o.limit():
-		return doubt{
+		imprecise := doubt{
 			reason: fmt.Sprintf("the downtime of %s may exceed the limit of %s", text.DurationRange(downtime.Lower, downtime.Upper), text.Seconds(o.limit())),
 		}
+		if len(o.Record().Unobserved) > 0 {
+			imprecise.hint = checkHostHint
+		}
+		return imprecise
 	}
 	return doubt{}
 }
 
+// longestWithoutResponse returns the longest time in which a node responded to no probe.
+func (p Probe) longestWithoutResponse() outage.Span {
+	var between outage.Spans
+	previous := p.Record.Period.From
+	for _, s := range countRefusalsAsResponses(p.Samples) {
+		if !isGood(s) || s.Sent < previous {
+			continue
+		}
+		if s.Skipped == 0 {
+			between = append(between, outage.Span{From: previous, To: s.Sent})
+		}
+		previous = s.Sent
+	}
+	return append(between, outage.Span{From: previous, To: p.Record.Period.To}).Longest()
+}
+
 // describeUnobserved describes the longest unobserved time, or returns "" if that time is tolerable.
 func (o Outcome) describeUnobserved() string {
-	longest := o.Record().Unobserved.Outages().Longest()
+	longest := o.Record().LongestGap()
 	if longest.Length() <= o.tolerance() {
 		return ""
 	}

@@ -14,6 +14,8 @@ type Record struct {
 	// A sample does not show when exactly the service went down or came back. proven is the part of Down that is
 	// certain, and possible is the time around Down in which the service may have been down too.
 	proven, possible Spans
+	// gaps are the stretches between two usable samples. Unlike in Unobserved, a single sample separates two gaps.
+	gaps []Span
 	// undetected is the length of the longest outage that fits between two good samples.
 	undetected time.Duration
 	interval   time.Duration // between two probes
@@ -38,7 +40,8 @@ func NewRecord(samples []Sample, cfg Config) Record {
 	if n := len(usable); n > 0 {
 		r.Period.To = max(r.Period.To, usable[n-1].Sent)
 	}
-	gaps := e.findGaps(usable, r.Period, cfg)
+	r.gaps = e.findGaps(usable, r.Period, cfg)
+	gaps := Union(r.gaps)
 	r.Unobserved = gaps.Within(r.Period)
 
 	// Like a failed probe, a gap allows for an outage since the last good sample, even if that sample precedes the period.
@@ -63,8 +66,7 @@ func (cfg Config) maxGap() time.Duration { return cfg.Interval + maxDelay }
 
 // findGaps returns the stretches without a usable sample, up to the end of a period. A gap ends with the next failed probe
 // or the next response.
-func (e sampleIndex) findGaps(usable []Sample, period Span, cfg Config) Spans {
-	var gaps Spans
+func (e sampleIndex) findGaps(usable []Sample, period Span, cfg Config) (gaps []Span) {
 	previous := period.From
 	for _, s := range usable {
 		if s.Sent-previous > cfg.maxGap() && s.Skipped == 0 {
@@ -79,7 +81,7 @@ func (e sampleIndex) findGaps(usable []Sample, period Span, cfg Config) Spans {
 	if period.To-previous > cfg.maxGap() {
 		gaps = append(gaps, Span{From: previous, To: period.To})
 	}
-	return Union(gaps)
+	return gaps
 }
 
 // RecordOf returns the record of a period for which only the outages are known, as in the report of an earlier release.
@@ -110,8 +112,26 @@ func (r Record) And(other Record) Record {
 		return shared > 0 && s.Length()-shared <= 2*other.interval
 	})
 	r.Down, r.proven, r.possible = Union(r.Down, additional), Union(r.proven, other.proven), Union(r.possible, other.possible)
+	r.gaps = slices.Concat(r.knownGaps(), other.knownGaps())
 	r.Unobserved = Union(r.Unobserved, other.Unobserved).Without(r.Down)
 	return r
+}
+
+// knownGaps returns r.gaps, which a record that was not built from samples lacks.
+func (r Record) knownGaps() []Span {
+	if r.gaps == nil {
+		return r.Unobserved
+	}
+	return r.gaps
+}
+
+// LongestGap returns the longest unobserved time without any usable sample.
+func (r Record) LongestGap() Span {
+	var longest Spans
+	for _, gap := range r.knownGaps() {
+		longest = append(longest, r.Unobserved.Within(gap).Longest())
+	}
+	return longest.Longest()
 }
 
 // Downtime returns the longest outage. Its upper bound assumes that the service was down whenever it was not observed,

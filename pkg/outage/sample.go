@@ -22,7 +22,7 @@ const (
 	Unreachable Result = "unreachable" // no route, or ARP failed
 	Reset       Result = "reset"       // the connection was established and then reset
 	WrongHost   Result = "wrongHost"   // the server's certificate belongs to no known node
-	BadStatus   Result = "badStatus"   // the HTTP status indicates that the server is not ready
+	BadStatus   Result = "badStatus"   // the server is not ready, or its certificate has expired
 	Failed      Result = "failed"      // any other error
 )
 

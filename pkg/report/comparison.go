@@ -47,7 +47,7 @@ type Typical struct {
 // NewComparison compares the modes that were measured in both runs.
 func NewComparison(before, after *DrillReport) *Comparison {
 	c := &Comparison{Meta: newMeta(KindComparison), Before: before.RunID, After: after.RunID, Modes: []ModeChange{}}
-	for _, mode := range text.AppendUnique(before.modes(), after.modes()...) {
+	for _, mode := range text.AppendUnique(modesOf(before.Drills), modesOf(after.Drills)...) {
 		outagesBefore, outagesAfter := before.sortedMeasuredOutages(mode, downtimeOf), after.sortedMeasuredOutages(mode, downtimeOf)
 		switch {
 		case len(outagesBefore)+len(outagesAfter) == 0:
@@ -140,9 +140,8 @@ func (t Typical) String() string {
 	return formatBounds(t.LowerSeconds, t.UpperSeconds)
 }
 
-// modes returns the distinct drill modes in order of first use.
-func (r *DrillReport) modes() (names []string) {
-	for _, d := range r.Drills {
+func modesOf(drills []Drill) (names []string) {
+	for _, d := range drills {
 		names = text.AppendUnique(names, d.Mode)
 	}
 	return names

@@ -39,6 +39,20 @@ func toSpans(periods []Period) (spans outage.Spans) {
 	return spans
 }
 
+// outages returns the outages of the API. Unobserved time between two failures does not divide an outage, because
+// nothing shows that the API was up. d may be nil.
+func (d *Downtime) outages() outage.Spans {
+	if d == nil {
+		return nil
+	}
+	down := toSpans(d.Down)
+	isDownAt := func(at time.Duration) bool {
+		return len(down.Within(outage.Span{From: at - time.Millisecond, To: at + time.Millisecond})) > 0 // allows for rounding
+	}
+	bridges := slices.DeleteFunc(toSpans(d.Unobserved), func(s outage.Span) bool { return !isDownAt(s.From) || !isDownAt(s.To) })
+	return outage.Union(down, bridges).Outages()
+}
+
 func newDowntime(o chaos.Outcome) *Downtime {
 	periods := func(spans outage.Spans) (list []Period) {
 		for _, s := range spans {
@@ -130,7 +144,7 @@ func (r *DrillReport) DowntimeAt(at time.Time) string {
 		if d.Downtime == nil || d.FaultAt == nil {
 			continue
 		}
-		longest, offset := toSpans(d.Downtime.Down).Outages().Longest(), at.Sub(d.FaultAt.Wall)
+		longest, offset := d.Downtime.outages().Longest(), at.Sub(d.FaultAt.Wall)
 		if longest.From-outage.Apart <= offset && offset <= longest.To+outage.Apart {
 			return d.formatDowntime()
 		}
@@ -185,6 +199,14 @@ func (o *Outage) String() string {
 	shown := value.Round(text.Precision(value))
 	margin := max(shown-toDuration(o.LowerSeconds), toDuration(*o.UpperSeconds)-shown)
 	return text.Seconds(shown) + " ±" + text.Seconds(roundUp(margin, text.Precision(max(value, margin))))
+}
+
+// describeDuration is like String, for use in a sentence.
+func (o *Outage) describeDuration() string {
+	if o.State == string(outage.None) {
+		return formatUpperBound(*o.UpperSeconds)
+	}
+	return o.String()
 }
 
 // formatUpperBound describes an outage of which only the upper bound is known.

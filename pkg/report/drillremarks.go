@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -19,6 +18,10 @@ const maxClosingLines = 3
 // closingLines returns the lines below the result table. The last line points to the full report, unless failures
 // need all the lines.
 func (r *DrillReport) closingLines() []string {
+	return slices.Concat(r.remarks(Drill.measuredLines), r.conclusionLines())
+}
+
+func (r *DrillReport) conclusionLines() []string {
 	lines := slices.Concat(r.remarks(Drill.actionLines), r.errorLines(), r.remarks(Drill.otherFailureLines))
 	caveats := slices.Concat(r.remarks(Drill.caveatLines), describeStalls(r.Drills))
 	if r.Roll == nil {
@@ -137,10 +140,29 @@ func (d Drill) notes() []string {
 	if d.MovedByAgent != nil && d.Cause != "" && d.Length != chaos.Longer {
 		explanation = []string{d.Cause} // has the details of the agent's move
 	}
-	return slices.Concat(d.hintLines(), d.caveatLines(), explanation, d.additionalOutageLines(), d.otherVIPLines())
+	return slices.Concat(d.measuredLines(), d.hintLines(), d.caveatLines(), explanation, d.additionalOutageLines(), d.otherVIPLines())
 }
 
 func (d Drill) otherVIPLines() []string { return describeOtherVIPs([]Drill{d}) }
+
+// measuredLines reports what the probes measured, if unobserved time has widened the bounds of the downtime.
+func (d Drill) measuredLines() (lines []string) {
+	if d.Downtime == nil || len(d.Downtime.Unobserved) == 0 {
+		return nil
+	}
+	explained := 0.0
+	if d.NewOwner != d.OldOwner && d.Outage.isMeasured() {
+		explained = *d.Outage.UpperSeconds + d.ResolutionSeconds
+		if d.Downtime.Seconds == nil || *d.Downtime.UpperSeconds > explained {
+			lines = append(lines, "The failover took "+d.Outage.describeDuration()+".")
+		}
+	}
+	if longest := d.Downtime.outages().Longest(); d.Downtime.Seconds == nil && longest.Length().Seconds() > explained {
+		lines = append(lines, fmt.Sprintf("Requests to the Kubernetes API failed for %s at %s.",
+			text.Seconds(longest.Length()), formatOffset(longest.From.Seconds())))
+	}
+	return lines
+}
 
 // caveatLines returns what the downtime alone would hide.
 func (d Drill) caveatLines() []string {
@@ -149,7 +171,7 @@ func (d Drill) caveatLines() []string {
 
 // repeatedOutageLines reports the count and the total of three or more outages, if they add at least a second to the longest.
 func (d Drill) repeatedOutageLines() []string {
-	spans := toSpans(cmp.Or(d.downtime(), &Downtime{}).Down).Outages()
+	spans := d.downtime().outages()
 	if len(spans) < 3 || spans.Total()-spans.Longest().Length() < outage.Apart {
 		return nil
 	}
@@ -162,13 +184,13 @@ func (d Drill) additionalOutageLines() []string {
 	if downtime == nil || downtime.Seconds == nil || d.repeatedOutageLines() != nil {
 		return nil
 	}
-	spans := toSpans(downtime.Down).Outages()
+	spans := downtime.outages()
 	return describeSpans("The Kubernetes API was also down", spans.Without(outage.Spans{spans.Longest()}))
 }
 
 // unobservedLines reports the time in which the VIP was not observed for a second or more, unless Doubt does.
 func (d Drill) unobservedLines() []string {
-	if d.Downtime == nil || d.Doubt != "" {
+	if d.Downtime == nil || strings.Contains(d.Doubt, "not observed") {
 		return nil
 	}
 	spans := slices.DeleteFunc(toSpans(d.Downtime.Unobserved), func(s outage.Span) bool { return s.Length() < outage.Apart })
@@ -197,7 +219,16 @@ func (d Drill) explainDowntime() string {
 	if d.Length == chaos.Shorter && hasMoved && !wasReleased { // a monitor leaves no evidence in the cluster
 		return "Downtime was shorter than expected, as with fast failover or a shorter lease."
 	}
+	if mode, _ := chaos.ModeNamed(d.Mode); cause == "" && mode.CutsPower && hasMoved && d.hasWaitedForLease() {
+		return `After a crash, Talos moves the VIP only when the owner's etcd lease expires. The agent cuts that to about 1s: see "vipctl agent --help".`
+	}
 	return cause
+}
+
+// hasWaitedForLease reports whether a failover after a crash took as long as was expected without an agent.
+func (d Drill) hasWaitedForLease() bool {
+	const slowestAgentSeconds = 3
+	return d.Outage.isMeasured() && d.Predicted.LowerSeconds > slowestAgentSeconds && *d.Outage.UpperSeconds >= d.Predicted.LowerSeconds
 }
 
 // describeSpans returns one sentence about the spans, or nothing if there are none.
@@ -212,23 +243,38 @@ func describeSpans(statement string, spans outage.Spans) []string {
 	}
 }
 
-// describeStalls reports the longest stall of an idle watch that outlasted the downtime of its drill. The downtime alone
-// would suggest that no client was affected for longer.
+// describeStalls reports how long idle watches stalled in each mode, if a stall outlasted the downtime of its drill. The
+// downtime alone would suggest that no client was affected for longer.
 func describeStalls(drills []Drill) []string {
-	var stalls []stall
-	for _, d := range drills {
-		if idle, isKnown := d.idleWatchStall(); isKnown && idle.seconds > d.downtime().worstSeconds()+d.ResolutionSeconds {
-			stalls = append(stalls, idle)
-		}
+	outlastsDowntime := func(d Drill) bool {
+		idle, isKnown := d.idleWatchStall()
+		return isKnown && idle.seconds > d.downtime().worstSeconds()+d.ResolutionSeconds
 	}
-	if len(stalls) == 0 {
+	if !slices.ContainsFunc(drills, outlastsDowntime) {
 		return nil
 	}
-	longest := longestStall(stalls)
-	if len(stalls) > 1 && !longest.isLowerBound {
-		longest.text = "up to " + longest.text
+	modes := modesOf(drills)
+	var figures []string
+	for _, mode := range modes {
+		var stalls []stall
+		for _, d := range drills {
+			if idle, isKnown := d.idleWatchStall(); isKnown && idle.seconds > 0 && d.Mode == mode {
+				stalls = append(stalls, idle)
+			}
+		}
+		if len(stalls) == 0 {
+			continue
+		}
+		longest := longestStall(stalls)
+		if len(stalls) > 1 && !longest.isLowerBound {
+			longest.text = "up to " + longest.text
+		}
+		if len(modes) > 1 {
+			longest.text += " in " + mode + " mode"
+		}
+		figures = append(figures, longest.text)
 	}
-	return []string{"Open watches, such as kubectl get --watch, stalled for " + longest.text + "."}
+	return []string{"Open watches, such as kubectl get --watch, stalled for " + text.List(figures) + "."}
 }
 
 // longestStall returns the longest of at least one stall. Any unfinished stall may be the longest.

@@ -126,7 +126,7 @@ func (r *DrillReport) drillHeading(i int) string {
 
 // summaryLines returns the statistics of each mode that has several rounds, and the longest stall of a watch.
 func (r *DrillReport) summaryLines() (lines []string) {
-	for _, mode := range r.modes() {
+	for _, mode := range modesOf(r.Drills) {
 		lines = slices.Concat(lines,
 			r.formatDowntimeStatistics(mode),
 			r.formatStallStatistics(mode, "busy connections", Drill.busyConnectionStall),
@@ -188,7 +188,11 @@ func (r *DrillReport) describeLongestDowntime() string {
 	if !slices.ContainsFunc(r.Drills, Drill.faultInjected) {
 		return ""
 	}
-	return " Longest downtime: " + withLongestDowntime(r.Drills).formatDowntime() + "."
+	longest := withLongestDowntime(r.Drills)
+	if r.Roll == nil && len(modesOf(r.Drills)) > 1 {
+		return " Longest downtime: " + longest.formatDowntime() + ", in " + longest.Mode + " mode."
+	}
+	return " Longest downtime: " + longest.formatDowntime() + "."
 }
 
 // describeFailover reports the downtime, and where the VIP moved.
