@@ -29,6 +29,9 @@ func parseSamples(from, every time.Duration, pattern string) (samples []outage.S
 			s.Result, s.Done = outage.Silent, s.Sent+RequestTimeout
 		case 'r':
 			s.Result, s.Done = outage.Refused, s.Sent+ms
+		case 'o': // overdue until the end of the run of such symbols
+			stalled := len(pattern[i:]) - len(strings.TrimLeft(pattern[i:], "o"))
+			s.Done, s.Suspect = s.Sent+time.Duration(stalled)*every, true
 		case '-', '?':
 			s.Result, s.Done, s.Suspect = outage.Timeout, s.Sent+Timeout, symbol == '?'
 		}

@@ -49,6 +49,7 @@ func Assess(s *cluster.Snapshot) *Assessment {
 //   - etcd members may be about to reconnect or to agree on a new leader.
 //   - A node that left the VIP election for no visible reason may have just lost its etcd.
 //   - An unreachable node that appears to be running may have just gone down.
+//   - This machine or the nodes may have been overloaded for a moment.
 func (a *Assessment) NeedsConfirmation() bool {
 	mayBeHandover := func(v VIP) bool { return v.LookAgain }
 	mayChange := func(m *analysis.Member) bool {
@@ -61,6 +62,7 @@ func (a *Assessment) NeedsConfirmation() bool {
 	return slices.ContainsFunc(a.VIPs, mayBeHandover) ||
 		slices.ContainsFunc(etcd.Members, mayChange) ||
 		etcd.Peers.MayBePartitioned() ||
+		a.diagnosis.Nodes.IsOverloaded() ||
 		slices.ContainsFunc(nodes, isIdle) ||
 		slices.ContainsFunc(nodes, etcd.Liveness.MayHaveJustFailed)
 }

@@ -248,7 +248,7 @@ func isInconclusive(a *Assessment, category Category) bool {
 	d := a.diagnosis
 	switch category {
 	case VIPs:
-		return slices.ContainsFunc(d.VIPs, func(v analysis.VIP) bool { return v.API.Cause == analysis.APIEtcdFailing })
+		return slices.ContainsFunc(d.VIPs, func(v analysis.VIP) bool { return v.API.IsInconclusive() })
 	case Kubernetes:
 		return d.Nodes.Any(a.isServerEtcdFailing)
 	case Etcd:

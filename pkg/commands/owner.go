@@ -10,6 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -195,8 +196,8 @@ func filterNodes(g *factory.Flags, rows []report.Node) []report.Node {
 	return shown
 }
 
-// ownerExitCode returns the exit code for the most severe verdict. A VIP whose API is failing counts as unowned. An
-// API that is not observable does not affect the exit code, because the owner is still known. A cluster without a VIP
+// ownerExitCode returns the exit code for the most severe verdict. A VIP whose API is failing counts as unowned. The
+// lack of a path to the API does not affect the exit code, because the owner is still known. A cluster without a VIP
 // is also a problem, but the result is inconclusive if the VIP configuration of any node is unknown.
 func ownerExitCode(a *checks.Assessment) cli.ExitCode {
 	codes := []cli.ExitCode{}
@@ -207,6 +208,9 @@ func ownerExitCode(a *checks.Assessment) cli.ExitCode {
 		}.Of(v.Verdict)
 		if code == cli.ExitOK && v.IsDown() {
 			code = cli.ExitProblemFound
+		}
+		if code == cli.ExitOK && analysis.APIAt(a.Snapshot, v.Addr).Cause == analysis.APIOverloaded {
+			code = cli.ExitInconclusive
 		}
 		codes = append(codes, code)
 	}

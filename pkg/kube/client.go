@@ -18,6 +18,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/clientcert"
 	"github.com/vipctl/vipctl/internal/util/proxy"
 	"github.com/vipctl/vipctl/internal/util/stall"
+	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -218,8 +219,11 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 		}
 		at := c.At(about.Addr)
 		server := c.queryServer(ctx, at, readyz, about.VIP)
-		hasCertificate := server.Certificate.Fingerprint != ""
 		apid := c.queryApidInstead(ctx, about.Addr, &server)
+		if apid.Known() && server.Reason == cluster.NoConnection && c.acceptsConnections(ctx, at) {
+			server = c.queryServer(ctx, at, readyz, about.VIP) // an outage has just ended, and would look like a firewall
+		}
+		hasCertificate := server.Certificate.Fingerprint != ""
 		isCanceled := errors.Is(context.Cause(ctx), context.Canceled) // a canceled probe is no evidence about the server
 		switch {
 		case isCanceled && !hasCertificate && !apid.Known():
@@ -257,6 +261,17 @@ func (c *Client) queryApidInstead(ctx context.Context, addr netip.Addr, server *
 		server.Reason = cluster.Refused
 	}
 	return apid
+}
+
+// acceptsConnections reports whether a port accepts a connection promptly.
+func (c *Client) acceptsConnections(ctx context.Context, at netip.AddrPort) bool {
+	ctx, cancel := stall.WithTimeout(ctx, timeout.Connect)
+	defer cancel()
+	conn, err := c.DialContext(ctx, "tcp", at.String())
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil && !c.IsProxied(at) // a proxy accepts every connection
 }
 
 // queryServer reads the certificate of a kube-apiserver and, if readyz is true, its readiness. It uses at

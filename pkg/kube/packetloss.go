@@ -10,7 +10,6 @@ import (
 	"os"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/vipctl/vipctl/internal/util/neterror"
 	"github.com/vipctl/vipctl/internal/util/stall"
@@ -91,9 +90,10 @@ func (c *Client) Try(ctx context.Context, at netip.AddrPort) cluster.Tries {
 	)
 	for i := range connections {
 		wg.Go(func() {
-			started := time.Now()
+			watch := stall.NewStopwatch()
+			defer watch.Stop()
 			received, err := fetchCertificate(ctx, at, i)
-			took := time.Since(started).Seconds()
+			took := watch.Elapsed().Seconds()
 			lock.Lock()
 			defer lock.Unlock()
 			countDial(&tries, err)

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/readyz"
 	"github.com/vipctl/vipctl/internal/util/clientcert"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -181,12 +182,15 @@ func (c *tlsConn) checkReadyz(tokens TokenSource, authenticated bool) outage.Res
 		return classifyProbeError(err)
 	}
 	_ = resp.Body.Close()
-	denied := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
-	mayHaveExpired := resp.StatusCode == http.StatusUnauthorized && request.Header.Get("Authorization") != "" // a token can expire at any time
-	if resp.StatusCode == http.StatusOK || mayHaveExpired || (denied && !authenticated) {
-		return outage.OK
+	serverTime, _ := http.ParseTime(resp.Header.Get("Date")) // zero without the header
+	if !readyz.IsServingStatus(resp.StatusCode) || readyz.HasExpired(c.ConnectionState().PeerCertificates[0].NotAfter, serverTime) {
+		return outage.BadStatus
 	}
-	return outage.BadStatus
+	mayHaveExpired := resp.StatusCode == http.StatusUnauthorized && request.Header.Get("Authorization") != "" // a token can expire at any time
+	if authenticated && resp.StatusCode != http.StatusOK && !mayHaveExpired {
+		return outage.BadStatus
+	}
+	return outage.OK
 }
 
 // authorize adds the bearer token to a request, if there is one.

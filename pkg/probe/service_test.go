@@ -76,13 +76,18 @@ func closedPort(t *testing.T) netip.AddrPort {
 
 func newCertificate(t testing.TB) tls.Certificate {
 	t.Helper()
+	return newCertificateUntil(t, time.Now().Add(time.Hour))
+}
+
+func newCertificateUntil(t testing.TB, notAfter time.Time) tls.Certificate {
+	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "kube-apiserver"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: notAfter,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
@@ -164,6 +169,11 @@ func TestHTTPSClassifiesStatus(t *testing.T) {
 			checkProbe(t, HTTPS{Addr: addr, Hosts: hosts, TLS: tt.client, Authenticated: tt.client != nil}, 5*time.Second, tt.want, "cp-1")
 		})
 	}
+}
+
+func TestHTTPSFailsForExpiredCertificate(t *testing.T) {
+	addr := startAPIServer(t, newCertificateUntil(t, time.Now().Add(-time.Minute)), status(http.StatusOK))
+	checkProbe(t, HTTPS{Addr: addr}, time.Minute, outage.BadStatus, "")
 }
 
 func TestHTTPSRequestsReadyzOnNewConnection(t *testing.T) {

@@ -118,9 +118,10 @@ func etcdQuery[T any](n *cluster.Node, field *cluster.Fact[T], read readFunc[T])
 	})
 	run := q.run
 	q.run = func(ctx context.Context, c *connection) (func(), error) {
-		started := time.Now()
+		watch := stall.NewStopwatch()
+		defer watch.Stop()
 		store, err := run(ctx, c)
-		took := min(time.Since(started), time.Since(time.Unix(0, c.firstResponse.Load()))).Seconds()
+		took := min(watch.Elapsed(), time.Since(time.Unix(0, c.firstResponse.Load()))).Seconds()
 		return func() {
 			store()
 			n.EtcdTook = cluster.Got(max(n.EtcdTook.Value, took))

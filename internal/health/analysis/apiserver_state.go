@@ -99,7 +99,8 @@ func hasProbeFailed(n *cluster.Node) bool {
 // Talos polls the pod status every 15s, so a refused connection is newer information, unless all nodes refuse
 // connections. That can also be caused by a firewall.
 func (a *APIServers) evaluateUnresponsive(n *cluster.Node) ServerState {
-	if a.cluster.Paths.mayCauseTimeouts(n) && !IsAPIServerPodUnready(n) {
+	isInconclusive := a.cluster.Paths.mayCauseTimeouts(n) || (hasTimedOut(n.APIServer.Value) && a.cluster.IsOverloaded())
+	if isInconclusive && !IsAPIServerPodUnready(n) {
 		return ServerUnverified
 	}
 	isReportedReady := n.StaticPod.Value.Ready || (!n.StaticPod.Known() && n.KubernetesReady.Value)

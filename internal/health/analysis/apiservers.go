@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/readyz"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -13,9 +14,9 @@ type APIServers struct {
 	states  func() map[*cluster.Node]ServerState
 }
 
-// IsServingStatus reports whether a /readyz status is one that a working kube-apiserver returns: 200, or 401
-// or 403 to a client without credentials. Only 200 proves readiness (see IsAPIServerReady).
-func IsServingStatus(status int) bool { return slices.Contains([]int{200, 401, 403}, status) }
+// IsServingStatus reports whether a /readyz status is one that a working kube-apiserver returns. It does not prove
+// readiness (see IsAPIServerReady).
+func IsServingStatus(status int) bool { return readyz.IsServingStatus(status) }
 
 // IsAPIServerReady reports whether a kube-apiserver confirmed its readiness. With anonymous authentication disabled, a
 // kube-apiserver returns 401 whether or not it is ready. Its pod then has no readiness probe either, so the Ready

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/readyz"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -82,7 +83,7 @@ func (c *Clocks) Now() time.Time {
 
 // HasExpired reports whether clients reject the certificate as expired.
 func (c *Clocks) HasExpired(certificate cluster.Certificate) bool {
-	return !certificate.NotAfter.IsZero() && !certificate.NotAfter.After(c.Now())
+	return readyz.HasExpired(certificate.NotAfter, c.Now())
 }
 
 // SecondsToDuration converts seconds to a duration.

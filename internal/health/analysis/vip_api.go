@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
+	"github.com/vipctl/vipctl/internal/readyz"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -29,6 +31,7 @@ const (
 	APITunneled                      // only the Talos API is reachable, through a proxy or tunnel
 	APIPortBlocked                   // a firewall drops connections to the kube-apiserver port, but not to the Talos API
 	APIOtherNetwork                  // the VIP is in a subnet that this machine does not reach
+	APIOverloaded                    // the request timed out, but so did the requests to the Talos API of every node
 	APIEtcdFailing                   // the response does not prove readiness, and the owner's etcd member is failing
 	APIResponded                     // the only cause of APIServing. The causes of APIFailing follow.
 	APILosesRequests                 // only some connections succeed
@@ -66,18 +69,24 @@ func (a API) LacksPath() bool {
 	return a.Cause == APITunneled || a.Cause == APIPortBlocked || a.Cause == APIOtherNetwork
 }
 
+// IsInconclusive reports whether a probe that normally works did not show the state.
+func (a API) IsInconclusive() bool { return a.Cause == APIOverloaded || a.Cause == APIEtcdFailing }
+
 // APIAt returns the state of the API at one VIP of a snapshot, for callers that need no other analysis.
 func APIAt(s *cluster.Snapshot, addr netip.Addr) API {
 	return NewVIP(newNodes(s), cmp.Or(s.VIP(addr), &cluster.VIP{Addr: addr})).API
 }
 
-// EvaluateResponse returns the state that a single /readyz request shows, given that a path to the VIP exists.
-func EvaluateResponse(server cluster.APIServer) API {
+// EvaluateResponse returns the state that a single /readyz request shows, given that a path to the VIP exists. now is
+// the time in the cluster.
+func EvaluateResponse(server cluster.APIServer, now time.Time) API {
 	switch {
 	case server.HandshakeOnly():
 		return API{Cause: APINotProbed, Reason: "only its certificate was requested"}
 	case !server.Answered:
 		return API{Cause: APINoResponse, Reason: cmp.Or(server.Error, "no response")}
+	case readyz.HasExpired(server.Certificate.NotAfter, now):
+		return API{Cause: APIExpired, Reason: "the kube-apiserver certificate has expired"}
 	case !IsServingStatus(server.Status):
 		return API{Cause: APINotReady, Reason: fmt.Sprintf("kube-apiserver is not ready (HTTP %d)", server.Status)}
 	default:
@@ -111,6 +120,8 @@ func (s *Nodes) evaluateProbe(v *VIP, facts *cluster.VIP) API {
 		return API{Cause: APITunneled, Reason: "the nodes are accessed through a proxy or tunnel"}
 	case !wasProbed:
 		return API{Cause: APINotProbed, Reason: "the VIP was not probed"}
+	case hasTimedOut(server) && s.IsOverloaded():
+		return API{Cause: APIOverloaded, Reason: "this machine or the nodes are overloaded"}
 	case isPartiallyReachable(v, server):
 		return API{Cause: APILosesRequests, Reason: fmt.Sprintf("%d of %d connections were lost", server.Lost, server.Tried)}
 	case IsPortBlocked(facts.APIServer, facts.Apid.Known()) && !isOwnerFiltered:
@@ -118,10 +129,8 @@ func (s *Nodes) evaluateProbe(v *VIP, facts *cluster.VIP) API {
 		return API{Cause: APIPortBlocked, Reason: fmt.Sprintf("port %d is blocked from this machine", port)}
 	case s.isOnOtherNetwork(facts):
 		return API{Cause: APIOtherNetwork, Reason: fmt.Sprintf("this machine has no path to %s", s.subnetOf(v.Addr))}
-	case server.Answered && s.Clocks.HasExpired(server.Certificate):
-		return API{Cause: APIExpired, Reason: "the kube-apiserver certificate has expired"}
 	default:
-		return EvaluateResponse(server)
+		return EvaluateResponse(server, s.Clocks.Now())
 	}
 }
 

@@ -132,7 +132,7 @@ func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 		anyResponds = anyResponds || successor.Serves == diagnosis.Pass || (n.Reachable.Known() && n.APIServer.Value.Answered)
 	}
 	switch {
-	case anyResponds && p.isVIPDown(v):
+	case anyResponds && v.API.State() == analysis.APIFailing && !p.mayBeDownOnlyFromHere(v):
 		return nil
 	case anyResponds || len(blockers) > 0:
 		return blockers
@@ -143,12 +143,10 @@ func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 	}
 }
 
-// isVIPDown reports whether there is evidence that the Kubernetes API is not served at the VIP. A probe without a
-// response is not enough, because the port may be filtered only for this machine.
-func (p *Policy) isVIPDown(v *analysis.VIP) bool {
-	if probe := p.snapshot.VIP(v.Addr).APIServer.Value; probe.Answered {
-		return !analysis.IsServingStatus(probe.Status)
-	}
+// mayBeDownOnlyFromHere reports whether a VIP does not respond to this machine, although its owner appears to work. The
+// port may be filtered only for this machine.
+func (p *Policy) mayBeDownOnlyFromHere(v *analysis.VIP) bool {
+	isPathFailure := v.API.Cause == analysis.APINoResponse || v.API.Cause == analysis.APILosesRequests
 	owner := p.snapshot.Node(v.SoleOwner())
-	return owner == nil || analysis.IsUnreachable(owner) || p.nodes.APIServers.HasFailed(owner)
+	return isPathFailure && owner != nil && !analysis.IsUnreachable(owner) && !p.nodes.APIServers.HasFailed(owner)
 }

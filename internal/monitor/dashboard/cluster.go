@@ -9,6 +9,7 @@ import (
 
 	"github.com/charmbracelet/lipgloss"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -170,7 +171,7 @@ func (m *model) renderNodes(s watch.State, now time.Time) []string {
 		if booted, known := n.BootTime.Get(); known {
 			upFor = formatElapsed(now.Sub(booted))
 		}
-		rows = append(rows, []string{name, text.Printable(n.Stage.Value.Stage), apiServerStatus(n), etcdRole(n), upFor, m.renderRebootSafety(s, n.Name)})
+		rows = append(rows, []string{name, text.Printable(n.Stage.Value.Stage), apiServerStatus(n, now), etcdRole(n), upFor, m.renderRebootSafety(s, n.Name)})
 	}
 	if m.width < defaultWidth { // only the essentials
 		for i, row := range rows {
@@ -180,14 +181,14 @@ func (m *model) renderNodes(s watch.State, now time.Time) []string {
 	return alignColumns(rows, m.width)
 }
 
-func apiServerStatus(n cluster.Node) string {
-	switch server := n.APIServer.Value; {
-	case !server.Answered:
-		return "unreachable"
-	case server.Status >= 500:
+func apiServerStatus(n cluster.Node, now time.Time) string {
+	switch api := analysis.EvaluateResponse(n.APIServer.Value, now); api.Cause {
+	case analysis.APIResponded:
+		return "ready"
+	case analysis.APINotReady, analysis.APIExpired:
 		return "not ready"
 	default:
-		return "ready"
+		return "unreachable"
 	}
 }
 

@@ -69,7 +69,7 @@ const (
 	suspectWindow = time.Minute
 	// fastProbeDuration exceeds the duration of a failover that must wait for two leases to expire.
 	fastProbeDuration = 3 * time.Minute
-	// minGap is the shortest loss of connectivity to all nodes that is recorded.
+	// minGap is the shortest stall of the monitor, or loss of connectivity to all nodes, that is recorded.
 	minGap = 2 * time.Second
 )
 
@@ -82,6 +82,9 @@ func (od *outageDetector) handleSample(p probeResult) {
 	v := od.vips[p.vip]
 	if v == nil {
 		return
+	}
+	if monitor.IsOverdue(p.sample) {
+		od.recordStall(v, p.sample)
 	}
 	v.samples = append(v.samples, p.sample)
 	if by := p.sample.By; by != "" && by != v.lastCert && !od.isNodeCert(by) { // a node that has just booted, or a foreign host
@@ -104,6 +107,21 @@ func (od *outageDetector) handleSample(p probeResult) {
 			v.losses.total++
 		}
 	}
+}
+
+// recordStall records the time in which the monitor could not send probes, so that it does not count as available. An
+// outage that is in progress already covers that time.
+func (od *outageDetector) recordStall(v *watchedVIP, overdue outage.Sample) {
+	stalled := overdue.Done - overdue.Sent
+	isInOutage := v.suspect != nil && (v.suspect.isConfirmed || v.suspect.down)
+	if stalled < minGap || overdue.Sent < v.stalledUntil || isInOutage {
+		return
+	}
+	v.stalledUntil = overdue.Done
+	od.record(monitor.Event{
+		ID: ulid.Make().String(), Type: monitor.Gap, VIP: v.addr.String(), StartedAt: new(od.toWallTime(overdue.Sent)),
+		Seconds: new(stalled.Seconds()), Reason: "the monitor was paused, or this machine was overloaded",
+	})
 }
 
 // openSuspectedOutage opens a suspected outage, which speeds up the probes of the VIP and starts probes of the nodes.

@@ -592,6 +592,20 @@ func TestReasonFromCombinedLogs(t *testing.T) {
 	}
 }
 
+func TestStallIsRecordedOnceAsAGap(t *testing.T) {
+	w := newSimulation()
+	w.run(30 * time.Second)
+	from := w.now
+	w.now += 5 * time.Second
+	for due := from; due < w.now; due += monitor.Interval {
+		w.send(probeResult{vip: theVIP, sample: outage.Sample{Sent: due, Done: w.now, Suspect: true}})
+	}
+	w.run(time.Minute)
+	if events := w.events[1:]; len(events) != 1 || events[0].Type != monitor.Gap || *events[0].Seconds != 5 {
+		t.Errorf("want one gap of 5s:\n%s", strings.Join(w.messages, "\n"))
+	}
+}
+
 // A machine that sends only some of its probes must still detect every move, and must not report a network
 // problem.
 func TestBusyMachineDetectsEveryMove(t *testing.T) {

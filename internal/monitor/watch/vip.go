@@ -54,6 +54,8 @@ type watchedVIP struct {
 	lostSuccessor *monitor.OwnershipChange
 	// samples holds the recent probe results, including all results since a suspected outage began.
 	samples []outage.Sample
+	// stalledUntil is the end of the last recorded stall of the monitor.
+	stalledUntil time.Duration
 	// suspect is nil while the VIP is healthy.
 	suspect *suspectedOutage
 	// losses counts the recent connection failures outside of outages. It is nil if there are none.

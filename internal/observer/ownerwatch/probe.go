@@ -7,7 +7,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/pause"
-	"github.com/vipctl/vipctl/internal/util/timeout"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -20,7 +20,9 @@ const (
 
 // probeAPIServer returns why the kube-apiserver on a VIP is not serving, or "" if it is.
 func (w *Watch) probeAPIServer(ctx context.Context, addr netip.Addr) string {
-	return analysis.EvaluateResponse(w.observer.Kube.Look(ctx, w.observer.Kube.At(addr))).Reason
+	server := w.observer.Kube.Look(ctx, w.observer.Kube.At(addr))
+	serverTime := time.Now().Add(analysis.SecondsToDuration(server.Clock.Ahead))
+	return analysis.EvaluateResponse(server, serverTime).Reason
 }
 
 // runProbes sends an event when a VIP goes down and when it recovers. If this machine lacks a path to the VIP, failures
@@ -29,7 +31,7 @@ func (w *Watch) runProbes(ctx context.Context, addr netip.Addr, lacksPath bool) 
 	var lastSuccess time.Time
 	failures := 0
 	for ctx.Err() == nil {
-		probing, cancel := timeout.WhileRunning(ctx, probeInterval)
+		probing, cancel := stall.WithTimeout(ctx, probeInterval)
 		reason, at := w.Probe(probing, addr), time.Now()
 		cancel()
 		wasDown := failures >= failureThreshold

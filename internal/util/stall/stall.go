@@ -1,4 +1,4 @@
-// Package stall has timeouts that exclude the time in which this process was paused or starved of CPU.
+// Package stall has timeouts and a stopwatch that exclude the time in which this process was paused or starved of CPU.
 package stall
 
 import (

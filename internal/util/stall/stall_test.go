@@ -40,3 +40,16 @@ func TestPauseDoesNotUseUpTheTimeout(t *testing.T) {
 		t.Errorf("after a pause in the last step, %s is left; want a part of the step", left)
 	}
 }
+
+func TestStopwatchExcludesAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewStopwatch()
+		defer w.Stop()
+		time.Sleep(time.Second)
+		w.timer.Reset(time.Minute) // the next tick is late
+		time.Sleep(time.Minute + time.Second)
+		if got := w.Elapsed(); (got - 2*time.Second).Abs() > 2*resolution {
+			t.Errorf("Elapsed() = %s; want about 2s", got)
+		}
+	})
+}

@@ -72,6 +72,20 @@ var (
 			"$ talosctl -n {addresses} dashboard",
 		},
 	}
+	overloaded = diagnosis.Type{
+		Check: ReachableID, Severity: diagnosis.Warn,
+		Breaks: diagnosis.TalosAPI, Needs: diagnosis.Machine | diagnosis.Network,
+		Supersedes: []*diagnosis.Type{&requestsTimeOut},
+		Summary:    "this machine or the nodes are overloaded",
+		Evidence:   "Requests to the Kubernetes API timed out, and so did several requests to the Talos API on {nodes}.",
+		Impact:     "The state of the Kubernetes API is unknown.",
+		Fix: []string{
+			"Check the load of this machine, or run vipctl on another one:",
+			"$ vipctl selftest",
+			"If requests still time out, check the CPU, memory and disk load of the nodes:",
+			"$ talosctl -n {addresses} dashboard",
+		},
+	}
 )
 
 func checkPathToNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
@@ -102,6 +116,9 @@ func checkPathToNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster
 
 // checkLatency reports slow network paths and Talos API requests that time out.
 func checkLatency(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	if d.Nodes.IsOverloaded() {
+		found.Add(&overloaded, d.Nodes.NamesMatching(analysis.TalosAPIResponds)...)
+	}
 	for _, n := range d.Nodes.Each() {
 		if requests := timedOutRequests(n); analysis.TalosAPIResponds(n) && len(requests) > 1 {
 			found.Add(&requestsTimeOut, n.Name).With("requests", requests)

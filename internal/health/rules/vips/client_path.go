@@ -89,13 +89,10 @@ func endpointFailure(d *diagnosis.Diagnosis, endpoint cluster.Endpoint) string {
 	if foreign := describeForeignServer(d, server, endpoint.Name); foreign != "" {
 		return "the server is not a kube-apiserver of this cluster; " + foreign
 	}
-	if !server.Answered {
-		return cmp.Or(server.Error, "no response")
+	if server.Reason == cluster.Silent && d.Nodes.IsOverloaded() {
+		return ""
 	}
-	if !analysis.IsServingStatus(server.Status) {
-		return fmt.Sprintf("HTTP %d", server.Status)
-	}
-	return ""
+	return analysis.EvaluateResponse(server, d.Nodes.Clocks.Now()).Reason
 }
 
 // checkPortAndCertificates reports an endpoint that reaches the kube-apiservers but fails because of its

@@ -103,7 +103,7 @@ var (
 // requireResponse requires that this machine has a path to each VIP, and has probed each VIP.
 func requireResponse(d *diagnosis.Diagnosis) diagnosis.Outcome {
 	for _, v := range d.VIPs {
-		if v.API.LacksPath() || v.API.Cause == analysis.APINotProbed {
+		if v.API.LacksPath() || v.API.Cause == analysis.APINotProbed || v.API.Cause == analysis.APIOverloaded {
 			return diagnosis.NotChecked(v.Addr.String() + ": " + v.API.Reason)
 		}
 	}
@@ -133,7 +133,7 @@ func diagnoseResponse(d *diagnosis.Diagnosis, found *diagnosis.Report, v *analys
 		return found.Add(&notServing, v.SoleOwnerAsList()...).On(v.Addr).With("evidence", evidence)
 	}
 	switch v.API.Cause {
-	case analysis.APIResponded, analysis.APINotProbed, analysis.APITunneled, analysis.APIOtherNetwork:
+	case analysis.APIResponded, analysis.APINotProbed, analysis.APITunneled, analysis.APIOtherNetwork, analysis.APIOverloaded:
 	case analysis.APIPortBlocked:
 		if owner != nil && owner.APIServer.Value.Answered {
 			s := found.Add(&unreachable).On(v.Addr)
