@@ -33,6 +33,11 @@ func (r *Roll) describeSlips() (warnings []string) {
 			calls.has(talosctl.Call.LeavesNodeDown),
 			"a node does not return automatically from this shutdown or reset. The roll waits until each node is back",
 		},
+		{
+			len(r.Command) > 0 && !strings.Contains(strings.Join(r.Command, " "), "{}"),
+			"the command has no {}, so each of its talosctl calls needs --nodes for the node in $" + NodeNameVariable +
+				". A task runner can replace the talosconfig, and a call without --nodes then reaches every node",
+		},
 		{calls.does(talosctl.UpgradeKubernetes), KubernetesUpgradeHint},
 		{
 			!mayReboot && avoidsReboot && !r.NoReboot,

@@ -32,6 +32,8 @@ func TestPlanWarnsOfSlips(t *testing.T) {
 		"talosctl -n {} reset --reboot --system-labels-to-wipe STATE,EPHEMERAL": "does not return",
 		"talosctl -n {} reset --reboot --system-labels-to-wipe EPHEMERAL":       "",
 		"talosctl -n {} upgrade-k8s":                                            "without a roll",
+		"task reboot":                                                           "needs --nodes",
+		"task reboot NODE={}":                                                   "",
 		reboot:                                                                  "",
 	} {
 		simulate(t, command, func(t *testing.T, c *simulation) {

@@ -192,9 +192,6 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	if len(o.Command) > 0 {
 		lines = []string{fmt.Sprintf("This %s run the following command for %s:", will, order), "$ " + text.ShellJoin(o.Command)}
 	}
-	if len(o.Command) > 0 && !strings.Contains(strings.Join(o.Command, " "), "{}") {
-		lines = append(lines, "The command must act only on the node in $"+roll.NodeNameVariable+".")
-	}
 	ownsVIP, several := o.Left[len(o.Left)-1] == now.Owner, len(now.Snapshot.VIPs) > 1 // with several VIPs, each may have a different owner
 	if ownsVIP && !several && !o.NoReboot && len(o.Left) > 1 {
 		lines = append(lines, now.Owner+" owns the VIP and goes last, so the VIP moves only once.")
