@@ -22,8 +22,11 @@ func (r *run) awaitBaseline(ctx context.Context) error {
 	if err := r.awaitFirstResponse(ctx); err != nil {
 		return err
 	}
+	if err := r.requireReliableVIP(from); err != nil {
+		return err
+	}
 	r.awaitObservedEnd(ctx)
-	return cmp.Or(ctx.Err(), r.requireReliableVIP(from), r.requireConclusiveBaseline(), r.requireMeasurableLimit())
+	return cmp.Or(ctx.Err(), r.requireConclusiveBaseline(), r.requireMeasurableLimit())
 }
 
 // awaitFirstResponse waits for a request to succeed or time out, which can take longer than a short baseline.
@@ -86,25 +89,31 @@ func (r *run) requireReliableVIP(from time.Duration) error {
 // requireConclusiveBaseline evaluates the baseline like a drill whose fault had no effect. Whatever makes that drill
 // inconclusive would also spoil the real drill.
 func (r *run) requireConclusiveBaseline() error {
-	baseline := Outcome{Target: r.target.Name, Resolution: r.out.Resolution, Probes: r.observation.probesSince(0)}
-	if _, readyz := vipProbes(baseline.Probes); readyz.Name == HTTPS && !slices.ContainsFunc(readyz.Samples, isGood) {
+	probes := r.observation.probesSince(0)
+	if _, readyz := vipProbes(probes); readyz.Name == HTTPS && !slices.ContainsFunc(readyz.Samples, isGood) {
 		return &RefusedError{
 			Guard:  GuardBaseline,
 			Reason: "cannot measure the downtime, because no request for https://" + readyz.Target + "/readyz succeeded",
 			Remedy: "this host must reach a ready kube-apiserver at the VIP, without a TLS proxy. To check the VIP, run: vipctl doctor",
 		}
 	}
-	// A drill evaluates only the probers that succeeded before the fault.
-	baseline.Probes = slices.DeleteFunc(baseline.Probes, func(p Probe) bool { return !slices.ContainsFunc(p.Samples, isGood) })
-	for _, p := range baseline.Probes {
-		firstSuccess := p.Samples[slices.IndexFunc(p.Samples, isGood)]
-		baseline.FaultAt = max(baseline.FaultAt, firstSuccess.Done+time.Nanosecond)
-	}
-	Measure(baseline.Probes, baseline.Target, outage.Config{Fault: baseline.FaultAt, Interval: r.limits.Interval, Timeout: r.limits.Timeout})
-	if found := baseline.findDoubt(); found.reason != "" {
+	if found := r.measureWithoutFault(probes, 0).findDoubt(); found.reason != "" {
 		return &RefusedError{Guard: GuardBaseline, Reason: "the baseline is already inconclusive: " + found.reason, Remedy: found.hint}
 	}
 	return nil
+}
+
+// measureWithoutFault returns the outcome of a drill whose fault was at the given time, or as soon after as every prober had
+// succeeded. A drill evaluates only the probers that succeeded before the fault.
+func (r *run) measureWithoutFault(probes []Probe, from time.Duration) Outcome {
+	out := Outcome{Target: r.target.Name, Resolution: r.out.Resolution, FaultAt: from}
+	out.Probes = slices.DeleteFunc(probes, func(p Probe) bool { return !slices.ContainsFunc(p.Samples, isGood) })
+	for _, p := range out.Probes {
+		firstSuccess := p.Samples[slices.IndexFunc(p.Samples, isGood)]
+		out.FaultAt = max(out.FaultAt, firstSuccess.Done+time.Nanosecond)
+	}
+	Measure(out.Probes, out.Target, outage.Config{Fault: out.FaultAt, Interval: r.limits.Interval, Timeout: r.limits.Timeout})
+	return out
 }
 
 // requireMeasurableLimit refuses a limit that the probes cannot confirm, unless the drill is expected to exceed the limit.

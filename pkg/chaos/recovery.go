@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -105,12 +104,14 @@ func (r *run) requireStableVIPs() error {
 // observedEndTimeout is how long a drill waits for this host to probe without a stall.
 const observedEndTimeout = 10 * time.Second
 
-// awaitObservedEnd waits until the VIP was observed for the last outage.Apart. If a baseline or a drill ended just after a
-// stall of this host, its downtime would have no upper bound.
+// awaitObservedEnd waits until this host has observed the VIP for longer than outage.Apart. If a baseline or a drill ended
+// just after a stall of this host, its downtime would have no upper bound.
 func (r *run) awaitObservedEnd(ctx context.Context) {
 	for deadline := r.elapsed() + observedEndTimeout; r.elapsed() < deadline && ctx.Err() == nil; r.pause(ctx, samplePollInterval) {
-		stalled := func(s outage.Sample) bool { return s.Result == "" && s.Done > r.elapsed()-outage.Apart }
-		if !slices.ContainsFunc(r.recentSamples(r.vipProber), stalled) {
+		recent := r.measureWithoutFault(r.observation.probesSince(r.elapsed()-observedEndTimeout), r.elapsed()-outage.Apart-r.out.Resolution)
+		record := recent.Record()
+		hasResumed := r.elapsed()-record.Period.To <= r.out.Resolution // a stall leaves no gap until the next sample
+		if hasResumed && len(record.Unobserved) == 0 {
 			return
 		}
 	}
