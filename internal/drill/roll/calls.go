@@ -10,27 +10,17 @@ import (
 type callList []talosctl.Call
 
 // plannedCalls returns the calls that are written out in the command. They are the basis of decisions before the command runs.
-func (r *Roll) plannedCalls() callList { return talosctl.Find(r.Command) }
+func (t task) plannedCalls() callList { return talosctl.Find(t.command) }
 
 // calls returns the calls for the node in progress. The planned calls complete the observed calls unless those explain a
 // reboot, because a command can bypass the shim.
-func (r *Roll) calls() callList {
-	observed := r.observedCalls()
+func (t task) calls() callList {
+	observed := t.observed
 	if observed.has(talosctl.Call.Reboots) || observed.does(talosctl.Upgrade) {
 		return observed
 	}
-	return slices.Concat(observed, r.plannedCalls())
+	return slices.Concat(observed, t.plannedCalls())
 }
-
-func (r *Roll) observedCalls() callList {
-	if r.Attempt == nil {
-		return nil
-	}
-	return r.Attempt.Calls
-}
-
-// RunsOnlyTalosctl reports whether the command is a single call of talosctl.
-func (r *Roll) RunsOnlyTalosctl() bool { return len(r.Command) > 0 && talosctl.IsProgram(r.Command[0]) }
 
 func (l callList) has(matches func(talosctl.Call) bool) bool { return slices.ContainsFunc(l, matches) }
 

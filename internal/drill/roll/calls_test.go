@@ -101,9 +101,19 @@ func TestObservedCallsDecideWhatWasIntended(t *testing.T) {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			c.command = rebootsInto(release("v1.12.6"))
 			r := c.newRoll(tt.command)
+			r.All, r.Left = false, []string{"cp-2"}
+			calls := make(chan *PendingCall)
+			r.Env.Calls = calls
 			r.Env.StartCommand = func(ctx context.Context, n cluster.Node) (<-chan error, error) {
-				r.Attempt.Calls = talosctl.Find(strings.Fields("talosctl " + tt.observed))
-				return c.startCommand(ctx, n)
+				exited := make(chan error, 1)
+				go func() {
+					for _, call := range talosctl.Find(strings.Fields("talosctl " + tt.observed)) {
+						_ = submit(calls, newPendingCall(ctx, call, []string{n.Name}))
+					}
+					result, _ := c.startCommand(ctx, n)
+					exited <- <-result
+				}()
+				return exited, nil
 			}
 			if result, err := c.run(t.Context(), r); result != tt.want || !strings.Contains(fmt.Sprint(err), tt.wantErr) {
 				t.Errorf("result = %s, %v; want %s, %q", result, err, tt.want, tt.wantErr)

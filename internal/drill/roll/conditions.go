@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/drill/settle"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -18,19 +19,23 @@ import (
 
 // condition is a reason why a node is not done.
 type condition struct {
-	stage    string          // the progress message, or "" if waiting cannot help
-	limit    time.Duration   // how long to wait, or 0 for the node timeout
-	err      error           // the result if the condition is not met in time
-	problem  *checks.Blocker // if set, its root cause is the result instead of err
-	isOutage bool            // something that worked before the action is down
+	stage     string          // the progress message, or "" if waiting cannot help
+	limit     time.Duration   // how long to wait, or 0 for the node timeout
+	err       error           // the result if the condition is not met in time
+	problem   *checks.Blocker // if set, its root cause is the result instead of err
+	isBlocker bool            // problem has prevented the action
+	isOutage  bool            // something that worked before the action is down
 }
 
 // cause returns the error to report for a condition that the given state does not meet.
 func (c *condition) cause(now *state) error {
-	if c.problem != nil {
-		return now.explain(*c.problem)
+	switch {
+	case c.problem == nil:
+		return c.err
+	case c.isBlocker:
+		return fmt.Errorf("blocker %s: %w", c.problem.ID, now.explain(*c.problem))
 	}
-	return c.err
+	return now.explain(*c.problem)
 }
 
 // quietPeriod returns how long the stage alone explains the wait. A diagnosis of a normal reboot would only alarm the user.
@@ -52,80 +57,106 @@ const (
 	awaitingConnection = "Waiting for the cluster to be reachable"
 )
 
-// evaluate returns the first condition that the latest state does not meet, or nil.
-func (s *step) evaluate() *condition {
-	n := s.latest.find(s.node)
-	if n == nil {
-		return &condition{stage: s.node.Name + " is rebooting", err: errors.New(s.node.Name + " is no longer in the node list"), isOutage: true}
+// findObstacle returns the reason why the action must not start yet, or nil.
+func (t *turn) findObstacle(queryErr error) *condition {
+	if errors.Is(queryErr, chaos.ErrSplitBrain) {
+		return &condition{err: queryErr}
 	}
-	if s.failure != nil { // only wait for the cluster to settle
-		return cmp.Or(s.requireNoNewFailure(n), s.requireExit(), s.requireCurrentPods(n))
+	if queryErr != nil { // this machine's network may be down briefly
+		return &condition{stage: awaitingConnection, err: queryErr}
+	}
+	if restart := settle.Describe(t.latest.nodes); restart != "" && t.now.Sub(t.since) < t.maxWait() {
+		return &condition{stage: restart, err: errors.New("the cluster has not settled")}
+	}
+	blockers := t.accepted.Remaining(t.latest.policy.Blockers(t.request(t.action(), t.target)), t.accept)
+	if len(blockers) == 0 {
+		return nil
+	}
+	return &condition{stage: awaitingChecks, limit: statusDelay, problem: &blockers[0], isBlocker: true}
+}
+
+// evaluate returns the first condition that the latest query does not meet, or nil.
+func (t *turn) evaluate(queryErr error) *condition {
+	if queryErr != nil {
+		return &condition{stage: awaitingRecovery, err: queryErr, isOutage: true}
+	}
+	n := t.latest.find(t.node)
+	if n == nil {
+		return &condition{stage: t.node.Name + " is rebooting", err: errors.New(t.node.Name + " is no longer in the node list"), isOutage: true}
+	}
+	if t.failure != nil { // only wait for the cluster to settle
+		unmet := cmp.Or(t.requireNoNewFailure(n), t.requireExit(), t.requireCurrentPods(n))
+		if unmet != nil && t.isUndisrupted(n) { // no reboot is in progress
+			unmet.limit = restartLimit
+		}
+		return unmet
 	}
 	return cmp.Or(
-		s.requireNoNewFailure(n),
-		s.requireExit(),
-		s.requireNewBoot(n),
-		s.requireServing(n),
-		s.requireCurrentPods(n),
-		s.requireReadable(n),
-		s.requireNoLoss(n),
-		s.requireNoNewRisk(n),
+		t.requireNoNewFailure(n),
+		t.requireExit(),
+		t.requireNewBoot(n),
+		t.requireServing(n),
+		t.requireCurrentPods(n),
+		t.requireReadable(n),
+		t.requireNoLoss(n),
+		t.requireNoNewRisk(n),
 	)
 }
 
 // requireNoNewFailure requires that everything works that worked before the action.
-func (s *step) requireNoNewFailure(n *cluster.Node) *condition {
-	failures := s.withoutKnown(n, s.latest.policy.Failures(s.Env.VIPs))
-	failures = append(failures, s.latest.policy.CheckSameMembers(s.before.policy, s.node.Name, n.Name)...)
+func (t *turn) requireNoNewFailure(n *cluster.Node) *condition {
+	failures := t.withoutKnown(n, t.latest.policy.Failures(t.vips))
+	failures = append(failures, t.latest.policy.CheckSameMembers(t.before.policy, t.node.Name, n.Name)...)
 	if len(failures) == 0 {
 		return nil
 	}
 	unmet := &condition{stage: awaitingChecks, problem: &failures[0], isOutage: true}
-	if s.exited == nil || n.BootedSince(s.node) { // until then, the command may keep a component stopped
+	if !t.isRunning() || n.BootedSince(t.node) { // until then, the command may keep a component stopped
 		unmet.limit = chaos.RebootLimit
 	}
-	crashing, down := s.latest.nodes.CrashLoopingComponent(n), s.latest.downComponent(n)
+	crashing, down := t.latest.nodes.CrashLoopingComponent(n), t.latest.downComponent(n)
 	switch {
-	case !analysis.TalosAPIResponds(n) && s.leavesNodeDown():
-		unmet.stage, unmet.limit = s.node.Name+" is down. Waiting for you to power it on or to configure it", 0
-	case !analysis.TalosAPIResponds(n) && s.NoReboot:
-		unmet.stage, unmet.limit = s.node.Name+" is unreachable", 0
+	case !analysis.TalosAPIResponds(n) && t.leavesNodeDown():
+		unmet.stage, unmet.limit = t.node.Name+" is down. Waiting for you to power it on or to configure it", 0
+	case !analysis.TalosAPIResponds(n) && t.noReboot:
+		unmet.stage, unmet.limit = t.node.Name+" is unreachable", 0
 	case !analysis.TalosAPIResponds(n):
-		unmet.stage, unmet.limit = s.node.Name+" is rebooting", 0
+		unmet.stage, unmet.limit = t.node.Name+" is rebooting", 0
 	case analysis.IsShuttingDown(n):
 		unmet.stage, unmet.limit = n.Name+" is shutting down", 0
-	case crashing != "" && s.exited == nil:
-		unmet.stage, unmet.limit = crashing+" is crash-looping on "+n.Name, s.startLimit(n)
-	case down != "" && (s.NoReboot || n.BootedSince(s.node)):
+	case crashing != "" && !t.isRunning():
+		unmet.stage, unmet.limit = crashing+" is crash-looping on "+n.Name, t.startLimit(n)
+	case down != "" && (t.noReboot || n.BootedSince(t.node)):
 		unmet.stage = down + " is starting on " + n.Name
 	}
 	return unmet
 }
 
-func (s *step) requireExit() *condition {
-	if s.exited == nil {
+func (t *turn) requireExit() *condition {
+	if !t.isRunning() {
 		return nil
 	}
-	err := fmt.Errorf("the command did not exit within %s, and was terminated", text.ExactDuration(s.NodeTimeout))
-	return &condition{stage: "Waiting for the command to exit", err: usererr.WithHint(err, "increase --node-timeout")}
+	err := fmt.Errorf("the command did not exit within %s, and was terminated", text.ExactDuration(t.timeout))
+	return &condition{stage: "Waiting for the command to exit", err: withTimeoutHint(err)}
 }
 
+func withTimeoutHint(err error) error { return usererr.WithHint(err, "increase --node-timeout") }
+
 // requireNewBoot requires that the node has rebooted into the requested image.
-func (s *step) requireNewBoot(n *cluster.Node) *condition {
+func (t *turn) requireNewBoot(n *cluster.Node) *condition {
 	// With --no-reboot, a script may skip a node that already runs the image.
-	hasUpgradePending := s.bootsNewImage(s.calls()) && (s.RunsOnlyTalosctl() || s.verifyImage(n) != nil)
-	if s.NoReboot && !hasUpgradePending {
+	hasUpgradePending := t.bootsNewImage(t.calls()) && (t.runsOnlyTalosctl() || t.verifyImage(n) != nil)
+	if t.noReboot && !hasUpgradePending {
 		return nil
 	}
-	if !n.BootedSince(s.node) {
-		err := usererr.WithHint(errors.New(n.Name+" has not rebooted"), "if the command is not meant to reboot the node, start a new roll with --no-reboot")
-		return &condition{stage: "Waiting for " + n.Name + " to reboot", err: err}
+	if !n.BootedSince(t.node) {
+		return t.awaitReboot(n)
 	}
 	if !n.Version.Known() || analysis.IsRequestFailure(n.Schematic) {
 		err := fmt.Errorf("cannot read the image of %s: %s", n.Name, cmp.Or(n.Version.Why(), n.Schematic.Why()))
 		return &condition{stage: awaitingChecks, limit: chaos.RebootLimit, err: err}
 	}
-	if err := s.verifyImage(n); err != nil {
+	if err := t.verifyImage(n); err != nil {
 		return &condition{err: err}
 	}
 	return nil
@@ -133,23 +164,23 @@ func (s *step) requireNewBoot(n *cluster.Node) *condition {
 
 // requireServing requires that the node's core components work, even if they did not work before the action. The roll
 // tolerates a kube-apiserver that only this machine cannot reach.
-func (s *step) requireServing(n *cluster.Node) *condition {
-	down := s.latest.downComponent(n)
+func (t *turn) requireServing(n *cluster.Node) *condition {
+	down := t.latest.downComponent(n)
 	isHidden := analysis.IsPortBlocked(n.APIServer, true) && n.StaticPod.Value.Ready
 	if down == "" || (down == "kube-apiserver" && isHidden) {
 		return nil
 	}
 	err := withDoctorHint(fmt.Errorf("%s is still down on %s", down, n.Name))
-	return &condition{stage: "Waiting for " + down + " on " + n.Name, limit: s.startLimit(n), err: err}
+	return &condition{stage: "Waiting for " + down + " on " + n.Name, limit: t.startLimit(n), err: err}
 }
 
 // requireCurrentPods requires that the static pods run from their current manifests.
-func (s *step) requireCurrentPods(n *cluster.Node) *condition {
-	isObservable := s.arePodsObservable(n)
+func (t *turn) requireCurrentPods(n *cluster.Node) *condition {
+	isObservable := t.arePodsObservable(n)
 	isOutdated := isObservable && slices.ContainsFunc(n.StaticPods.Value, analysis.IsPodOutdated)
 	// If the command changed a manifest twice, a new container can still be from the first change.
-	mayBeOutdated := (!isObservable || s.hasManifestChanged(n)) && !n.BootedSince(s.node)
-	hasKubeletPolled := time.Since(s.exitedAt) >= kubeletDelay
+	mayBeOutdated := (!isObservable || t.hasManifestChanged(n)) && !n.BootedSince(t.node)
+	hasKubeletPolled := t.now.Sub(t.exitedAt) >= kubeletDelay
 	if !isOutdated && (!mayBeOutdated || hasKubeletPolled) {
 		return nil
 	}
@@ -161,9 +192,9 @@ func (s *step) requireCurrentPods(n *cluster.Node) *condition {
 }
 
 // requireReadable keeps a failed query from hiding what the action did to the node.
-func (s *step) requireReadable(n *cluster.Node) *condition {
+func (t *turn) requireReadable(n *cluster.Node) *condition {
 	for _, fact := range unreadableFacts(n) {
-		if !slices.Contains(unreadableFacts(s.node), fact) {
+		if !slices.Contains(unreadableFacts(t.node), fact) {
 			subject := "the " + fact + " of " + n.Name
 			return &condition{stage: "Waiting to read " + subject, limit: restartLimit, err: withDoctorHint(errors.New("cannot read " + subject))}
 		}
@@ -185,36 +216,46 @@ func unreadableFacts(n *cluster.Node) (facts []string) {
 	return facts
 }
 
-func (s *step) requireNoLoss(n *cluster.Node) *condition {
-	if err := s.checkLoss(s.node, n); err != nil {
+func (t *turn) requireNoLoss(n *cluster.Node) *condition {
+	if err := t.checkLoss(t.node, n); err != nil {
 		return &condition{err: err}
 	}
 	return nil
 }
 
-// isRebootOverdue reports whether the command has succeeded, and the reboot that the roll expects has not begun.
-func (s *step) isRebootOverdue() bool {
-	hasSucceeded := !s.exitedAt.IsZero() && s.failure == nil
-	return hasSucceeded && !s.NoReboot && time.Since(s.exitedAt) >= explainAfter && s.isUndisrupted(s.latest.find(s.node))
+// awaitReboot returns the condition of a target that has not rebooted. If the command has succeeded a while ago, the user has
+// probably forgotten --no-reboot, and one Ctrl-C ends the wait.
+func (t *turn) awaitReboot(n *cluster.Node) *condition {
+	err := usererr.WithHint(errors.New(n.Name+" has not rebooted"), "if the command is not meant to reboot the node, start a new roll with --no-reboot")
+	hasExitedLongAgo := len(t.command) > 0 && !t.exitedAt.IsZero() && t.now.Sub(t.exitedAt) >= explainAfter
+	switch {
+	case !hasExitedLongAgo || t.noReboot || !t.isUndisrupted(n):
+		return &condition{stage: "Waiting for " + n.Name + " to reboot", err: err}
+	case t.isInterrupted:
+		return &condition{err: err}
+	}
+	stage := "The command has exited, but " + n.Name + " is not rebooting. " +
+		"If no reboot is intended, press Ctrl-C and start a new roll with --no-reboot"
+	return &condition{stage: stage, err: err}
 }
 
 // isUndisrupted reports whether the target is running, and has neither rebooted nor begun to. n may be nil.
-func (s *step) isUndisrupted(n *cluster.Node) bool {
-	return n != nil && n.BootTime.Known() && !n.BootedSince(s.node) && !analysis.IsShuttingDown(n)
+func (t *turn) isUndisrupted(n *cluster.Node) bool {
+	return n != nil && n.BootTime.Known() && !n.BootedSince(t.node) && !analysis.IsShuttingDown(n)
 }
 
 // startLimit returns how long a component of the target may take to start.
-func (s *step) startLimit(n *cluster.Node) time.Duration {
-	if n.BootedSince(s.node) {
+func (t *turn) startLimit(n *cluster.Node) time.Duration {
+	if n.BootedSince(t.node) {
 		return chaos.RebootLimit
 	}
 	return restartLimit
 }
 
-func (s *step) arePodsObservable(n *cluster.Node) bool {
-	return n.StaticPods.Known() && !s.latest.nodes.APIServers.AreAllPodsUnreported()
+func (t *turn) arePodsObservable(n *cluster.Node) bool {
+	return n.StaticPods.Known() && !t.latest.nodes.APIServers.AreAllPodsUnreported()
 }
 
-func (s *step) hasManifestChanged(n *cluster.Node) bool {
-	return !slices.EqualFunc(n.StaticPods.Value, s.node.StaticPods.Value, func(a, b cluster.StaticPod) bool { return a.ChangedAt.Equal(b.ChangedAt) })
+func (t *turn) hasManifestChanged(n *cluster.Node) bool {
+	return !slices.EqualFunc(n.StaticPods.Value, t.node.StaticPods.Value, func(a, b cluster.StaticPod) bool { return a.ChangedAt.Equal(b.ChangedAt) })
 }

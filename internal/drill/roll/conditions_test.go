@@ -23,12 +23,19 @@ func (c *simulation) stateWith(changes ...snap.Change) *state {
 // change only afterwards. Both may be nil.
 func (c *simulation) stepAfter(command string, existing, change snap.Change) *step {
 	s := c.newRoll(command).newStep("cp-2", 1)
-	s.latest = c.stateWith(existing)
-	s.before, s.node = s.latest, s.latest.Snapshot.Node("cp-2")
-	s.known = s.knownProblems(s.node)
-	s.Attempt = &runstate.Attempt{Node: s.node, Problems: s.known}
-	s.latest, s.exitedAt = c.stateWith(existing, change), time.Now()
+	t := &s.turn
+	t.latest = c.stateWith(existing)
+	t.before, t.node = t.latest, t.latest.Snapshot.Node("cp-2")
+	t.known = t.knownProblems(t.node)
+	s.Attempt, s.out.Phase = &runstate.Attempt{Node: t.node, Problems: t.known}, chaos.Verifying
+	s.latest = c.stateWith(existing, change)
+	t.earlier, t.latest, t.phase, t.exitedAt = s.Attempt, s.latest, converging, time.Now()
 	return s
+}
+
+// turnAfter returns the turn of stepAfter.
+func (c *simulation) turnAfter(command string, existing, change snap.Change) *turn {
+	return &c.stepAfter(command, existing, change).turn
 }
 
 func together(changes ...snap.Change) snap.Change {
@@ -132,11 +139,11 @@ func TestFirstUnmetCondition(t *testing.T) {
 		},
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
-			s := c.stepAfter(tt.command, tt.existing, tt.change)
+			s := c.turnAfter(tt.command, tt.existing, tt.change)
 			if tt.isRunning {
-				s.exited = make(chan error)
+				s.phase = acting
 			}
-			got := s.evaluate()
+			got := s.evaluate(nil)
 			if (got == nil) != (tt.wantStage == "") {
 				t.Fatalf("unmet condition = %+v; want the stage %q", got, tt.wantStage)
 			}
@@ -164,18 +171,18 @@ func TestOnlyNewFailuresOfOtherNodesAreHazards(t *testing.T) {
 		"failed node loses its scheduler": {existing: snap.EtcdStopped(3), change: podCrashLooping(3, schedulerPod)},
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
-			if err := c.stepAfter(reboot, tt.existing, tt.change).findHazard(); (err != nil) != tt.want {
+			if err := c.turnAfter(reboot, tt.existing, tt.change).findHazard(nil); (err != nil) != tt.want {
 				t.Errorf("hazard = %v; want one: %t", err, tt.want)
 			}
 		})
 	}
 	simulate(t, "a patch has hazards only while it runs", func(t *testing.T, c *simulation) {
-		s := c.stepAfter(patch, nil, portClosed(3))
-		if err := s.findHazard(); err != nil {
+		s := c.turnAfter(patch, nil, portClosed(3))
+		if err := s.findHazard(nil); err != nil {
 			t.Errorf("hazard after the command = %v; want none", err)
 		}
-		s.exited = make(chan error)
-		if s.findHazard() == nil {
+		s.phase = acting
+		if s.findHazard(nil) == nil {
 			t.Error("no hazard while the command runs")
 		}
 	})
@@ -183,23 +190,22 @@ func TestOnlyNewFailuresOfOtherNodesAreHazards(t *testing.T) {
 
 func TestCommandKeepsRunningOnceTheTargetIsGoingDown(t *testing.T) {
 	simulate(t, "another node reboots", func(t *testing.T, c *simulation) {
-		s := c.stepAfter(reboot, nil, nil)
-		c.during(0, forever, together(shuttingDown(2), newBoot(3)))
-		s.probes = s.Env.World.Observe(t.Context(), s.latest.State, "cp-2")
-		s.exited, s.terminate = make(chan error), func() { t.Error("the command was terminated") }
-		s.poll(t.Context())
-		s.poll(t.Context())
-		if s.failure == nil || s.isSuspended {
-			t.Error("the step has not failed, or the command is suspended")
+		s := *c.turnAfter(reboot, nil, nil)
+		s.phase = acting
+		query := queried{state: c.stateWith(shuttingDown(2), newBoot(3))}
+		s, _ = s.next(time.Now(), query)
+		s, fx := s.next(time.Now(), query)
+		if s.failure == nil || s.phase != acting || fx.terminate {
+			t.Errorf("failure = %v, phase = %d, effects = %+v; want a failure, and a running command", s.failure, s.phase, fx)
 		}
 	})
 }
 
 func TestFailedStepDoesNotRequireAReboot(t *testing.T) {
 	simulate(t, "node is undisrupted", func(t *testing.T, c *simulation) {
-		s := c.stepAfter(reboot, nil, nil)
+		s := c.turnAfter(reboot, nil, nil)
 		s.failure = errInjected
-		if unmet := s.evaluate(); unmet != nil {
+		if unmet := s.evaluate(nil); unmet != nil {
 			t.Errorf("unmet condition = %+v; want none", unmet)
 		}
 	})

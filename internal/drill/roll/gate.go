@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,38 +32,58 @@ type heldCall struct {
 	since time.Time
 }
 
-// hold adds a call to those that await a verdict.
-func (s *step) hold(call *PendingCall) {
-	s.gate.held = append(s.gate.held, heldCall{PendingCall: call, since: time.Now()})
-	s.decideCalls(false)
+// verdict is the response to a call.
+type verdict struct {
+	call    *PendingCall
+	refusal error // nil if the call may run
 }
 
+// hold adds a call to those that await a verdict.
+func (t *turn) hold(call *PendingCall, fx *effects) {
+	t.gate.held = append(slices.Clip(t.gate.held), heldCall{PendingCall: call, since: t.now})
+	t.decideCalls(false, fx)
+}
+
+// withdraw forgets a call whose caller has exited.
+func (t *turn) withdraw(call *PendingCall, fx *effects) {
+	t.gate.held = slices.DeleteFunc(slices.Clone(t.gate.held), func(held heldCall) bool { return held.PendingCall == call })
+	fx.verdicts = append(fx.verdicts, verdict{call: call, refusal: context.Canceled})
+}
+
+// refuseHeldCalls refuses the calls that still await a verdict when the turn ends.
+func (t *turn) refuseHeldCalls(fx *effects) {
+	for _, call := range t.gate.held {
+		fx.verdicts = append(fx.verdicts, verdict{call: call.PendingCall, refusal: errNodeFinished})
+	}
+	t.gate.held = nil
+}
+
+// isCommandComplete reports whether the command has succeeded, and none of its calls was refused.
+func (t *turn) isCommandComplete() bool { return t.hasSucceeded && !t.gate.hasRefused }
+
 // decideCalls responds to the held calls that can be decided. isFresh is true if the latest query began after the calls.
-func (s *step) decideCalls(isFresh bool) {
-	s.gate.held = slices.DeleteFunc(s.gate.held, func(call heldCall) bool {
-		if err := call.ctx.Err(); err != nil {
-			call.verdict <- err
-			return true
-		}
-		isDecided, refusal := s.decide(call, isFresh)
-		if refusal != nil && s.failure == nil {
-			s.failure, s.gate.hasRefused = refusal, true
-			s.Current = nil // the command may already have exited
-			_ = s.save()    // Run saves again, and reports the error
-			s.showStage("Refused the command's call of talosctl " + string(call.Verb))
+func (t *turn) decideCalls(isFresh bool, fx *effects) {
+	var undecided []heldCall
+	for _, call := range t.gate.held {
+		isDecided, refusal := t.decide(call, isFresh, fx)
+		if refusal != nil && t.failure == nil {
+			t.failure, t.gate.hasRefused = refusal, true
+			fx.messages = append(fx.messages, "Refused the command's call of talosctl "+string(call.Verb))
 		}
 		if isDecided {
-			call.verdict <- refusal
+			fx.verdicts = append(fx.verdicts, verdict{call: call.PendingCall, refusal: refusal})
+		} else {
+			undecided = append(undecided, call)
 		}
-		return isDecided
-	})
+	}
+	t.gate.held = undecided
 }
 
 // decide returns the verdict on a call, unless the call must wait.
-func (s *step) decide(call heldCall, isFresh bool) (isDecided bool, refusal error) {
-	isForTarget, others := s.targetsOf(call.PendingCall)
+func (t *turn) decide(call heldCall, isFresh bool, fx *effects) (isDecided bool, refusal error) {
+	isForTarget, others := t.targetsOf(call.PendingCall)
 	if call.TakesNodeDown() && len(others) > 0 {
-		err := fmt.Errorf("talosctl %s would take down %s while %s is in progress", describeVerb(call.Call), text.List(others), s.node.Name)
+		err := fmt.Errorf("talosctl %s would take down %s while %s is in progress", describeVerb(call.Call), text.List(others), t.node.Name)
 		if call.Verb == talosctl.EtcdRemoveMember {
 			return true, usererr.WithHint(err, "check the member ID")
 		}
@@ -72,20 +93,19 @@ func (s *step) decide(call heldCall, isFresh bool) (isDecided bool, refusal erro
 		return true, usererr.WithHint(err, "pass only the node in progress to talosctl --nodes: {} is its address, and $%s is its name", NodeNameVariable)
 	}
 	if call.TakesNodeDown() && isForTarget {
-		if isDecided, refusal = s.checkDisruption(call, isFresh); !isDecided || refusal != nil {
+		if isDecided, refusal = t.checkDisruption(call, isFresh, fx); !isDecided || refusal != nil {
 			return isDecided, refusal
 		}
-		s.gate.hasTakenDown = true
+		t.gate.hasTakenDown = true
 	}
 	if call.ChangesConfig() && len(others) > 0 {
 		for _, name := range others {
-			s.gate.reconfigured = append(s.gate.reconfigured, checks.Restart{Node: name, From: call.since, To: call.since.Add(repairLimit)})
+			t.gate.reconfigured = append(slices.Clip(t.gate.reconfigured), checks.Restart{Node: name, From: call.since, To: call.since.Add(repairLimit)})
 		}
-		s.showStage("warning: the command also changes the configuration of " + text.List(others))
+		fx.messages = append(fx.messages, "warning: the command also changes the configuration of "+text.List(others))
 	}
 	if isForTarget || !call.Understood {
-		s.Attempt.Calls = append(s.Attempt.Calls, call.Call)
-		_ = s.save() // Run saves again, and reports the error
+		t.observed = append(slices.Clip(t.observed), call.Call)
 	}
 	return true, nil
 }
@@ -99,21 +119,21 @@ func describeVerb(call talosctl.Call) string {
 }
 
 // targetsOf reports whether a call targets the node in progress, and returns the other control plane nodes that it targets.
-func (s *step) targetsOf(call *PendingCall) (isForTarget bool, others []string) {
+func (t *turn) targetsOf(call *PendingCall) (isForTarget bool, others []string) {
 	isTargeted := func(n *cluster.Node) bool {
 		if call.Verb == talosctl.EtcdRemoveMember { // removing a member that is not running takes nothing down
 			return n.Etcd.Known() && strings.EqualFold(strings.TrimLeft(n.Etcd.Value.MemberID, "0"), strings.TrimLeft(call.Member, "0"))
 		}
 		return slices.ContainsFunc(call.hosts, func(host string) bool { return isSelectedBy(n, host) })
 	}
-	for _, was := range s.before.Snapshot.Each() {
-		n := s.latest.find(was)
+	for _, was := range t.before.Snapshot.Each() {
+		n := t.latest.find(was)
 		if n == nil || !n.Addresses.Known() { // one failed query must not hide a node's other addresses
 			n = was
 		}
 		switch {
 		case !isTargeted(n):
-		case was == s.node:
+		case was == t.node:
 			isForTarget = true
 		default:
 			others = append(others, n.Name)
@@ -124,31 +144,31 @@ func (s *step) targetsOf(call *PendingCall) (isForTarget bool, others []string) 
 
 // checkDisruption decides on a call that takes the node in progress down. The call waits for a blocker that may be
 // transient, such as a restart that the command has caused.
-func (s *step) checkDisruption(call heldCall, isFresh bool) (isDecided bool, refusal error) {
+func (t *turn) checkDisruption(call heldCall, isFresh bool, fx *effects) (isDecided bool, refusal error) {
 	refuse := func(err error) (bool, error) { return true, fmt.Errorf("refused talosctl %s: %w", call.Verb, err) }
-	hasWaited := func(limit time.Duration) bool { return time.Since(call.since) >= min(limit, s.NodeTimeout/2) }
-	if s.failure != nil {
-		return refuse(fmt.Errorf("the roll is stopping: %w", s.failure))
+	hasWaited := func(limit time.Duration) bool { return t.now.Sub(call.since) >= min(limit, t.maxWait()) }
+	if t.failure != nil {
+		return refuse(fmt.Errorf("the roll is stopping: %w", t.failure))
 	}
-	if s.gate.hasTakenDown && len(s.before.Snapshot.Nodes) < quorum.MinVoters { // no query may succeed until the node is back
+	if t.gate.hasTakenDown && len(t.before.Snapshot.Nodes) < quorum.MinVoters { // no query may succeed until the node is back
 		return true, nil
 	}
-	if !isFresh || s.isSuspended {
+	if !isFresh || t.phase == paused {
 		if hasWaited(repairLimit) {
-			return refuse(withDoctorHint(fmt.Errorf("cannot verify that the nodes other than %s work", s.node.Name)))
+			return refuse(withDoctorHint(fmt.Errorf("cannot verify that the nodes other than %s work", t.node.Name)))
 		}
 		return false, nil
 	}
 
 	// The plan did not know this action, so the accepted IDs also cover the faults that preceded the command.
-	request := checks.Request{Action: actionOfCall(call.Call), Procedure: checks.Roll, Node: s.node.Name, VIPs: s.Env.VIPs, Restarts: s.Restarts}
-	earlier := s.before.policy.Blockers(request)
-	accept := s.Accept
-	if s.observedCalls().appliesConfigIn(talosctl.ModeStaged) { // a staged repair takes effect only with this reboot
+	request := t.request(actionOfCall(call.Call), t.node.Name)
+	earlier := t.before.policy.Blockers(request)
+	accept := t.accept
+	if t.observed.appliesConfigIn(talosctl.ModeStaged) { // a staged repair takes effect only with this reboot
 		accept = append(slices.Clone(accept), checks.BlockerReturn)
 	}
 	accepted, _ := checks.Override(earlier, accept)
-	remaining := s.Overrides.Scope.With(accepted...).Remaining(s.blockersAtCall(request), accept)
+	remaining := t.accepted.With(accepted...).Remaining(t.blockersAtCall(request), accept)
 	if len(remaining) == 0 {
 		return true, nil
 	}
@@ -157,27 +177,27 @@ func (s *step) checkDisruption(call heldCall, isFresh bool) (isDecided bool, ref
 	if isFinal || hasWaited(repairLimit) || (precedesCommand && hasWaited(statusDelay)) {
 		return refuse(&checks.BlockedError{Blockers: remaining})
 	}
-	s.showStage("Holding talosctl " + string(call.Verb) + " until the blocker " + remaining[0].ID + " clears")
+	fx.messages = append(fx.messages, "Holding talosctl "+string(call.Verb)+" until the blocker "+remaining[0].ID+" clears")
 	return false, nil
 }
 
 // blockersAtCall returns the blockers of a request, except those that only show what the command has done to its own node.
-func (s *step) blockersAtCall(request checks.Request) []checks.Blocker {
-	n := s.latest.find(s.node)
+func (t *turn) blockersAtCall(request checks.Request) []checks.Blocker {
+	n := t.latest.find(t.node)
 	if n == nil {
-		n = s.node
+		n = t.node
 	}
-	request.Node, request.Restarts = n.Name, slices.Concat(request.Restarts, s.gate.reconfigured)
-	isRepetition := s.gate.hasTakenDown || n.BootedSince(s.node)
-	isDown := analysis.IsShuttingDown(n) || !s.latest.etcd.HasHealthyMember(n)
-	failures := checks.Scope{}.With(s.latest.policy.Failures(s.Env.VIPs)...)
-	return slices.DeleteFunc(s.latest.policy.Blockers(request), func(b checks.Blocker) bool {
+	request.Node, request.Restarts = n.Name, slices.Concat(request.Restarts, t.gate.reconfigured)
+	isRepetition := t.gate.hasTakenDown || n.BootedSince(t.node)
+	isDown := analysis.IsShuttingDown(n) || !t.latest.etcd.HasHealthyMember(n)
+	failures := checks.Scope{}.With(t.latest.policy.Failures(t.vips)...)
+	return slices.DeleteFunc(t.latest.policy.Blockers(request), func(b checks.Blocker) bool {
 		isOfOtherNode := len(text.Without(b.Nodes(), n.Name)) > 0
 		switch {
 		case isAboutImage(b):
 			return false
 		case isRepetition:
-			return !isOfOtherNode || (isDown && s.areOtherNodesWorking())
+			return !isOfOtherNode || (isDown && t.areOtherNodesWorking())
 		}
 		return !isOfOtherNode && len(b.Nodes()) > 0 && b.Certain && failures.Covers(b)
 	})
@@ -202,20 +222,16 @@ func actionOfCall(call talosctl.Call) checks.Action {
 // for those nodes, and their restarts are no reason to terminate the command.
 func (g *gate) isWaitingForOwnRestarts() bool { return len(g.held) > 0 && len(g.reconfigured) > 0 }
 
-// closeGate refuses the held calls, and returns what the report must state about the command's calls.
-func (s *step) closeGate() (caveats []string) {
-	for _, call := range s.gate.held {
-		call.verdict <- errNodeFinished
-	}
-	s.gate.held = nil
+// describeCalls returns what the report must state about the command's calls.
+func (t *turn) describeCalls(hasShim bool) (caveats []string) {
 	var others []string
-	for _, change := range s.gate.reconfigured {
+	for _, change := range t.gate.reconfigured {
 		others = text.AppendUnique(others, change.Node)
 	}
 	if len(others) > 0 {
 		caveats = append(caveats, "The command also changed the configuration of "+text.List(others)+".")
 	}
-	if n := s.latest.find(s.node); s.Env.Calls != nil && n != nil && n.BootedSince(s.node) && !s.gate.hasTakenDown {
+	if n := t.latest.find(t.node); hasShim && n != nil && n.BootedSince(t.node) && !t.gate.hasTakenDown {
 		caveats = append(caveats, "The command was not checked in advance: vipctl saw no talosctl call that reboots the node.")
 	}
 	return caveats

@@ -25,7 +25,7 @@ type script struct {
 // talosctl makes a call, and applies its effect unless the roll refuses the call.
 func (s *script) talosctl(args string, effects ...func()) {
 	call := talosctl.Parse(strings.Fields(args))
-	if submit(s.calls, &PendingCall{Call: call, hosts: call.Nodes, ctx: s.ctx, verdict: make(chan error, 1)}) != nil {
+	if submit(s.calls, newPendingCall(s.ctx, call, call.Nodes)) != nil {
 		return
 	}
 	s.mu.Lock()

@@ -65,8 +65,10 @@ func (l callList) requestedImage() (want safety.Image) {
 
 // Image returns the installer image for the safety policy, or "" if the command does not name its Talos version. A
 // placeholder replaces an image that depends on a variable or on the node.
-func (r *Roll) Image() string {
-	calls := r.plannedCalls()
+func (r *Roll) Image() string { return r.task().image() }
+
+func (t task) image() string {
+	calls := t.plannedCalls()
 	if images := calls.images(); len(images) == 1 && !strings.ContainsAny(images[0], "${") {
 		return images[0]
 	}
@@ -77,8 +79,8 @@ func (r *Roll) Image() string {
 }
 
 // verifyImage returns an error if a node runs another image than the command requests.
-func (r *Roll) verifyImage(n *cluster.Node) error {
-	want := r.calls().requestedImage()
+func (t task) verifyImage(n *cluster.Node) error {
+	want := t.calls().requestedImage()
 	var err error
 	switch {
 	case want.Version != "" && safety.TalosRelease(n.Version.Value.Tag) != want.Version:
@@ -92,29 +94,29 @@ func (r *Roll) verifyImage(n *cluster.Node) error {
 		text.ShellJoin([]string{"talosctl", "-n", n.At(), "dmesg"}))
 }
 
-func (r *Roll) isUpgrade() bool { return r.calls().does(talosctl.Upgrade) }
+func (t task) isUpgrade() bool { return t.calls().does(talosctl.Upgrade) }
 
 func hasImageChanged(before, after *cluster.Node) bool {
 	return before.Version != after.Version || (before.Schematic.Known() && before.Schematic != after.Schematic)
 }
 
 // bootsNewImage reports whether the calls upgrade a node and reboot it, even if the user did not expect a reboot.
-func (r *Roll) bootsNewImage(calls callList) bool {
-	return calls.does(talosctl.Upgrade) && (!r.NoReboot || calls.has(talosctl.Call.Reboots))
+func (t task) bootsNewImage(calls callList) bool {
+	return calls.does(talosctl.Upgrade) && (!t.noReboot || calls.has(talosctl.Call.Reboots))
 }
 
 // action returns what the roll plans to do to each node. A script can skip a reboot, and can select other credentials.
-func (r *Roll) action() checks.Action {
-	calls, isCertain := r.plannedCalls(), r.RunsOnlyTalosctl()
+func (t task) action() checks.Action {
+	calls, isCertain := t.plannedCalls(), t.runsOnlyTalosctl()
 	switch {
-	case r.bootsNewImage(calls):
+	case t.bootsNewImage(calls):
 		upgrade := safety.Upgrade
-		upgrade.Image = r.Image()
+		upgrade.Image = t.image()
 		if isCertain && calls[0].Talosconfig == "" && calls[0].Context == "" {
-			upgrade.Roles = strings.Join(r.Env.Roles, ",")
+			upgrade.Roles = strings.Join(t.roles, ",")
 		}
 		return upgrade
-	case !r.NoReboot || (isCertain && calls.has(talosctl.Call.TakesNodeDown)):
+	case !t.noReboot || (isCertain && calls.has(talosctl.Call.TakesNodeDown)):
 		return safety.Reboot
 	}
 	return safety.Reconfigure
@@ -125,7 +127,7 @@ const reinstallWarning = "The new image may already be installed. Installing it 
 
 // mayReinstall reports whether an unfinished upgrade may have installed its image.
 func (r *Roll) mayReinstall() bool {
-	if r.Attempt == nil || !r.isUpgrade() {
+	if r.Attempt == nil || !r.task().isUpgrade() {
 		return false
 	}
 	n := r.latest.find(r.Attempt.Node)
@@ -133,15 +135,15 @@ func (r *Roll) mayReinstall() bool {
 }
 
 // describeUnverifiedImage reports a command that may be an upgrade, if nothing proves that the upgrade took effect.
-func (r *Roll) describeUnverifiedImage(before, after *cluster.Node) []string {
-	calls := r.calls()
+func (t task) describeUnverifiedImage(before, after *cluster.Node) []string {
+	calls := t.calls()
 	want := calls.requestedImage()
 	isOpaque := !calls.does(talosctl.Reboot, talosctl.Reset) && !calls.has(talosctl.Call.ChangesConfig) // these explain a reboot
 	isUnchanged := !hasImageChanged(before, after)
 	switch {
 	case want.Schematic != "" && !after.Schematic.Known():
 		return []string{"Image not verified: the node does not report its schematic."}
-	case isUnchanged && (r.isUpgrade() || isOpaque):
+	case isUnchanged && (t.isUpgrade() || isOpaque):
 		return []string{"The Talos image did not change: the version and schematic are the same."}
 	case !isUnchanged && want.Version == "":
 		return []string{"Image not verified: the command does not name a Talos version."}

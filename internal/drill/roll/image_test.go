@@ -33,7 +33,7 @@ func TestRequestedVersion(t *testing.T) {
 	} {
 		var r Roll
 		r.Command = tt.command
-		if got := r.calls().requestedImage().Version; got != tt.want {
+		if got := r.task().calls().requestedImage().Version; got != tt.want {
 			t.Errorf("%s: requestedVersion = %q; want %q", tt.name, got, tt.want)
 		}
 	}
@@ -52,7 +52,7 @@ func TestNoreinstallWarningWithoutAnInstalledImage(t *testing.T) {
 	})
 	simulate(t, "schematic has only become readable", func(t *testing.T, c *simulation) {
 		s := c.stepAfter(upgrade, nil, newBoot(2))
-		s.node.Schematic = snap.Missing[string](cluster.Silent)
+		s.turn.node.Schematic = snap.Missing[string](cluster.Silent)
 		if s.mayReinstall() {
 			t.Error("mayReinstall = true")
 		}

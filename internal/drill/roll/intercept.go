@@ -19,6 +19,10 @@ type PendingCall struct {
 	verdict chan error      // receives nil or the refusal, and has room for it
 }
 
+func newPendingCall(ctx context.Context, call talosctl.Call, hosts []string) *PendingCall {
+	return &PendingCall{Call: call, hosts: hosts, ctx: ctx, verdict: make(chan error, 1)}
+}
+
 var errNodeFinished = errors.New("the roll has finished with the node for which the command was started")
 
 // MayOmitPlaceholder reports whether a command without {} is a task that may use NodeNameVariable, and whose talosctl
@@ -49,7 +53,7 @@ func (c *Command) Intercept() (<-chan *PendingCall, error) {
 		if selected.isOtherCluster(ownContext) {
 			return nil
 		}
-		return submit(calls, &PendingCall{Call: call, hosts: resolveHosts(ctx, call, selected), ctx: ctx, verdict: make(chan error, 1)})
+		return submit(calls, newPendingCall(ctx, call, resolveHosts(ctx, call, selected)))
 	})
 	return calls, err
 }

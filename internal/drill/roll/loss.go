@@ -27,12 +27,12 @@ func describeLoss(before, after *cluster.Node) string {
 }
 
 // checkLoss returns an error if a node has lost something, unless the user selected the image. after may be nil.
-func (r *Roll) checkLoss(before, after *cluster.Node) error {
-	if after == nil || r.selectsImage() || slices.Contains(r.Accept, safety.Upgrade.Name) {
+func (t task) checkLoss(before, after *cluster.Node) error {
+	if after == nil || t.selectsImage() || slices.Contains(t.accept, safety.Upgrade.Name) {
 		return nil
 	}
-	expected, want := *before, r.calls().requestedImage()
-	if want.Version != "" || r.mentionsVersion(after.Version.Value.Tag) {
+	expected, want := *before, t.calls().requestedImage()
+	if want.Version != "" || t.mentionsVersion(after.Version.Value.Tag) {
 		expected.Version = after.Version
 	}
 	if want.Schematic != "" {
@@ -49,17 +49,17 @@ func (r *Roll) checkLoss(before, after *cluster.Node) error {
 
 // selectsImage reports whether the user has selected both the version and the schematic. If the roll knows no upgrade call,
 // the only evidence is in the arguments of the command, as in "./upgrade {} IMAGE".
-func (r *Roll) selectsImage() bool {
-	if r.runsRollbackTask() {
+func (t task) selectsImage() bool {
+	if t.runsRollbackTask() {
 		return true
 	}
-	calls := r.calls()
+	calls := t.calls()
 	if calls.does(talosctl.Upgrade, talosctl.Rollback) {
 		return calls.has(func(c talosctl.Call) bool {
 			return c.Does(talosctl.Rollback) || (c.Does(talosctl.Upgrade) && c.Image != "")
 		})
 	}
-	return slices.ContainsFunc(strings.Fields(strings.Join(r.Command, " ")), func(word string) bool {
+	return slices.ContainsFunc(strings.Fields(strings.Join(t.command, " ")), func(word string) bool {
 		_, afterInstaller, _ := strings.Cut(word, "installer")
 		return strings.Contains(word, "rollback") || strings.Contains(afterInstaller, ":")
 	})
@@ -67,15 +67,15 @@ func (r *Roll) selectsImage() bool {
 
 // runsRollbackTask reports whether the command is a script or task that is named as a rollback, as in "task rollback".
 // Such a script may downgrade by running an older talosctl without --image.
-func (r *Roll) runsRollbackTask() bool {
-	return len(r.plannedCalls()) == 0 && slices.ContainsFunc(r.Command, func(arg string) bool {
+func (t task) runsRollbackTask() bool {
+	return len(t.plannedCalls()) == 0 && slices.ContainsFunc(t.command, func(arg string) bool {
 		return strings.Contains(arg, "rollback") && !strings.HasPrefix(arg, "-")
 	})
 }
 
 // mentionsVersion reports whether the command contains a Talos version, for example as the argument of a script.
-func (r *Roll) mentionsVersion(version string) bool {
-	return version != "" && slices.ContainsFunc(strings.Split(strings.Join(r.Command, " "), version)[1:], func(rest string) bool {
+func (t task) mentionsVersion(version string) bool {
+	return version != "" && slices.ContainsFunc(strings.Split(strings.Join(t.command, " "), version)[1:], func(rest string) bool {
 		return strings.IndexAny(rest, "0123456789") != 0
 	})
 }

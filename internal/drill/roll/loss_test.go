@@ -51,7 +51,7 @@ func TestRollNoticesWhatANodeLost(t *testing.T) {
 func TestMalformedVersionIsNotADowngrade(t *testing.T) {
 	node := &cluster.Node{}
 	node.Version.Value.Tag = "v1.\xff"
-	if err := new(Roll).checkLoss(node, node); err != nil {
+	if err := new(task).checkLoss(node, node); err != nil {
 		t.Errorf("checkLoss = %v; want nil", err)
 	}
 }

@@ -1,9 +1,6 @@
 package roll
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"maps"
 	"slices"
 
@@ -25,52 +22,49 @@ func (s *step) describeCluster() {
 	}
 }
 
-// refuse ends a step that has not disrupted its node.
-func (s *step) refuse(err error) {
-	switch {
-	case errors.Is(err, context.Canceled):
-		s.end(chaos.Aborted, chaos.ResultInterrupted, err)
-	case errors.Is(err, chaos.ErrSplitBrain):
-		s.end(chaos.Refused, chaos.ResultSplitBrain, err)
-	case s.out.Round > 1:
-		s.end(chaos.Refused, chaos.ResultStopped, err)
-	default:
-		s.end(chaos.Refused, chaos.ResultRefused, err)
-	}
-}
-
-// finish ends a step after the action. unmet is nil if the cluster has settled.
-func (s *step) finish(unmet *condition) {
-	s.terminate()
-	if s.exited != nil {
-		<-s.exited //nolint:errcheck // unmet has the reason
-	}
-	s.out.NewOwner = s.latest.Owner
-	if unmet != nil {
-		s.failure = cmp.Or(s.failure, unmet.cause(s.latest))
-	}
-	n := s.latest.find(s.node)
-	if n != nil && analysis.TalosAPIResponds(n) {
-		s.caveats = s.describeSideEffects(n)
-	}
-	if s.ExpectsQuorumLoss(s.before.Snapshot) {
-		s.caveats = append(s.caveats, "Downtime was expected, because etcd needs this node (--accept quorum).")
-	} else if s.lostQuorum {
-		s.caveats = append(s.caveats, "etcd lost quorum while this node was in progress.")
-	}
-	if unmet != nil && unmet.isOutage {
-		s.end(chaos.NotRecovered, chaos.ResultNotRecovered, s.failure)
+// recordResult stores the result of the ended turn, with its caveats.
+func (s *step) recordResult() {
+	t := &s.turn
+	if s.out.Phase == chaos.Planned {
+		s.recordRefusal()
 		return
 	}
-	s.recordVersions(s.node, n)
-	switch {
-	case s.out.SplitBrain:
-		s.end(chaos.Recovered, chaos.ResultSplitBrain, s.failure)
-	case s.failure != nil:
-		s.end(chaos.Recovered, chaos.ResultStopped, s.failure)
+	s.out.NewOwner, s.out.SplitBrain = t.latest.Owner, t.hadSplitBrain
+	n := t.latest.find(t.node)
+	if n != nil && analysis.TalosAPIResponds(n) {
+		s.caveats = t.describeSideEffects(n)
+		if t.failure != nil && s.mayReinstall() {
+			s.caveats = append(s.caveats, reinstallWarning)
+		}
+	}
+	if t.expectsQuorumLoss(t.before.Snapshot) {
+		s.caveats = append(s.caveats, "Downtime was expected, because etcd needs this node (--accept quorum).")
+	} else if t.lostQuorum {
+		s.caveats = append(s.caveats, "etcd lost quorum while this node was in progress.")
+	}
+	if t.result == chaos.ResultPass {
+		s.caveats = slices.Concat(t.describeUnverified(n), s.caveats, t.describeRemainingProblems(n, len(s.Left) == 1))
+	}
+	s.caveats = append(s.caveats, t.describeCalls(s.Env.Calls != nil)...)
+	if t.result == chaos.ResultNotRecovered {
+		s.end(chaos.NotRecovered, t.result, t.failure)
+		return
+	}
+	if n != nil {
+		s.recordVersions(t.node, n)
+	}
+	s.end(chaos.Recovered, t.result, t.failure)
+}
+
+// recordRefusal stores the result of a turn that has not disrupted its node.
+func (s *step) recordRefusal() {
+	switch result := s.turn.result; {
+	case result == chaos.ResultInterrupted:
+		s.end(chaos.Aborted, result, s.turn.failure)
+	case result == chaos.ResultRefused && s.out.Round > 1:
+		s.end(chaos.Refused, chaos.ResultStopped, s.turn.failure)
 	default:
-		s.caveats = slices.Concat(s.describeUnverified(n), s.caveats, s.describeRemainingProblems(n))
-		s.end(chaos.Recovered, chaos.ResultPass, nil)
+		s.end(chaos.Refused, result, s.turn.failure)
 	}
 }
 
@@ -94,56 +88,53 @@ func (s *step) measure() {
 }
 
 // describeSideEffects lists the changes to a node that the user may not expect.
-func (s *step) describeSideEffects(n *cluster.Node) (caveats []string) {
-	if n.Name != s.node.Name {
+func (t *turn) describeSideEffects(n *cluster.Node) (caveats []string) {
+	if n.Name != t.node.Name {
 		caveats = append(caveats, "The node was renamed to "+n.Name+".")
 	}
-	if s.node.Etcd.Known() && n.Etcd.Known() && n.Etcd.Value.MemberID != s.node.Etcd.Value.MemberID {
+	if t.node.Etcd.Known() && n.Etcd.Known() && n.Etcd.Value.MemberID != t.node.Etcd.Value.MemberID {
 		caveats = append(caveats, "The node rejoined etcd as a new member.")
 	}
-	if loss := describeLoss(s.node, n); loss != "" && s.failure == nil {
+	if loss := describeLoss(t.node, n); loss != "" && t.failure == nil {
 		caveats = append(caveats, "The node "+loss+".")
 	}
-	if facts := unreadableFacts(n); len(facts) > 0 && s.failure == nil {
+	if facts := unreadableFacts(n); len(facts) > 0 && t.failure == nil {
 		caveats = append(caveats, "Not verified: cannot read the "+text.List(facts)+".")
 	}
 	if n.Cordoned.Value {
 		caveats = append(caveats, "The node is still cordoned. To uncordon it, run: kubectl uncordon "+text.ShellQuote(n.InKubernetes()))
 	}
-	if s.failure != nil && s.mayReinstall() {
-		caveats = append(caveats, reinstallWarning)
-	}
 	return caveats
 }
 
 // describeUnverified lists the intended effects of the command for which there is no evidence.
-func (s *step) describeUnverified(n *cluster.Node) []string {
-	if len(s.Command) == 0 {
+func (t *turn) describeUnverified(n *cluster.Node) []string {
+	if len(t.command) == 0 {
 		return nil
 	}
-	if n.BootedSince(s.node) {
-		return s.describeUnverifiedImage(s.node, n)
+	if n.BootedSince(t.node) {
+		return t.describeUnverifiedImage(t.node, n)
 	}
-	hasKubeletRestarted := analysis.Service(n, "kubelet").Since.After(analysis.Service(s.node, "kubelet").Since)
+	hasKubeletRestarted := analysis.Service(n, "kubelet").Since.After(analysis.Service(t.node, "kubelet").Since)
 	switch {
-	case !maps.Equal(n.EtcdConfig.Value.ExtraArgs, s.node.EtcdConfig.Value.ExtraArgs):
+	case !maps.Equal(n.EtcdConfig.Value.ExtraArgs, t.node.EtcdConfig.Value.ExtraArgs):
 		return []string{"The new etcd arguments take effect only after a reboot."}
-	case !s.arePodsObservable(n):
+	case !t.arePodsObservable(n):
 		return []string{"Static pods not verified: Talos does not report their status."}
-	case !s.hasManifestChanged(n) && !hasKubeletRestarted:
+	case !t.hasManifestChanged(n) && !hasKubeletRestarted:
 		return []string{"Change not verified: neither the kubelet nor a control plane pod restarted."}
 	}
 	return nil
 }
 
 // describeRemainingProblems lists the tolerated problems of a node, and after the last node those of the whole cluster.
-func (s *step) describeRemainingProblems(n *cluster.Node) (caveats []string) {
-	if s.latest.nodes.APIServers.Probe(n).Status == 0 { // Env.DescribeUnmeasured of drillenv reports missing credentials
+func (t *turn) describeRemainingProblems(n *cluster.Node, isLast bool) (caveats []string) {
+	if t.latest.nodes.APIServers.Probe(n).Status == 0 { // Env.DescribeUnmeasured of drillenv reports missing credentials
 		caveats = append(caveats, "Readiness not verified: this host cannot query the node's kube-apiserver.")
 	}
-	causes := slices.DeleteFunc(s.latest.policy.Failures(s.Env.VIPs), func(b checks.Blocker) bool { return b.Restates() != "" })
-	for _, b := range append(causes, s.latest.policy.Risks(n.Name, s.Env.VIPs)...) {
-		if len(s.Left) == 1 || slices.Contains(b.Nodes(), n.Name) {
+	causes := slices.DeleteFunc(t.latest.policy.Failures(t.vips), func(b checks.Blocker) bool { return b.Restates() != "" })
+	for _, b := range append(causes, t.latest.policy.Risks(n.Name, t.vips)...) {
+		if isLast || slices.Contains(b.Nodes(), n.Name) {
 			caveats = text.AppendUnique(caveats, "Still not resolved: "+b.Reason+".")
 		}
 	}

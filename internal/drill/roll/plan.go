@@ -8,10 +8,8 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/settle"
 	"github.com/vipctl/vipctl/internal/health/analysis"
-	"github.com/vipctl/vipctl/internal/health/quorum"
-	"github.com/vipctl/vipctl/internal/util/pause"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -24,16 +22,24 @@ const planAttempts = 3
 // Plan selects the remaining nodes, orders them, and refuses the roll if it is unsafe. It returns the cluster state and the
 // overridden blockers. From then on, --accept covers only those blockers.
 func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blocker, err error) {
+	j := r.newJournal("", 0)
 	if err := r.resume(ctx); err != nil {
 		return now, nil, err
 	}
 	if r.Attempt != nil { // a second attempt would take the loss for granted
-		if err := r.checkLoss(r.Attempt.Node, r.latest.find(r.Attempt.Node)); err != nil {
+		if err := r.task().checkLoss(r.Attempt.Node, r.latest.find(r.Attempt.Node)); err != nil {
 			return now, nil, &usererr.RefusedError{Err: err}
 		}
 	}
+	query := func() (*analysis.Nodes, error) {
+		if err := r.refresh(ctx, &j); err != nil {
+			return nil, err
+		}
+		return r.latest.nodes, nil
+	}
+	deadline := time.Now().Add(min(r.NodeTimeout, settle.Limit))
 	for attempt := 1; ; attempt++ {
-		if err := r.awaitRestarts(ctx); err != nil {
+		if err := settle.Wait(ctx, deadline, query, func(message string) { j.show(message) }); err != nil {
 			return now, nil, err
 		}
 		broken := r.brokenNodes()
@@ -51,36 +57,12 @@ func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blo
 	}
 }
 
-// ExpectsQuorumLoss reports whether each reboot costs etcd its quorum, and the user has accepted the downtime.
-func (r *Roll) ExpectsQuorumLoss(snapshot *cluster.Snapshot) bool {
-	return !r.NoReboot && len(snapshot.Nodes) < quorum.MinVoters && slices.Contains(r.Accept, checks.BlockerQuorum)
-}
-
-// awaitRestarts queries the cluster until no node is in a normal restart, which is no reason for a refusal or an override.
-func (r *Roll) awaitRestarts(ctx context.Context) error {
-	deadline := time.Now().Add(min(r.NodeTimeout, restartLimit))
-	for isFirst := true; ; isFirst = false {
-		if err := r.reconnect(ctx); err != nil {
-			return err
-		}
-		restarting := r.latest.nodes.NamesMatching(r.latest.nodes.IsRestarting)
-		if len(restarting) == 0 || time.Now().After(deadline) {
-			return nil
-		}
-		if isFirst {
-			r.newStep("", 0).showStage("Waiting for a restart on " + text.List(restarting) + " to finish")
-		}
-		if err := pause.For(ctx, pollInterval); err != nil {
-			return err
-		}
-	}
-}
-
 // blockers returns the reasons why the roll cannot act on a node, once it has repaired the given nodes.
 func (r *Roll) blockers(node string, repairs ...string) []checks.Blocker {
-	return r.latest.policy.Blockers(checks.Request{
-		Action: r.action(), Procedure: checks.Roll, Node: node, VIPs: r.Env.VIPs, Restarts: r.Restarts, Repairs: repairs,
-	})
+	task := r.task()
+	request := task.request(task.action(), node)
+	request.Repairs = repairs
+	return r.latest.policy.Blockers(request)
 }
 
 // expectedBlockers returns the blockers of a node, except those that may be resolved before the roll reaches the node.

@@ -37,8 +37,8 @@ func TestPlanStopsWaitingForARestart(t *testing.T) {
 		c.during(0, time.Minute, shuttingDown(3))
 		r := c.newRoll("")
 		r.NodeTimeout = 3 * time.Second
-		if _, _, err := r.Plan(t.Context()); err == nil || len(c.progress) != planAttempts {
-			t.Errorf("error = %v, progress = %q; want a refusal, and one message per attempt", err, c.progress)
+		if _, _, err := r.Plan(t.Context()); err == nil || len(c.progress) != 1 {
+			t.Errorf("error = %v, progress = %q; want a refusal, and one message", err, c.progress)
 		}
 	})
 	simulate(t, "interrupt", func(t *testing.T, c *simulation) {

@@ -26,40 +26,50 @@ func (r *Roll) resume(ctx context.Context) error {
 	if r.Attempt == nil && r.Current == nil {
 		return nil
 	}
-	if err := r.reconnect(ctx); err != nil {
+	j := r.newJournal("", 0)
+	if err := r.refresh(ctx, &j); err != nil {
 		return err
 	}
 	if r.Attempt == nil { // an earlier release saved the roll, without the problems that it ignored
 		risks := r.latest.policy.Risks(r.Current.Name, r.Env.VIPs)
 		r.Attempt = &runstate.Attempt{Node: r.Current, Problems: r.Overrides.Scope.With(risks...)}
 	}
-	s := r.newStep(r.Attempt.Node.Name, 0)
-	s.node = r.Attempt.Node
-	return s.awaitInterrupted(ctx)
+	j.out.Target = r.Attempt.Node.Name
+	return r.awaitInterrupted(ctx, &j)
 }
 
-func (s *step) awaitInterrupted(ctx context.Context) error {
-	for deadline := time.Now().Add(s.NodeTimeout); ; {
-		n := s.latest.find(s.node)
+// awaitInterrupted waits until the interrupted node has recovered, or waiting is futile. Such a wait applies the conditions of
+// a turn, but has no action and no result.
+func (r *Roll) awaitInterrupted(ctx context.Context, j *journal) error {
+	t := newTurn(r.task(), r.Attempt.Node.Name, r.Attempt, time.Now())
+	t.node = r.Attempt.Node
+	for {
+		t.advanceClock(time.Now())
+		t.latest = r.latest
+		n := t.latest.find(t.node)
 		if n == nil {
-			s.showStage("warning: skipping " + s.node.Name + ", which is no longer in the cluster")
+			j.show("warning: skipping " + t.target + ", which is no longer in the cluster")
 			return nil
 		}
-		if s.isUndisrupted(n) {
+		if t.isUndisrupted(n) {
 			return nil
 		}
-		switch unmet := s.evaluateInterrupted(n); {
-		case unmet == nil:
-			s.completeInterrupted(n)
+		if t.waitingFor = t.evaluateInterrupted(n); t.waitingFor == nil {
+			r.completeInterrupted(&t, n, j)
 			return nil
-		case s.DryRun || s.hasExpired(unmet):
-			return nil
-		case time.Now().After(deadline) && analysis.TalosAPIResponds(n):
-			return nil
-		case time.Now().After(deadline):
-			return fmt.Errorf("%w: %w", ErrNotRecovered, unmet.cause(s.latest))
 		}
-		if err := cmp.Or(pause.For(ctx, pollInterval), s.reconnect(ctx)); err != nil {
+		if r.DryRun {
+			return nil
+		}
+		j.showWait(&t)
+		isOverdue := t.now.After(t.deadline)
+		if t.hasExpired(t.waitingFor) || (isOverdue && analysis.TalosAPIResponds(n)) {
+			return nil
+		}
+		if isOverdue {
+			return fmt.Errorf("%w: %w", ErrNotRecovered, t.waitingFor.cause(t.latest))
+		}
+		if err := cmp.Or(pause.For(ctx, pollInterval), r.refresh(ctx, j)); err != nil {
 			return err
 		}
 	}
@@ -67,22 +77,22 @@ func (s *step) awaitInterrupted(ctx context.Context) error {
 
 // completeInterrupted marks a verified node as done if its action succeeded. A new image proves that for a plain
 // talosctl upgrade, whose repetition would overwrite the image for a rollback.
-func (s *step) completeInterrupted(n *cluster.Node) {
-	hasUpgraded := s.isUpgrade() && s.RunsOnlyTalosctl() && hasImageChanged(s.node, n)
-	if s.NoReboot || (s.Current == nil && !hasUpgraded) {
+func (r *Roll) completeInterrupted(t *turn, n *cluster.Node, j *journal) {
+	hasUpgraded := t.isUpgrade() && t.runsOnlyTalosctl() && hasImageChanged(t.node, n)
+	if r.NoReboot || (r.Current == nil && !hasUpgraded) {
 		return
 	}
-	s.showStage(strings.Join(slices.Concat([]string{s.node.Name + " is done."}, s.describeUnverified(n), s.describeSideEffects(n)), " "))
-	s.recordVersions(s.node, n)
-	s.Left = text.Without(s.Left, s.node.Name)
-	s.Done, s.Attempt, s.Current = append(s.Done, s.node.Name), nil, nil
+	j.show(strings.Join(slices.Concat([]string{t.target + " is done."}, t.describeUnverified(n), t.describeSideEffects(n)), " "))
+	r.recordVersions(t.node, n)
+	r.Left = text.Without(r.Left, t.target)
+	r.Done, r.Attempt, r.Current = append(r.Done, t.target), nil, nil
 }
 
 // evaluateInterrupted is like evaluate, but ignores the other nodes. They may have changed since, and Plan checks them.
-func (s *step) evaluateInterrupted(n *cluster.Node) *condition {
-	s.before, s.known = s.latest, s.knownProblems(n)
-	unmet := s.evaluate()
-	hasBootedLongAgo := n.BootedSince(s.node) && !s.latest.nodes.Boots.HasBootedWithin(chaos.RebootLimit, n)
+func (t *turn) evaluateInterrupted(n *cluster.Node) *condition {
+	t.before, t.known = t.latest, t.knownProblems(n)
+	unmet := t.evaluate(nil)
+	hasBootedLongAgo := n.BootedSince(t.node) && !t.latest.nodes.Boots.HasBootedWithin(chaos.RebootLimit, n)
 	if unmet != nil && hasBootedLongAgo {
 		unmet.limit = statusDelay
 	}

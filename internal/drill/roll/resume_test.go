@@ -171,7 +171,7 @@ func TestRepeatedNodeMustResolveOnlyTheProblemsOfItsAttempt(t *testing.T) {
 		},
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
-			s := c.stepAfter(patch, tt.existing, tt.change)
+			s := c.turnAfter(patch, tt.existing, tt.change)
 			if known := s.knownProblems(s.latest.find(s.node)); (len(known) > 0) != tt.wantKnown {
 				t.Errorf("known problems = %+v; want some: %t", known, tt.wantKnown)
 			}

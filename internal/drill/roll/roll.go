@@ -1,11 +1,8 @@
-// Package roll reboots control plane nodes, or runs a command for each, one at a time. Each node passes through four steps:
+// Package roll reboots control plane nodes, or runs a command for each, one at a time.
 //
-//	check     the safety policy allows the reboot, upgrade or reconfiguration
-//	act       the policy has allowed each disruptive talosctl call, the command has exited, and no other node has failed
-//	converge  the node runs what was requested: a new boot, the image, and pods from the current manifests
-//	verify    the node serves, the cluster has no new failure, and the node would survive its next boot
-//
-// Each step waits for observed state. The probes of a drill run alongside, but never affect the result.
+// Roll.Plan orders the nodes, and Roll.Run gives each node a turn. A turn is a state machine without I/O (turn.go), which a
+// step connects to the cluster and to the command (step.go). Each phase waits for observed state. The probes of a drill run
+// alongside, but never affect the result.
 package roll
 
 import (
@@ -120,28 +117,29 @@ func (r *Roll) save() error {
 	return nil
 }
 
-// refresh queries the cluster, and updates r.latest unless the query fails.
-func (r *Roll) refresh(ctx context.Context) error {
+// collect queries the cluster.
+func (r *Roll) collect(ctx context.Context) (*state, error) {
 	begun := time.Now()
-	now, err := r.Env.Collect(ctx)
-	if err == nil {
-		r.latest = newState(now)
-		r.latest.queryTime = time.Since(begun)
+	collected, err := r.Env.Collect(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return err
+	now := newState(collected)
+	now.queryTime = time.Since(begun)
+	return now, nil
 }
 
-// reconnect is like refresh, but retries for restartLimit, because this machine's network may be down briefly.
-func (r *Roll) reconnect(ctx context.Context) error {
+// refresh updates r.latest while no node is in progress. It retries for restartLimit, because this machine's network may be
+// down briefly.
+func (r *Roll) refresh(ctx context.Context, j *journal) error {
 	deadline := time.Now().Add(min(r.NodeTimeout, restartLimit))
-	for isFirst := true; ; isFirst = false {
-		err := r.refresh(ctx)
+	for {
+		now, err := r.collect(ctx)
+		r.latest = cmp.Or(now, r.latest)
 		if err == nil || ctx.Err() != nil || errors.Is(err, chaos.ErrSplitBrain) || time.Now().After(deadline) {
 			return err
 		}
-		if isFirst {
-			r.newStep("", 0).showStage(awaitingConnection)
-		}
+		j.show(awaitingConnection)
 		_ = pause.For(ctx, pollInterval)
 	}
 }

@@ -107,7 +107,7 @@ func runCases(t *testing.T, cases map[string]rollCase) {
 			if caveats := strings.Join(c.caveats, " "); !strings.Contains(caveats, tt.wantCaveat) || (tt.wantCaveat == "") != (caveats == "") {
 				t.Errorf("caveats = %q; want %q", caveats, tt.wantCaveat)
 			}
-			if took := time.Since(snap.TestTime); (took > nodeTimeout) != tt.wantTimeout {
+			if took := time.Since(snap.TestTime); (took >= nodeTimeout) != tt.wantTimeout {
 				t.Errorf("the roll took %s; want a timeout: %t", took, tt.wantTimeout)
 			}
 		})

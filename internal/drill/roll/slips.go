@@ -13,11 +13,11 @@ const KubernetesUpgradeHint = "upgrade-k8s updates every node itself, so run it 
 	"vipctl can-i reboot --wait 5m && talosctl -n NODE upgrade-k8s --to VERSION"
 
 // leavesNodeDown reports whether the command powers a node off, or wipes its configuration.
-func (r *Roll) leavesNodeDown() bool { return r.calls().has(talosctl.Call.LeavesNodeDown) }
+func (t task) leavesNodeDown() bool { return t.calls().has(talosctl.Call.LeavesNodeDown) }
 
 // describeSlips returns the likely mistakes in the command.
 func (r *Roll) describeSlips() (warnings []string) {
-	calls := r.plannedCalls()
+	calls := r.task().plannedCalls()
 	mayReboot := calls.has(talosctl.Call.Reboots)
 	avoidsReboot := calls.does(talosctl.Upgrade) || calls.appliesConfigIn(talosctl.ModeNoReboot, talosctl.ModeStaged, talosctl.ModeTry)
 	reconfigured := r.plannedOtherTargets(talosctl.Call.ChangesConfig)
@@ -69,7 +69,7 @@ func (r *Roll) Warnings(now chaos.State) []string {
 	warnings := r.describeSlips()
 	policy := newState(now).policy
 	for _, node := range r.Left {
-		warnings = text.AppendUnique(warnings, policy.Warnings(r.action(), node)...)
+		warnings = text.AppendUnique(warnings, policy.Warnings(r.task().action(), node)...)
 	}
 	if r.mayReinstall() {
 		warnings = append(warnings, r.Attempt.Node.Name+": "+strings.TrimSuffix(reinstallWarning, "."))

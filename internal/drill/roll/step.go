@@ -4,58 +4,38 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
-	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/outage"
 )
 
-// step is the state of a roll while it processes one node.
+// step does the I/O for one node. It sends events to the turn, and carries out their effects. The turn makes all decisions.
 type step struct {
 	*Roll
-	out     chaos.Outcome
+	journal
+	turn    turn
 	caveats []string
 
-	before *state        // the cluster just before the action
-	node   *cluster.Node // the target in before
-	known  checks.Scope  // the problems in before
-
-	gate        gate
-	probes      chaos.Observation
-	exited      <-chan error // receives the command's result; nil unless the command is running
-	exitedAt    time.Time
-	terminate   func()
-	hadHazard   bool // the previous query showed a failure of another node
-	isSuspended bool // the command is paused, or would be if canSuspend were true
-	canSuspend  bool // the result of the last call to Env.SuspendCommand
-	lostQuorum  bool
-	failure     error             // why the node cannot pass, even if the cluster recovers
-	stages      map[string]period // by progress message
-	explained   []string          // the stages whose cause the roll has shown
+	probes     chaos.Observation
+	release    func()       // releases the recovery record; nil until the action was prepared
+	exited     <-chan error // receives the command's result; nil unless the command is running
+	terminate  func()
+	canSuspend bool // the result of the last call to Env.SuspendCommand
 }
 
-// period is when a stage was first and last observed.
-type period struct{ first, last time.Time }
-
-var errAbandoned = errors.New("vipctl exited before the cluster recovered")
+// terminationTimeout is how long a step waits for a terminated command, which may run as another user.
+const terminationTimeout = 5 * time.Second
 
 func (r *Roll) newStep(node string, round int) *step {
-	mode := chaos.Mode{Name: "graceful", Reboots: !r.NoReboot}
-	if len(r.Command) > 0 {
-		mode.Name = "command"
-	}
-	out := chaos.Outcome{Mode: mode, Round: round, Target: node, Phase: chaos.Planned, Resolution: r.Limits.Interval + r.Limits.Timeout}
-	return &step{Roll: r, out: out, stages: map[string]period{}}
+	s := &step{Roll: r, journal: r.newJournal(node, round), terminate: func() {}}
+	s.turn = newTurn(r.task(), node, r.Attempt, time.Now())
+	s.turn.observed, s.turn.latest = nil, r.latest
+	return s
 }
 
-// run processes the node, and stores the result in s.out.
+// run processes the node, and stores the result in s.out. Canceling ctx is an interrupt.
 func (s *step) run(ctx context.Context) {
 	if s.DryRun { // Plan has checked the nodes
 		s.describeCluster()
@@ -66,75 +46,174 @@ func (s *step) run(ctx context.Context) {
 	s.probes = s.Env.World.Observe(detached, s.latest.State, s.out.Target)
 	defer s.measure()
 	defer cancel()
-	go func() {
-		select {
-		case <-s.Env.Abandon:
-			cancel()
-		case <-detached.Done():
-		}
-	}()
 
-	release, err := s.prepare(ctx, detached)
-	if err = cmp.Or(ctx.Err(), err); err == nil {
-		err = s.act(detached)
+	if err := s.record(chaos.KindPhase, ""); err != nil {
+		s.send(detached, started{obstacle: &condition{err: err}})
+	}
+	for s.turn.phase != ended {
+		s.send(detached, s.awaitEvent(ctx))
+		s.query(ctx, detached)
+	}
+	s.finish()
+}
+
+// awaitEvent returns the next event, after pollInterval at the latest. The first wait gives the probes a sample before the
+// action.
+func (s *step) awaitEvent(ctx context.Context) event {
+	for _, held := range s.turn.gate.held {
+		if held.ctx.Err() != nil {
+			return withdrawn{call: held.PendingCall}
+		}
+	}
+	interrupt, calls := ctx.Done(), s.Env.Calls
+	if s.turn.isInterrupted {
+		interrupt = nil
+	}
+	if s.turn.phase == checking {
+		calls = nil
+	}
+	select {
+	case <-interrupt:
+		if s.turn.phase != checking {
+			_ = s.record(chaos.KindInterrupted, "Interrupted. Stopping after this node (press Ctrl-C again to exit now)")
+		}
+		return interrupted{}
+	case <-s.Env.Abandon:
+		return abandoned{}
+	case err := <-s.exited:
+		s.exited = nil
+		return exited{err: err}
+	case call := <-calls:
+		return called{call: call}
+	case <-time.After(min(pollInterval, time.Until(s.turn.deadline))):
+		return ticked{}
+	}
+}
+
+// query queries the cluster, and sends the result unless the turn ends first.
+func (s *step) query(ctx, detached context.Context) {
+	if s.turn.phase == ended {
+		return
+	}
+	var delayed <-chan time.Time
+	interrupt := ctx.Done()
+	if s.turn.phase != checking {
+		s.probes.Compact(s.out, s.Limits, s.elapsed())
+		interrupt, delayed = nil, time.After(s.turn.before.queryTime+queryMargin)
+	}
+	queryCtx, cancel := context.WithCancel(detached)
+	defer cancel()
+	result := make(chan queried, 1)
+	go func() {
+		now, err := s.collect(queryCtx)
+		result <- queried{state: now, err: err}
+	}()
+	for s.turn.phase != ended {
+		select {
+		case e := <-result:
+			s.latest = cmp.Or(e.state, s.latest)
+			if interrupt != nil && ctx.Err() != nil {
+				s.send(detached, interrupted{})
+			}
+			s.send(detached, e)
+			return
+		case <-delayed:
+			s.send(detached, queryDelayed{})
+		case <-interrupt:
+			s.send(detached, interrupted{})
+		case <-s.Env.Abandon:
+			s.send(detached, abandoned{})
+		case <-time.After(time.Until(s.turn.deadline)):
+			s.send(detached, ticked{})
+		}
+	}
+}
+
+// send passes an event to the turn, and carries out the effects.
+func (s *step) send(ctx context.Context, e event) {
+	previous := s.turn
+	var fx effects
+	s.turn, fx = previous.next(time.Now(), e)
+
+	if previous.phase == checking && previous.latest != s.turn.latest {
+		s.describeCluster()
+	}
+	if fx.terminate {
+		s.terminate()
+		_ = s.record(chaos.KindFailed, "Terminated the command, because another node has failed")
+	}
+	if s.turn.phase == ended {
+		s.terminate() // before the command could resume
+	}
+	if isPaused := s.turn.phase == paused; isPaused != (previous.phase == paused) {
+		s.canSuspend = s.Env.SuspendCommand(isPaused)
+	}
+	if previous.phase != checking {
+		s.saveProgress(previous)
+	}
+	for _, v := range fx.verdicts {
+		v.call.verdict <- v.refusal
+	}
+	if _, isQuery := e.(queried); isQuery && s.turn.phase == paused {
+		s.show(describePause(s.canSuspend))
+	}
+	s.show(fx.messages...)
+	s.showWait(&s.turn)
+	if fx.start {
+		s.send(ctx, started{obstacle: s.start(ctx)})
+	}
+}
+
+func describePause(canSuspend bool) string {
+	if canSuspend {
+		return "Paused the command until the other nodes are known to work"
+	}
+	return "Another node may be down, but this OS cannot pause the command"
+}
+
+// saveProgress stores what --continue needs to know about the command, if the latest event has changed that. Run saves
+// again, and reports any error.
+func (s *step) saveProgress(previous turn) {
+	if len(s.Command) == 0 {
+		return
+	}
+	if len(s.turn.observed) == len(previous.observed) && s.turn.isCommandComplete() == previous.isCommandComplete() {
+		return
+	}
+	s.Attempt.Calls, s.Current = s.turn.observed, nil
+	if s.turn.isCommandComplete() {
+		s.Current = s.turn.node
+	}
+	_ = s.save()
+}
+
+// start records the action for recovery, renews the cluster lock, and starts the action. It returns nil unless the node is
+// certain to be untouched.
+func (s *step) start(ctx context.Context) (obstacle *condition) {
+	var err error
+	s.release, err = s.Env.World.ArmRecovery(ctx, chaos.Drill{Mode: s.out.Mode}, s.turn.before.State, *s.turn.node)
+	if errors.Is(err, clusterlock.ErrNotRenewed) {
+		s.release()
+		s.release = nil
+		return &condition{stage: "Waiting to renew the Kubernetes Lease", err: err}
+	}
+	if err == nil {
+		err = s.act(ctx)
 	}
 	if err != nil {
-		s.refuse(err)
-	} else {
-		s.finish(s.await(detached, ctx.Done()))
-		s.caveats = append(s.caveats, s.closeGate()...)
+		return &condition{err: err}
 	}
-	if release != nil && s.out.Phase != chaos.NotRecovered {
-		release()
-	}
-}
-
-// prepare checks the node, records the action for recovery, and renews the cluster lock. It starts over if the lock is
-// unreachable. release may be nil.
-func (s *step) prepare(ctx, detached context.Context) (release func(), err error) {
-	if err := s.record(chaos.KindPhase, ""); err != nil {
-		return nil, err
-	}
-	for {
-		if err := s.check(ctx); err != nil {
-			return nil, err
-		}
-		release, err = s.Env.World.ArmRecovery(detached, chaos.Drill{Mode: s.out.Mode}, s.before.State, *s.node)
-		if !errors.Is(err, clusterlock.ErrNotRenewed) || s.showStage("Waiting to renew the Kubernetes Lease") >= min(s.NodeTimeout, restartLimit) {
-			return release, err
-		}
-		release()
-	}
-}
-
-// check waits until the safety policy allows the action. A blocker that persists for statusDelay stops the roll.
-func (s *step) check(ctx context.Context) error {
-	for {
-		_ = pause.For(ctx, pollInterval) // the first pause gives the probes a sample before the action
-		if err := s.awaitRestarts(ctx); err != nil || ctx.Err() != nil {
-			return cmp.Or(ctx.Err(), err)
-		}
-		s.describeCluster()
-		remaining := s.Overrides.Scope.Remaining(s.blockers(s.out.Target), s.Accept)
-		if len(remaining) == 0 {
-			s.before, s.node = s.latest, s.latest.Snapshot.Node(s.out.Target)
-			s.known = s.knownProblems(s.node)
-			return nil
-		}
-		blocker := remaining[0]
-		if s.hasExpired(&condition{stage: awaitingChecks, limit: min(s.NodeTimeout, statusDelay), problem: &blocker}) {
-			return fmt.Errorf("blocker %s: %w", blocker.ID, s.latest.explain(blocker))
-		}
-	}
+	return nil
 }
 
 // act requests the reboot or starts the command. If it returns an error, the node was not disrupted.
 func (s *step) act(ctx context.Context) (err error) {
-	s.Attempt, s.Current = &runstate.Attempt{Node: s.node, Problems: s.known}, s.node
-	message := "Rebooting " + s.node.Name
+	node := s.turn.node
+	s.Attempt, s.Current = &runstate.Attempt{Node: node, Problems: s.turn.known}, node
+	message := "Rebooting " + node.Name
 	if len(s.Command) > 0 {
 		s.Current = nil // a reboot proves nothing until the command has succeeded
-		message = "Running the command for " + s.node.Name
+		message = "Running the command for " + node.Name
 	}
 	if err := s.save(); err != nil {
 		return err
@@ -146,123 +225,36 @@ func (s *step) act(ctx context.Context) (err error) {
 		return err
 	}
 
-	ctx, s.terminate = context.WithCancel(ctx)
 	s.out.FaultAt = s.elapsed()
 	if len(s.Command) > 0 {
-		s.exited, err = s.Env.StartCommand(ctx, *s.node)
+		ctx, s.terminate = context.WithCancel(ctx)
+		s.exited, err = s.Env.StartCommand(ctx, *node)
 	} else {
-		err = s.Env.World.Talos(*s.node).Reboot(context.WithoutCancel(ctx), "default") // an interrupt would leave the outcome unknown
+		err = s.Env.World.Talos(*node).Reboot(ctx, "default")
 	}
 	if _, isRejected := errors.AsType[*chaos.RejectedError](err); isRejected {
 		return err
 	}
-	s.failure = err // the node may reboot anyway
+	if s.exited == nil { // after any other error, the node may reboot anyway
+		result := make(chan error, 1)
+		s.exited = result
+		result <- err
+	}
 	s.out.Phase, s.out.AckAt = chaos.Verifying, s.elapsed()
 	_ = s.record(chaos.KindAccepted, "")
 	return nil
 }
 
-// await queries the cluster until every condition has held for stablePeriod, and then returns nil. Otherwise it returns the
-// condition that was not met in time.
-func (s *step) await(ctx context.Context, interrupt <-chan struct{}) *condition {
-	deadline := time.Now().Add(s.NodeTimeout)
-	var stableSince time.Time
-	isInterrupted := false
-	for {
+// finish waits for the terminated command, and records the result of the turn.
+func (s *step) finish() {
+	if s.exited != nil {
 		select {
-		case <-ctx.Done():
-			return &condition{err: errAbandoned, isOutage: true}
-		case <-interrupt:
-			interrupt, isInterrupted = nil, true
-			_ = s.record(chaos.KindInterrupted, "Interrupted. Stopping after this node (press Ctrl-C again to exit now)")
-		case err := <-s.exited:
-			s.recordExit(err)
-		case call := <-s.Env.Calls:
-			s.hold(call)
-		case <-time.After(pollInterval):
-		}
-		unmet := s.poll(ctx)
-		if unmet != nil && s.isRebootOverdue() {
-			if isInterrupted && !unmet.isOutage {
-				return unmet
-			}
-			s.showStage("The command has exited, but " + s.node.Name + " is not rebooting. " +
-				"If no reboot is intended, press Ctrl-C and start a new roll with --no-reboot")
-		}
-		switch {
-		case ctx.Err() != nil:
-		case unmet == nil && stableSince.IsZero():
-			stableSince = time.Now()
-		case unmet == nil:
-			if time.Since(stableSince) >= stablePeriod {
-				return nil
-			}
-		case s.hasExpired(unmet) || time.Now().After(deadline):
-			return unmet
-		default:
-			stableSince = time.Time{}
+		case <-s.exited:
+		case <-time.After(terminationTimeout):
 		}
 	}
-}
-
-func (s *step) recordExit(err error) {
-	s.exited, s.exitedAt = nil, time.Now()
-	s.failure = cmp.Or(s.failure, err)
-	if err == nil && !s.gate.hasRefused {
-		s.Current = s.node
-		_ = s.save() // Run saves again, and reports the error
+	s.recordResult()
+	if s.release != nil && s.out.Phase != chaos.NotRecovered {
+		s.release()
 	}
 }
-
-// poll queries the cluster, and returns the first condition that is not met.
-func (s *step) poll(ctx context.Context) *condition {
-	s.probes.Compact(s.out, s.Limits, s.elapsed())
-	err := s.watchOtherNodes(ctx)
-	s.decideCalls(err == nil)
-	if err != nil {
-		s.out.SplitBrain = s.out.SplitBrain || errors.Is(err, chaos.ErrSplitBrain)
-		return &condition{stage: awaitingRecovery, err: err, isOutage: true}
-	}
-	unmet := s.evaluate()
-	if unmet != nil && s.failure != nil && s.isUndisrupted(s.latest.find(s.node)) {
-		unmet.limit = restartLimit // the roll has failed, and no reboot is in progress
-	}
-	return unmet
-}
-
-// hasExpired shows the stage of a condition, and reports whether the condition has exceeded its limit.
-func (s *step) hasExpired(unmet *condition) bool {
-	if unmet.stage == "" {
-		return true
-	}
-	waited := s.showStage(unmet.stage)
-	if waited >= unmet.quietPeriod() && !slices.Contains(s.explained, unmet.stage) {
-		s.explained = append(s.explained, unmet.stage)
-		s.showStage("Still waiting: " + unmet.cause(s.latest).Error())
-	}
-	return unmet.limit > 0 && waited >= unmet.limit
-}
-
-// showStage shows a progress message once, and returns how long the stage has lasted. A crash loop interrupts its stage at
-// each restart, so only a long gap starts a new period.
-func (s *step) showStage(stage string) time.Duration {
-	seen, wasShown := s.stages[stage]
-	if !wasShown {
-		_ = s.record(chaos.KindWaiting, stage)
-	}
-	if time.Since(seen.last) > statusDelay {
-		seen.first = time.Now()
-	}
-	s.stages[stage] = period{first: seen.first, last: time.Now()}
-	return time.Since(seen.first)
-}
-
-// record writes an event to the journal. Once the node is disrupted, callers ignore the error and keep watching the node.
-func (s *step) record(kind chaos.Kind, detail string) error {
-	return s.Env.World.Journal(chaos.Event{
-		RunSeconds: s.elapsed().Seconds(), Mode: s.out.Mode.Name, Round: s.out.Round, Target: s.out.Target,
-		Phase: s.out.Phase, Kind: kind, Detail: detail,
-	})
-}
-
-func (s *step) elapsed() time.Duration { return outage.Elapsed(s.Env.World.Start, time.Now()) }

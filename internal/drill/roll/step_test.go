@@ -194,11 +194,12 @@ func TestCaveatsOfAPatchedNode(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			s := c.stepAfter(patch, tt.existing, together(kubeletRestarted, tt.change))
-			s.Left, s.terminate = []string{"cp-2", "cp-3"}, func() {}
+			s.Left = []string{"cp-2", "cp-3"}
 			if tt.isLast {
 				s.Left = s.Left[:1]
 			}
-			s.finish(nil)
+			s.turn.end(nil)
+			s.finish()
 			if !slices.EqualFunc(s.caveats, tt.want, strings.Contains) {
 				t.Errorf("caveats = %q; want %q", s.caveats, tt.want)
 			}
@@ -209,46 +210,65 @@ func TestCaveatsOfAPatchedNode(t *testing.T) {
 func TestStablePeriodRestartsAfterAFailure(t *testing.T) {
 	simulate(t, "etcd restarts", func(t *testing.T, c *simulation) {
 		const recovered = 4 * time.Second
-		s := c.stepAfter(patch, nil, nil)
-		s.probes = s.Env.World.Observe(t.Context(), s.latest.State, "cp-2")
+		s := *c.turnAfter(patch, nil, nil)
 		c.during(2*time.Second, recovered, snap.EtcdStopped(2))
-		unmet := s.await(t.Context(), nil)
-		if took := time.Since(snap.TestTime); unmet != nil || took != recovered+stablePeriod {
-			t.Errorf("await = %+v after %s; want success after %s", unmet, took, recovered+stablePeriod)
+		for s.phase != ended {
+			time.Sleep(pollInterval)
+			s, _ = s.next(time.Now(), queried{state: c.stateWith()})
+		}
+		if took := time.Since(snap.TestTime); s.result != chaos.ResultPass || took != recovered+stablePeriod {
+			t.Errorf("result = %s after %s; want a pass after %s", s.result, took, recovered+stablePeriod)
 		}
 	})
 }
 
-func TestFailedStepStillWaitsForAReboot(t *testing.T) {
+func TestFailedTurnStillWaitsForAReboot(t *testing.T) {
 	simulate(t, "first failure is retained", func(t *testing.T, c *simulation) {
-		s := c.stepAfter(reboot, nil, nil)
-		s.probes, s.failure = s.Env.World.Observe(t.Context(), s.latest.State, "cp-2"), errInjected
-		c.during(0, forever, together(snap.PoweredOff(2), newBoot(3)))
-		s.poll(t.Context())
-		if unmet := s.poll(t.Context()); unmet == nil || unmet.limit != 0 || !errors.Is(s.failure, errInjected) {
-			t.Errorf("unmet condition = %+v, failure = %v; want no shorter limit, and the first failure", unmet, s.failure)
+		s := *c.turnAfter(reboot, nil, nil)
+		s.failure = errInjected
+		for range 2 {
+			s, _ = s.next(time.Now(), queried{state: c.stateWith(snap.PoweredOff(2), newBoot(3))})
+		}
+		if s.waitingFor == nil || s.waitingFor.limit != 0 || !errors.Is(s.failure, errInjected) {
+			t.Errorf("unmet condition = %+v, failure = %v; want no shorter limit, and the first failure", s.waitingFor, s.failure)
 		}
 	})
 }
 
 func TestCheckWaitsForATransientBlocker(t *testing.T) {
 	simulate(t, "etcd restarts on another node", func(t *testing.T, c *simulation) {
-		c.during(0, 3*time.Second, snap.EtcdStopped(3))
-		if err := c.newRoll("").newStep("cp-2", 1).check(t.Context()); err != nil || !slices.Equal(c.progress, []string{awaitingChecks}) {
-			t.Errorf("check = %v, progress = %q; want success after a wait", err, c.progress)
+		c.during(pollInterval/2, 3*time.Second, snap.EtcdStopped(3))
+		if result, err := c.run(t.Context(), c.newRoll("")); result != chaos.ResultPass || c.progress[0] != awaitingChecks {
+			t.Errorf("result = %s, %v, progress = %q; want a pass after a wait", result, err, c.progress)
 		}
 	})
 }
 
-func TestStepEndsOnlyAfterItsCommandHasExited(t *testing.T) {
-	simulate(t, "command is slow to terminate", func(t *testing.T, c *simulation) {
-		s, exited := c.stepAfter(reboot, nil, nil), make(chan error)
-		s.exited, s.terminate = exited, func() { time.AfterFunc(time.Second, func() { close(exited) }) }
-		s.finish(s.requireExit())
-		if s.out.Result != chaos.ResultStopped || s.out.EndAt != time.Second {
-			t.Errorf("result = %s after %s; want a stop after 1s", s.out.Result, s.out.EndAt)
+func TestCheckEndsIfAnotherNodeKeepsShuttingDown(t *testing.T) {
+	simulate(t, "after the plan", func(t *testing.T, c *simulation) {
+		c.during(pollInterval/2, forever, shuttingDown(3))
+		result, err := c.run(t.Context(), c.newRoll(""))
+		if took := time.Since(snap.TestTime); result != chaos.ResultRefused || took > nodeTimeout || len(c.acted) > 0 {
+			t.Errorf("result = %s, %v after %s; want a refusal within the node timeout", result, err, took)
 		}
 	})
+}
+
+func TestStepWaitsBrieflyForItsTerminatedCommand(t *testing.T) {
+	for delay, want := range map[time.Duration]time.Duration{time.Second: time.Second, forever: terminationTimeout} {
+		simulate(t, delay.String(), func(t *testing.T, c *simulation) {
+			r := c.newRoll(reboot)
+			r.NodeTimeout = time.Minute
+			r.Env.StartCommand = func(ctx context.Context, _ cluster.Node) (<-chan error, error) {
+				exited := make(chan error)
+				context.AfterFunc(ctx, func() { time.AfterFunc(delay, func() { close(exited) }) })
+				return exited, nil
+			}
+			if result, _ := c.run(t.Context(), r); result != chaos.ResultStopped || c.outcomes[0].EndAt != r.NodeTimeout+want {
+				t.Errorf("result = %s after %s; want a stop %s after the timeout", result, c.outcomes[0].EndAt, want)
+			}
+		})
+	}
 }
 
 func TestLongOutageIsExplainedOnce(t *testing.T) {
@@ -264,7 +284,9 @@ func TestLongOutageIsExplainedOnce(t *testing.T) {
 			s := c.newRoll("").newStep("cp-2", 1)
 			for s.elapsed() < 2*chaos.RebootLimit {
 				tt.unmet.err = errors.New("down for " + s.elapsed().String())
-				s.hasExpired(&tt.unmet)
+				s.turn.advanceClock(time.Now())
+				s.turn.waitingFor = &tt.unmet
+				s.showWait(&s.turn)
 				time.Sleep(statusDelay)
 			}
 			if len(c.progress) != tt.wantMessages {
@@ -297,7 +319,7 @@ func TestPollCompactsTheSamples(t *testing.T) {
 		s, isCompacted := c.stepAfter(reboot, nil, nil), false
 		s.probes = s.Env.World.Observe(t.Context(), s.latest.State, "cp-2")
 		s.probes.Probers = []chaos.Prober{{Thin: func(time.Duration, outage.Config) { isCompacted = true }}}
-		s.poll(t.Context())
+		s.query(t.Context(), t.Context())
 		if !isCompacted {
 			t.Error("the samples were not compacted")
 		}

@@ -1,0 +1,59 @@
+package roll
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// task is what a roll does to a node, with the user's settings.
+type task struct {
+	command  []string // empty for a plain reboot
+	noReboot bool
+	timeout  time.Duration
+	accept   []string
+	accepted checks.Scope // the blockers that accept covers
+	roles    []string
+	vips     []netip.Addr
+	restarts []checks.Restart // the turns of the finished nodes
+	observed callList         // the calls that have run for the node in progress
+}
+
+func (r *Roll) task() task {
+	t := task{
+		command: r.Command, noReboot: r.NoReboot, timeout: r.NodeTimeout, accept: r.Accept, accepted: r.Overrides.Scope,
+		roles: r.Env.Roles, vips: r.Env.VIPs, restarts: r.Restarts,
+	}
+	if r.Attempt != nil {
+		t.observed = r.Attempt.Calls
+	}
+	return t
+}
+
+// maxWait returns how long the action or one of its calls may wait for the cluster. The rest of the node timeout remains
+// for the action itself.
+func (t task) maxWait() time.Duration { return min(repairLimit, t.timeout/2) }
+
+// request returns the request for the safety policy.
+func (t task) request(action checks.Action, node string) checks.Request {
+	return checks.Request{Action: action, Procedure: checks.Roll, Node: node, VIPs: t.vips, Restarts: t.restarts}
+}
+
+// RunsOnlyTalosctl reports whether the command is a single call of talosctl.
+func (r *Roll) RunsOnlyTalosctl() bool { return r.task().runsOnlyTalosctl() }
+
+func (t task) runsOnlyTalosctl() bool { return len(t.command) > 0 && talosctl.IsProgram(t.command[0]) }
+
+// ExpectsQuorumLoss reports whether each reboot costs etcd its quorum, and the user has accepted the downtime.
+func (r *Roll) ExpectsQuorumLoss(snapshot *cluster.Snapshot) bool {
+	return r.task().expectsQuorumLoss(snapshot)
+}
+
+func (t task) expectsQuorumLoss(snapshot *cluster.Snapshot) bool {
+	return !t.noReboot && len(snapshot.Nodes) < quorum.MinVoters && slices.Contains(t.accept, checks.BlockerQuorum)
+}

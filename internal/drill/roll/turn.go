@@ -1,0 +1,292 @@
+package roll
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// phase is the state of a turn.
+type phase int
+
+const (
+	// checking waits until the cluster has settled and the safety policy allows the action. The node is untouched.
+	checking phase = iota
+	// acting waits for the command to exit. The reboot request of a roll without a command counts as its command.
+	acting
+	// paused is like acting, but the command is suspended, because another node may be down.
+	paused
+	// converging waits until the node meets every condition of evaluate: the node runs what was requested, serves, and would
+	// survive its next boot, and the cluster has no new failure.
+	converging
+	// verifying waits until the node has met those conditions for stablePeriod.
+	verifying
+	// ended is final. The turn has its result.
+	ended
+)
+
+// turn is the progress of a roll on one node, the target. Only next changes a turn.
+type turn struct {
+	task
+	target   string
+	earlier  *runstate.Attempt // the attempt that a continued roll repeats, or nil
+	deadline time.Time         // when the node timeout expires
+
+	phase phase
+	since time.Time // when the phase began
+	now   time.Time // the time of the latest event
+
+	latest *state        // the result of the latest successful query
+	before *state        // the cluster just before the action
+	node   *cluster.Node // the target in before
+	known  checks.Scope  // the problems in before
+
+	waitingFor *condition               // the first condition that the latest query did not meet, or nil
+	waited     map[string]time.Duration // the total wait, by the stage of the condition
+	exitedAt   time.Time                // when the command exited
+	gate       gate
+	hazard     error // the failure of another node that awaits confirmation by a second query
+
+	hasSucceeded  bool // the command has exited without an error
+	isInterrupted bool
+	hadSplitBrain bool
+	lostQuorum    bool
+
+	// failure is the first reason why the target cannot pass. A turn with a failure still waits for the cluster to settle.
+	failure error
+	result  chaos.Result // set when the turn ends
+}
+
+// event is an input of next.
+type event any
+
+type (
+	// queried is the result of a query of the cluster. The query began after all earlier events.
+	queried struct {
+		state *state // nil if the query failed
+		err   error
+	}
+	// queryDelayed means that a query is taking longer than usual, as when another node has just failed.
+	queryDelayed struct{}
+	// started responds to effects.start. If there is an obstacle, the action has not begun.
+	started struct{ obstacle *condition }
+	// called is a talosctl call of the command, which waits for a verdict.
+	called struct{ call *PendingCall }
+	// withdrawn means that the caller has exited before the verdict.
+	withdrawn struct{ call *PendingCall }
+	// exited is the result of the command.
+	exited struct{ err error }
+	// interrupted is the first Ctrl-C, and abandoned is the second.
+	interrupted struct{}
+	abandoned   struct{}
+	// ticked only advances the time.
+	ticked struct{}
+)
+
+// effects are what the caller of next must do. The caller also suspends the command while the phase is paused, and
+// terminates the command when the turn has ended.
+type effects struct {
+	start     bool // start the action, and send started as the next event
+	terminate bool // terminate the command
+	verdicts  []verdict
+	messages  []string // progress messages
+}
+
+var errAbandoned = errors.New("vipctl exited before the cluster recovered")
+
+// newTurn returns a turn in the phase checking.
+func newTurn(task task, target string, earlier *runstate.Attempt, now time.Time) turn {
+	return turn{task: task, target: target, earlier: earlier, deadline: now.Add(task.timeout), since: now, now: now}
+}
+
+// next returns the turn after an event, and the effects of the event. It does no I/O, and does not modify its receiver.
+//
+// The transitions are:
+//
+//	checking              -> acting      the policy has allowed the action, and the action has started
+//	acting                -> paused      a query is delayed, fails or shows a hazard, and the target is not yet going down
+//	paused                -> acting      a query shows that the other nodes work, or the turn has failed
+//	acting, paused        -> converging  the command has exited
+//	converging            -> verifying   a query meets every condition
+//	verifying             -> converging  a query fails, or does not meet a condition
+//	verifying             -> ended       the phase has lasted for stablePeriod
+//	checking              -> ended       Ctrl-C, or a blocker that outlasts maxWait
+//	any phase             -> ended       the deadline, a second Ctrl-C, or a condition that outlasts its own limit
+//
+// The target passes only if the turn ends from verifying after stablePeriod, and has had neither a failure nor a split
+// brain. A failure is a failed command, a refused talosctl call, or a hazard that two queries in a row show. A hazard is a
+// failure of another node. It terminates the command, unless the target is already going down.
+//
+// The invariants are:
+//
+//  1. The turn ends at the first event at or after its deadline, in any phase.
+//  2. No call that takes down another control plane node is allowed.
+func (t turn) next(now time.Time, e event) (turn, effects) {
+	var fx effects
+	if t.phase == ended {
+		return t, fx
+	}
+	t.advanceClock(now)
+	switch e := e.(type) {
+	case queried:
+		t.latest = cmp.Or(e.state, t.latest)
+		if t.phase == checking {
+			t.check(e.err, &fx)
+		} else {
+			t.observe(e.err, &fx)
+		}
+	case queryDelayed:
+		t.setPaused(t.mayStillDisrupt())
+	case started:
+		if t.waitFor(e.obstacle); e.obstacle == nil {
+			t.enter(acting)
+		}
+	case called:
+		t.hold(e.call, &fx)
+	case withdrawn:
+		t.withdraw(e.call, &fx)
+	case exited:
+		t.exitedAt, t.hasSucceeded, t.failure = now, e.err == nil, cmp.Or(t.failure, e.err)
+		t.enter(converging)
+	case interrupted:
+		if t.isInterrupted = true; t.phase == checking {
+			t.end(&condition{err: context.Canceled})
+		}
+	case abandoned:
+		t.end(&condition{err: errAbandoned, isOutage: true})
+	}
+	if t.phase != ended && !now.Before(t.deadline) {
+		fx.start = false
+		t.end(cmp.Or(t.waitingFor, t.describeTimeout()))
+	}
+	if t.phase == ended {
+		t.refuseHeldCalls(&fx)
+	}
+	return t, fx
+}
+
+// check handles a query in the phase checking.
+func (t *turn) check(queryErr error, fx *effects) {
+	obstacle := t.findObstacle(queryErr)
+	if t.waitFor(obstacle); obstacle == nil {
+		t.before, t.node = t.latest, t.latest.Snapshot.Node(t.target)
+		t.known = t.knownProblems(t.node)
+		fx.start = true
+	}
+}
+
+// observe handles a query after the action has started.
+func (t *turn) observe(queryErr error, fx *effects) {
+	t.hadSplitBrain = t.hadSplitBrain || errors.Is(queryErr, chaos.ErrSplitBrain)
+	t.lostQuorum = t.lostQuorum || (queryErr == nil && t.latest.etcd.Quorum.CurrentStatus() == quorum.Lost)
+	t.watchOtherNodes(queryErr, fx)
+	t.decideCalls(queryErr == nil, fx)
+
+	unmet := t.evaluate(queryErr)
+	switch {
+	case t.isRunning():
+	case unmet != nil:
+		t.enter(converging)
+	case t.phase == converging:
+		t.enter(verifying)
+	case t.now.Sub(t.since) >= stablePeriod:
+		t.end(nil)
+	}
+	t.waitFor(unmet)
+}
+
+// watchOtherNodes pauses the command as soon as another node may be down, and fails the turn if a second query confirms
+// the hazard. The command resumes only if a query shows that the other nodes work.
+// Talos completes an installation whose client has disconnected (internal/app/lifecycle/container.go).
+func (t *turn) watchOtherNodes(queryErr error, fx *effects) {
+	hazard := t.findHazard(queryErr)
+	if hazard != nil && t.hazard != nil && t.failure == nil {
+		t.failure, fx.terminate = hazard, t.mayStillDisrupt()
+	}
+	isUnknown := queryErr != nil && len(t.before.Snapshot.Nodes) > 1 // the only node is unreachable during its own reboot
+	if hazard != nil || (!isUnknown && t.areOtherNodesWorking()) {
+		t.hazard = hazard
+	}
+	t.setPaused((t.hazard != nil || isUnknown) && t.failure == nil && t.mayStillDisrupt())
+}
+
+// waitFor sets the condition that the turn waits for, and ends the turn if that wait is futile. unmet may be nil.
+func (t *turn) waitFor(unmet *condition) {
+	t.waitingFor = unmet
+	isCheckOverdue := t.phase == checking && t.now.Sub(t.since) >= t.maxWait()
+	if unmet != nil && (t.hasExpired(unmet) || isCheckOverdue) {
+		t.end(unmet)
+	}
+}
+
+// hasExpired reports whether waiting for a condition cannot help, or has exceeded the condition's own limit.
+func (t *turn) hasExpired(unmet *condition) bool {
+	return unmet.stage == "" || (unmet.limit > 0 && t.waited[unmet.stage] >= unmet.limit)
+}
+
+// end sets the result. unmet is the condition at which the turn has stopped waiting, or nil after a verification.
+func (t *turn) end(unmet *condition) {
+	if unmet != nil && t.failure == nil {
+		t.failure = unmet.cause(t.latest)
+	}
+	switch {
+	case t.phase == checking && errors.Is(t.failure, context.Canceled):
+		t.result = chaos.ResultInterrupted
+	case t.phase == checking && errors.Is(t.failure, chaos.ErrSplitBrain):
+		t.result = chaos.ResultSplitBrain
+	case t.phase == checking:
+		t.result = chaos.ResultRefused
+	case unmet != nil && unmet.isOutage:
+		t.result = chaos.ResultNotRecovered
+	case t.hadSplitBrain:
+		t.result = chaos.ResultSplitBrain
+	case t.failure != nil:
+		t.result = chaos.ResultStopped
+	default:
+		t.result = chaos.ResultPass
+	}
+	t.enter(ended)
+}
+
+func (t *turn) describeTimeout() *condition {
+	err := fmt.Errorf("%s was not verified within %s", t.target, text.ExactDuration(t.timeout))
+	return &condition{err: withTimeoutHint(err)}
+}
+
+func (t *turn) enter(p phase) {
+	if t.phase != p {
+		t.phase, t.since = p, t.now
+	}
+}
+
+func (t *turn) setPaused(isPaused bool) {
+	if isPaused {
+		t.enter(paused)
+	} else if t.phase == paused {
+		t.enter(acting)
+	}
+}
+
+// isRunning reports whether the command has started and has not exited.
+func (t *turn) isRunning() bool { return t.phase == acting || t.phase == paused }
+
+// advanceClock adds the time since the previous event to the current wait.
+func (t *turn) advanceClock(now time.Time) {
+	if unmet := t.waitingFor; unmet != nil {
+		waited := map[string]time.Duration{}
+		maps.Copy(waited, t.waited)
+		waited[unmet.stage] += now.Sub(t.now)
+		t.waited = waited
+	}
+	t.now = now
+}
