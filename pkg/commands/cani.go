@@ -13,6 +13,8 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
+	"github.com/vipctl/vipctl/internal/drill/settle"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -77,9 +79,9 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 	}
 	stop := f.Streams.Waiting("Querying the cluster")
 	defer stop()
-	lastReason := ""
+	lastReason, settleDeadline := "", time.Now().Add(min(time.Until(deadline), settle.Limit))
 	for {
-		assessment, live, saveErr := snapshot.collectOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Past, QueueIfAdmin: true})
+		assessment, live, saveErr := collectSettled(ctx, f, snapshot, settleDeadline)
 		if assessment == nil {
 			return saveErr
 		}
@@ -211,4 +213,22 @@ func parseAction(name, image string) (checks.Action, error) {
 		names = append(names, a.Name)
 	}
 	return checks.Action{}, &usererr.UsageError{Err: &checks.UnknownNameError{What: "action", Name: name, Known: names}}
+}
+
+// collectSettled is like snapshotFlags.collectOrLoad, but first waits for restarts until the deadline, as drills and rolls do.
+func collectSettled(
+	ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, deadline time.Time,
+) (assessment *checks.Assessment, live *observer.Observer, err error) {
+	query := func() (*analysis.Nodes, error) {
+		assessment, live, err = snapshot.collectOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Past, QueueIfAdmin: true})
+		if err != nil {
+			return nil, err
+		}
+		return analysis.Analyze(assessment.Snapshot).Nodes, nil
+	}
+	waitErr := settle.Wait(ctx, deadline, query, func(message string) { f.Streams.Errorf("%s", message) })
+	if err == nil && waitErr != nil {
+		return nil, nil, waitErr
+	}
+	return assessment, live, err
 }
