@@ -28,8 +28,11 @@ type gate struct {
 
 // heldCall is a call that has no verdict yet.
 type heldCall struct {
-	*PendingCall
-	since time.Time
+	talosctl.Call
+	source      *PendingCall
+	since       time.Time
+	isForTarget bool
+	others      []string // the other control plane nodes that the call targets
 }
 
 // verdict is the response to a call.
@@ -40,20 +43,31 @@ type verdict struct {
 
 // hold adds a call to those that await a verdict.
 func (t *turn) hold(call *PendingCall, fx *effects) {
-	t.gate.held = append(slices.Clip(t.gate.held), heldCall{PendingCall: call, since: t.now})
+	held := heldCall{Call: call.Call, source: call, since: t.now}
+	for _, n := range t.nodesOf(call) {
+		if n == t.node {
+			held.isForTarget = true
+		} else {
+			held.others = append(held.others, n.Name)
+		}
+		if !analysis.RunsTalosMinorAtLeast(n, 13) { // talosctl falls back to the legacy upgrade, which always reboots
+			held.NoReboot = false
+		}
+	}
+	t.gate.held = append(slices.Clip(t.gate.held), held)
 	t.decideCalls(false, fx)
 }
 
 // withdraw forgets a call whose caller has exited.
 func (t *turn) withdraw(call *PendingCall, fx *effects) {
-	t.gate.held = slices.DeleteFunc(slices.Clone(t.gate.held), func(held heldCall) bool { return held.PendingCall == call })
+	t.gate.held = slices.DeleteFunc(slices.Clone(t.gate.held), func(held heldCall) bool { return held.source == call })
 	fx.verdicts = append(fx.verdicts, verdict{call: call, refusal: context.Canceled})
 }
 
 // refuseHeldCalls refuses the calls that still await a verdict when the turn ends.
 func (t *turn) refuseHeldCalls(fx *effects) {
 	for _, call := range t.gate.held {
-		fx.verdicts = append(fx.verdicts, verdict{call: call.PendingCall, refusal: errNodeFinished})
+		fx.verdicts = append(fx.verdicts, verdict{call: call.source, refusal: errNodeFinished})
 	}
 	t.gate.held = nil
 }
@@ -71,7 +85,7 @@ func (t *turn) decideCalls(isFresh bool, fx *effects) {
 			fx.messages = append(fx.messages, "Refused the command's call of talosctl "+string(call.Verb))
 		}
 		if isDecided {
-			fx.verdicts = append(fx.verdicts, verdict{call: call.PendingCall, refusal: refusal})
+			fx.verdicts = append(fx.verdicts, verdict{call: call.source, refusal: refusal})
 		} else {
 			undecided = append(undecided, call)
 		}
@@ -81,7 +95,7 @@ func (t *turn) decideCalls(isFresh bool, fx *effects) {
 
 // decide returns the verdict on a call, unless the call must wait.
 func (t *turn) decide(call heldCall, isFresh bool, fx *effects) (isDecided bool, refusal error) {
-	isForTarget, others := t.targetsOf(call.PendingCall)
+	isForTarget, others := call.isForTarget, call.others
 	if call.TakesNodeDown() && len(others) > 0 {
 		err := fmt.Errorf("talosctl %s would take down %s while %s is in progress", describeVerb(call.Call), text.List(others), t.node.Name)
 		if call.Verb == talosctl.EtcdRemoveMember {
@@ -118,8 +132,8 @@ func describeVerb(call talosctl.Call) string {
 	return string(call.Verb)
 }
 
-// targetsOf reports whether a call targets the node in progress, and returns the other control plane nodes that it targets.
-func (t *turn) targetsOf(call *PendingCall) (isForTarget bool, others []string) {
+// nodesOf returns the control plane nodes that a call targets, as they were before the action.
+func (t *turn) nodesOf(call *PendingCall) (nodes []*cluster.Node) {
 	isTargeted := func(n *cluster.Node) bool {
 		if call.Verb == talosctl.EtcdRemoveMember { // removing a member that is not running takes nothing down
 			return n.Etcd.Known() && strings.EqualFold(strings.TrimLeft(n.Etcd.Value.MemberID, "0"), strings.TrimLeft(call.Member, "0"))
@@ -131,15 +145,11 @@ func (t *turn) targetsOf(call *PendingCall) (isForTarget bool, others []string) 
 		if n == nil || !n.Addresses.Known() { // one failed query must not hide a node's other addresses
 			n = was
 		}
-		switch {
-		case !isTargeted(n):
-		case was == t.node:
-			isForTarget = true
-		default:
-			others = append(others, n.Name)
+		if isTargeted(n) {
+			nodes = append(nodes, was)
 		}
 	}
-	return isForTarget, others
+	return nodes
 }
 
 // checkDisruption decides on a call that takes the node in progress down. The call waits for a blocker that may be

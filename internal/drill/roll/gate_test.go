@@ -142,12 +142,21 @@ var gateTests = map[string]struct {
 		},
 		wantRan: "patch reboot",
 	},
-	"worker and unknown flag": {
+	"worker and unknown command": {
 		run: func(s *script) {
 			s.talosctl("-n worker-1 reboot")
-			s.rebootWith("-n cp-2 reboot --later")
+			s.rebootWith("-n cp-2 hibernate")
 		},
-		wantRan: "reboot reboot", wantCaveat: "not checked in advance",
+		wantRan: "reboot ", wantCaveat: "not checked in advance",
+	},
+	"unknown flag":   {run: calling("-n cp-2,cp-3 reboot --later"), wantError: "would take down cp-3"},
+	"stray argument": {run: calling("-n cp-3 rollback v1.12.5"), wantError: "would take down cp-3"},
+	"installation on a node that supports it": {
+		run:     func(s *script) { s.talosctl("-n cp-3 upgrade --no-reboot"); s.rebootWith("-n cp-2 reboot") },
+		wantRan: "upgrade reboot",
+	},
+	"installation that reboots an older node": {
+		run: calling("-n cp-3 upgrade --no-reboot"), fault: snap.ForEachNode(release("v1.12.6")), wantError: "would take down cp-3",
 	},
 	"retries during and after the reboot": {
 		run: func(s *script) {

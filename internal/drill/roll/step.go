@@ -61,8 +61,8 @@ func (s *step) run(ctx context.Context) {
 // action.
 func (s *step) awaitEvent(ctx context.Context) event {
 	for _, held := range s.turn.gate.held {
-		if held.ctx.Err() != nil {
-			return withdrawn{call: held.PendingCall}
+		if held.source.ctx.Err() != nil {
+			return withdrawn{call: held.source}
 		}
 	}
 	interrupt, calls := ctx.Done(), s.Env.Calls

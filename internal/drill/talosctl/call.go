@@ -35,8 +35,8 @@ const (
 type Call struct {
 	// Verb is "" if the command is missing or unknown.
 	Verb Verb `json:"verb,omitempty"`
-	// Understood is false if the call has an unknown command or flag. Such a call has no other fields than Verb, and all its
-	// methods return false.
+	// Understood is false if the command is unknown, or a shell variable hides its arguments. Such a call has no other fields
+	// than Verb, and all its methods return false.
 	Understood bool `json:"understood"`
 	Help       bool `json:"help,omitempty"`
 	DryRun     bool `json:"dryRun,omitempty"`

@@ -4,21 +4,29 @@ import (
 	"cmp"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
 )
 
-// Parse returns the call with the given arguments, which exclude the name of the program.
+// Parse returns the call with the given arguments, which exclude the name of the program. An unknown flag or a stray argument
+// does not make a call harmless, because the user's talosctl may accept it.
 func Parse(args []string) Call {
+	call, _ := parse(args)
+	return call
+}
+
+// parse is like Parse, and also returns the arguments that the command does not expect.
+func parse(args []string) (call Call, stray []string) {
 	verb, rest := cutVerb(args)
 	if s, isListed := grammars[verb]; isListed {
 		return parseFlags(verb, s, rest)
 	}
 	if slices.Contains(readOnlyVerbs, verb) || slices.Contains(otherVerbs, verb) {
-		return Call{Verb: verb, Understood: true}
+		return Call{Verb: verb, Understood: true}, nil
 	}
-	return Call{}
+	return Call{}, nil
 }
 
 // cutVerb returns the command, including its subcommand, and the remaining arguments.
@@ -50,21 +58,15 @@ func indexOfCommand(args []string) int {
 	return -1
 }
 
-func parseFlags(verb Verb, s grammar, args []string) Call {
-	flags := pflag.NewFlagSet(string(verb), pflag.ContinueOnError)
-	flags.SetOutput(io.Discard)
-	commonGrammar.define(flags)
-	s.define(flags)
-	if err := flags.Parse(args); err != nil {
-		return Call{Verb: verb}
-	}
+func parseFlags(verb Verb, s grammar, args []string) (c Call, stray []string) {
+	flags := s.newFlagSet()
+	_ = flags.Parse(args) // only the last flag can be invalid, if its value is missing
 	// A flag that the command lacks has the zero value.
-	isSet := func(name string) bool { value, _ := flags.GetBool(name); return value }
 	all := func(name string) []string {
 		if !flags.Changed(name) {
 			return nil
 		}
-		return flags.Lookup(name).Value.(pflag.SliceValue).GetSlice() // see define
+		return flags.Lookup(name).Value.(pflag.SliceValue).GetSlice() // see newFlagSet
 	}
 	last := func(name string) (value string) {
 		if values := all(name); len(values) > 0 {
@@ -72,10 +74,8 @@ func parseFlags(verb Verb, s grammar, args []string) Call {
 		}
 		return value
 	}
-	if !isSet("help") && (flags.NArg() < s.minArgs || flags.NArg() > s.maxArgs) {
-		return Call{Verb: verb}
-	}
-	c := Call{
+	isSet := func(name string) bool { value, _ := strconv.ParseBool(last(name)); return value }
+	c = Call{
 		Verb: verb, Understood: true, Help: isSet("help"), DryRun: isSet("dry-run"),
 		Nodes: splitLists(all("nodes")), Endpoints: splitLists(all("endpoints")),
 		Talosconfig: last("talosconfig"), Context: last("context"), Cluster: last("cluster"), Insecure: isSet("insecure"),
@@ -88,22 +88,31 @@ func parseFlags(verb Verb, s grammar, args []string) Call {
 	}
 	if verb == Service {
 		c.Service, c.ServiceAction = flags.Arg(0), flags.Arg(1)
+		if i := slices.Index(args, "etcd"); i >= 0 && c.Service != "etcd" { // an unknown flag has consumed the name
+			c.Service, c.ServiceAction = "etcd", flags.Arg(0)
+		}
 	}
 	if verb == EtcdRemoveMember {
 		c.Member = flags.Arg(0)
 	}
-	return c
+	return c, flags.Args()[min(s.maxArgs, flags.NArg()):]
 }
 
-func (s grammar) define(flags *pflag.FlagSet) {
-	for flag := range strings.FieldsSeq(s.switches) {
+// newFlagSet returns the flags of a command. Every flag is a list of strings, so that no value is invalid.
+func (s grammar) newFlagSet() *pflag.FlagSet {
+	flags := pflag.NewFlagSet("talosctl", pflag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	flags.ParseErrorsAllowlist.UnknownFlags = true
+	for flag := range strings.FieldsSeq(commonGrammar.switches + " " + s.switches) {
 		name, shorthand, _ := strings.Cut(flag, ",")
-		flags.BoolP(name, shorthand, false, "")
+		flags.StringArrayP(name, shorthand, nil, "")
+		flags.Lookup(name).NoOptDefVal = "true"
 	}
-	for flag := range strings.FieldsSeq(s.values) {
+	for flag := range strings.FieldsSeq(commonGrammar.values + " " + s.values) {
 		name, shorthand, _ := strings.Cut(flag, ",")
 		flags.StringArrayP(name, shorthand, nil, "")
 	}
+	return flags
 }
 
 // splitLists returns the items of comma-separated lists.

@@ -32,7 +32,7 @@ func Find(command []string) []Call {
 		name, args := programName(word), command[i+1:]
 		switch option := slices.IndexFunc(args, isScriptOption); {
 		case IsProgram(word) && Parse(args).Verb != "": // the word can also be an argument, as in "mise exec talosctl -- talosctl"
-			return []Call{Parse(args)}
+			return []Call{parseWritten(args)}
 		case name == "ssh":
 			return findInScript(strings.Join(args, " "))
 		case slices.Contains(shells, name) && option >= 0 && option+1 < len(args):
@@ -40,6 +40,15 @@ func Find(command []string) []Call {
 		}
 	}
 	return nil
+}
+
+// parseWritten is like Parse, but does not guess at a variable that may expand to flags, as in "talosctl upgrade $FLAGS".
+func parseWritten(args []string) Call {
+	call, stray := parse(args)
+	if slices.ContainsFunc(stray, func(arg string) bool { return strings.Contains(arg, Unknown) }) {
+		return Call{Verb: call.Verb}
+	}
+	return call
 }
 
 // isScriptOption reports whether an argument of a shell is -c, or a group of options such as -ec.

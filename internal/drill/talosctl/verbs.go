@@ -29,11 +29,11 @@ var otherVerbs = []Verb{
 // grammar lists the flags of a command in all releases, as NAME or NAME,SHORTHAND.
 type grammar struct {
 	switches, values string
-	minArgs, maxArgs int
+	maxArgs          int
 }
 
 // commonGrammar has the flags that all commands in grammars accept.
-var commonGrammar = grammar{switches: "help,h", values: "nodes,n endpoints,e talosconfig context cluster,c siderov1-keys-dir"}
+var commonGrammar = grammar{switches: "help,h dry-run", values: "nodes,n endpoints,e talosconfig context cluster,c siderov1-keys-dir"}
 
 var grammars = map[Verb]grammar{
 	Reboot:   {switches: "wait debug drain", values: "timeout mode,m progress drain-timeout k8s-endpoint"},
@@ -47,14 +47,14 @@ var grammars = map[Verb]grammar{
 		values:   "timeout image,i talos-version schematic-id image-factory-host reboot-mode,m namespace progress drain-timeout k8s-endpoint",
 	},
 	Rollback:         {},
-	Patch:            {switches: "dry-run", values: "timeout mode,m namespace patch,p patch-file", minArgs: 1, maxArgs: 2},
-	Edit:             {switches: "dry-run", values: "timeout mode,m namespace", minArgs: 1, maxArgs: 2},
-	ApplyConfig:      {switches: "dry-run insecure,i", values: "timeout mode,m file,f config-patch,p cert-fingerprint", maxArgs: 1},
+	Patch:            {values: "timeout mode,m namespace patch,p patch-file", maxArgs: 2},
+	Edit:             {values: "timeout mode,m namespace", maxArgs: 2},
+	ApplyConfig:      {switches: "insecure,i", values: "timeout mode,m file,f config-patch,p cert-fingerprint", maxArgs: 1},
 	Service:          {switches: "insecure,i", values: "cert-fingerprint", maxArgs: 2},
 	EtcdLeave:        {},
-	EtcdRemoveMember: {minArgs: 1, maxArgs: 1},
+	EtcdRemoveMember: {maxArgs: 1},
 	UpgradeKubernetes: {
-		switches: "dry-run pre-pull-images upgrade-kubelet with-docs with-examples manifests-force manifests-no-prune",
+		switches: "pre-pull-images upgrade-kubelet with-docs with-examples manifests-force manifests-no-prune",
 		values: "from to endpoint apiserver-image controller-manager-image kubelet-image proxy-image scheduler-image " +
 			"manifests-inventory-policy manifests-reconcile-timeout",
 	},
