@@ -97,6 +97,7 @@ func (t *turn) evaluate(queryErr error) *condition {
 		t.requireNewBoot(n),
 		t.requireServing(n),
 		t.requireCurrentPods(n),
+		t.requireChangesSettled(),
 		t.requireReadable(n),
 		t.requireNoLoss(n),
 		t.requireNoNewRisk(n),
@@ -191,6 +192,17 @@ func (t *turn) requireCurrentPods(n *cluster.Node) *condition {
 	}
 }
 
+// requireChangesSettled requires that the other nodes have finished the restarts that the command has caused.
+func (t *turn) requireChangesSettled() *condition {
+	for _, change := range t.changesExcept(t.target) {
+		if !t.hasSettled(change) {
+			err := withDoctorHint(errors.New(change.Node + " has not recovered from the command's change"))
+			return &condition{stage: "Waiting for " + change.Node + " to settle", limit: chaos.RebootLimit, err: err}
+		}
+	}
+	return nil
+}
+
 // requireReadable keeps a failed query from hiding what the action did to the node.
 func (t *turn) requireReadable(n *cluster.Node) *condition {
 	for _, fact := range unreadableFacts(n) {
@@ -258,4 +270,8 @@ func (t *turn) arePodsObservable(n *cluster.Node) bool {
 
 func (t *turn) hasManifestChanged(n *cluster.Node) bool {
 	return !slices.EqualFunc(n.StaticPods.Value, t.node.StaticPods.Value, func(a, b cluster.StaticPod) bool { return a.ChangedAt.Equal(b.ChangedAt) })
+}
+
+func (t *turn) describeTimeout() *condition {
+	return &condition{err: withTimeoutHint(fmt.Errorf("%s was not verified within %s", t.target, text.ExactDuration(t.timeout)))}
 }

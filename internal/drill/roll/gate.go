@@ -1,216 +1,170 @@
 package roll
 
+// The gate decides on the talosctl calls of a command by these rules:
+//
+//   - A call that takes down another control plane node is refused.
+//   - A call that takes down the target, or may restart another node, runs once the safety policy allows that.
+//   - Only one node changes at a time. A call waits until the other nodes that the command has changed have settled.
+//   - A change to the target may be its repair. It lifts the target's own blockers that preceded the command.
+
 import (
-	"context"
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// gate is the state of the talosctl calls that the command makes for one node.
-type gate struct {
-	held         []heldCall
-	hasTakenDown bool // the roll has allowed a call that takes the node down
-	hasRefused   bool
-	// reconfigured has an entry for each configuration change on another node.
-	reconfigured []checks.Restart
-}
+// ErrOtherNodes means that the command has disrupted another node than the one in progress, or has tried to.
+var ErrOtherNodes = errors.New("the command is not limited to the node in progress")
 
-// heldCall is a call that has no verdict yet.
-type heldCall struct {
-	talosctl.Call
-	source      *PendingCall
-	since       time.Time
-	isForTarget bool
-	others      []string // the other control plane nodes that the call targets
-}
+// otherNodesError marks an error as an instance of ErrOtherNodes.
+type otherNodesError struct{ error }
 
-// verdict is the response to a call.
-type verdict struct {
-	call    *PendingCall
-	refusal error // nil if the call may run
-}
+func (e otherNodesError) Unwrap() []error { return []error{e.error, ErrOtherNodes} }
 
-// hold adds a call to those that await a verdict.
-func (t *turn) hold(call *PendingCall, fx *effects) {
-	held := heldCall{Call: call.Call, source: call, since: t.now}
-	for _, n := range t.nodesOf(call) {
-		if n == t.node {
-			held.isForTarget = true
-		} else {
-			held.others = append(held.others, n.Name)
-		}
-		if !analysis.RunsTalosMinorAtLeast(n, 13) { // talosctl falls back to the legacy upgrade, which always reboots
-			held.NoReboot = false
-		}
-	}
-	t.gate.held = append(slices.Clip(t.gate.held), held)
-	t.decideCalls(false, fx)
-}
-
-// withdraw forgets a call whose caller has exited.
-func (t *turn) withdraw(call *PendingCall, fx *effects) {
-	t.gate.held = slices.DeleteFunc(slices.Clone(t.gate.held), func(held heldCall) bool { return held.source == call })
-	fx.verdicts = append(fx.verdicts, verdict{call: call, refusal: context.Canceled})
-}
-
-// refuseHeldCalls refuses the calls that still await a verdict when the turn ends.
-func (t *turn) refuseHeldCalls(fx *effects) {
-	for _, call := range t.gate.held {
-		fx.verdicts = append(fx.verdicts, verdict{call: call.source, refusal: errNodeFinished})
-	}
-	t.gate.held = nil
-}
-
-// isCommandComplete reports whether the command has succeeded, and none of its calls was refused.
-func (t *turn) isCommandComplete() bool { return t.hasSucceeded && !t.gate.hasRefused }
-
-// decideCalls responds to the held calls that can be decided. isFresh is true if the latest query began after the calls.
-func (t *turn) decideCalls(isFresh bool, fx *effects) {
-	var undecided []heldCall
-	for _, call := range t.gate.held {
-		isDecided, refusal := t.decide(call, isFresh, fx)
-		if refusal != nil && t.failure == nil {
-			t.failure, t.gate.hasRefused = refusal, true
-			fx.messages = append(fx.messages, "Refused the command's call of talosctl "+string(call.Verb))
-		}
-		if isDecided {
-			fx.verdicts = append(fx.verdicts, verdict{call: call.source, refusal: refusal})
-		} else {
-			undecided = append(undecided, call)
-		}
-	}
-	t.gate.held = undecided
-}
-
-// decide returns the verdict on a call, unless the call must wait.
-func (t *turn) decide(call heldCall, isFresh bool, fx *effects) (isDecided bool, refusal error) {
-	isForTarget, others := call.isForTarget, call.others
-	if call.TakesNodeDown() && len(others) > 0 {
-		err := fmt.Errorf("talosctl %s would take down %s while %s is in progress", describeVerb(call.Call), text.List(others), t.node.Name)
-		if call.Verb == talosctl.EtcdRemoveMember {
-			return true, usererr.WithHint(err, "check the member ID")
-		}
-		if len(call.Nodes) == 0 {
-			err = fmt.Errorf("%w, because the call has no --nodes and uses the defaults of its talosconfig", err)
-		}
-		return true, usererr.WithHint(err, "pass only the node in progress to talosctl --nodes: {} is its address, and $%s is its name", NodeNameVariable)
-	}
-	if call.TakesNodeDown() && isForTarget {
-		if isDecided, refusal = t.checkDisruption(call, isFresh, fx); !isDecided || refusal != nil {
-			return isDecided, refusal
-		}
-		t.gate.hasTakenDown = true
-	}
-	if call.ChangesConfig() && len(others) > 0 {
-		for _, name := range others {
-			t.gate.reconfigured = append(slices.Clip(t.gate.reconfigured), checks.Restart{Node: name, From: call.since, To: call.since.Add(repairLimit)})
-		}
-		fx.messages = append(fx.messages, "warning: the command also changes the configuration of "+text.List(others))
-	}
-	if isForTarget || !call.Understood {
-		t.observed = append(slices.Clip(t.observed), call.Call)
-	}
-	return true, nil
-}
-
-// describeVerb returns the talosctl command of a call, with the arguments that make it disruptive.
-func describeVerb(call talosctl.Call) string {
+// describeOtherTargets returns the refusal of a call that would take down another node.
+func (t *turn) describeOtherTargets(call heldCall) error {
+	verb := string(call.Verb)
 	if call.Verb == talosctl.Service {
-		return strings.Join([]string{string(call.Verb), call.Service, call.ServiceAction}, " ")
+		verb = strings.Join([]string{verb, call.Service, call.ServiceAction}, " ")
 	}
-	return string(call.Verb)
+	err := fmt.Errorf("talosctl %s would take down %s while %s is in progress", verb, text.List(call.others), t.target)
+	if call.Verb == talosctl.EtcdRemoveMember {
+		return usererr.WithHint(otherNodesError{err}, "check the member ID")
+	}
+	if len(call.Nodes) == 0 {
+		err = fmt.Errorf("%w, because the call has no --nodes and uses the defaults of its talosconfig", err)
+	}
+	return usererr.WithHint(otherNodesError{err}, "pass only the node in progress to talosctl --nodes: {} is its address, and $%s is its name", NodeNameVariable)
 }
 
-// nodesOf returns the control plane nodes that a call targets, as they were before the action.
-func (t *turn) nodesOf(call *PendingCall) (nodes []*cluster.Node) {
-	isTargeted := func(n *cluster.Node) bool {
-		if call.Verb == talosctl.EtcdRemoveMember { // removing a member that is not running takes nothing down
-			return n.Etcd.Known() && strings.EqualFold(strings.TrimLeft(n.Etcd.Value.MemberID, "0"), strings.TrimLeft(call.Member, "0"))
-		}
-		return slices.ContainsFunc(call.hosts, func(host string) bool { return isSelectedBy(n, host) })
+// needsCheck reports whether a call must wait for a query. A change to the target needs none while it is the only change,
+// because the phase checking has allowed that change.
+func (t *turn) needsCheck(call heldCall) bool {
+	if call.TakesNodeDown() {
+		return call.isForTarget
 	}
-	for _, was := range t.before.Snapshot.Each() {
-		n := t.latest.find(was)
-		if n == nil || !n.Addresses.Known() { // one failed query must not hide a node's other addresses
-			n = was
-		}
-		if isTargeted(n) {
-			nodes = append(nodes, was)
-		}
-	}
-	return nodes
+	return call.MayRestart() && (len(call.others) > 0 || (call.isForTarget && len(t.changesExcept(t.target)) > 0))
 }
 
-// checkDisruption decides on a call that takes the node in progress down. The call waits for a blocker that may be
-// transient, such as a restart that the command has caused.
-func (t *turn) checkDisruption(call heldCall, isFresh bool, fx *effects) (isDecided bool, refusal error) {
-	refuse := func(err error) (bool, error) { return true, fmt.Errorf("refused talosctl %s: %w", call.Verb, err) }
-	hasWaited := func(limit time.Duration) bool { return t.now.Sub(call.since) >= min(limit, t.maxWait()) }
+// findCallObstacle returns the reason why a held call must not run yet, or nil. The stage of the condition completes the
+// sentence "Holding the call until", and the call is refused after the condition's limit.
+func (t *turn) findCallObstacle(call heldCall, queryErr error) *condition {
 	if t.failure != nil {
-		return refuse(fmt.Errorf("the roll is stopping: %w", t.failure))
+		return &condition{err: fmt.Errorf("the roll is stopping: %w", t.failure)}
 	}
-	if t.gate.hasTakenDown && len(t.before.Snapshot.Nodes) < quorum.MinVoters { // no query may succeed until the node is back
-		return true, nil
+	isRetry := len(call.others) == 0 && t.isTargetAlreadyDown(queryErr)
+	if !isRetry && (queryErr != nil || t.phase == paused) {
+		err := withDoctorHint(fmt.Errorf("cannot verify that the nodes other than %s work", t.target))
+		return &condition{stage: "the other nodes are known to work", limit: repairLimit, err: err}
 	}
-	if !isFresh || t.phase == paused {
-		if hasWaited(repairLimit) {
-			return refuse(withDoctorHint(fmt.Errorf("cannot verify that the nodes other than %s work", t.node.Name)))
+	for _, change := range t.changesExcept(t.namesOf(call)...) {
+		// A script calls talosctl again as soon as the change was accepted, so the effects may lag behind the call.
+		if t.now.Sub(call.since) < stablePeriod || !t.hasSettled(change) {
+			err := withDoctorHint(fmt.Errorf("%s has not recovered from the command's change", change.Node))
+			return &condition{stage: change.Node + " has settled", limit: t.timeout, err: err}
 		}
-		return false, nil
 	}
 
-	// The plan did not know this action, so the accepted IDs also cover the faults that preceded the command.
-	request := t.request(actionOfCall(call.Call), t.node.Name)
-	earlier := t.before.policy.Blockers(request)
-	accept := t.accept
-	if t.observed.appliesConfigIn(talosctl.ModeStaged) { // a staged repair takes effect only with this reboot
-		accept = append(slices.Clone(accept), checks.BlockerReturn)
+	var blockers, earlier []checks.Blocker
+	if call.TakesNodeDown() {
+		blockers, earlier = t.blockersOfDisruption(call, isRetry)
 	}
-	accepted, _ := checks.Override(earlier, accept)
-	remaining := t.accepted.With(accepted...).Remaining(t.blockersAtCall(request), accept)
-	if len(remaining) == 0 {
-		return true, nil
+	for _, name := range call.others {
+		blockers = append(blockers, t.blockersOfChange(name)...)
+		earlier = append(earlier, t.before.policy.Blockers(t.request(safety.Reconfigure, name))...)
 	}
-	isFinal := slices.ContainsFunc(remaining, func(b checks.Blocker) bool { return isAboutImage(b) || b.IsPermanent() })
-	precedesCommand := slices.ContainsFunc(remaining, checks.Scope{}.With(earlier...).Covers)
-	if isFinal || hasWaited(repairLimit) || (precedesCommand && hasWaited(statusDelay)) {
-		return refuse(&checks.BlockedError{Blockers: remaining})
+	if len(blockers) == 0 {
+		return nil
 	}
-	fx.messages = append(fx.messages, "Holding talosctl "+string(call.Verb)+" until the blocker "+remaining[0].ID+" clears")
-	return false, nil
+	obstacle := &condition{stage: "the blocker " + blockers[0].ID + " clears", limit: repairLimit, err: &checks.BlockedError{Blockers: blockers}}
+	switch {
+	case slices.ContainsFunc(blockers, func(b checks.Blocker) bool { return isAboutImage(b) || b.IsPermanent() }):
+		obstacle.limit = 0
+	case slices.ContainsFunc(blockers, checks.Scope{}.With(earlier...).Covers):
+		obstacle.limit = statusDelay
+	}
+	return obstacle
 }
 
-// blockersAtCall returns the blockers of a request, except those that only show what the command has done to its own node.
-func (t *turn) blockersAtCall(request checks.Request) []checks.Blocker {
+// isTargetAlreadyDown reports whether an earlier call has taken the target down, so that a further call cannot cause more
+// downtime. With fewer than three nodes, the other node and the queries may fail until the target is back.
+func (t *turn) isTargetAlreadyDown(queryErr error) bool {
 	n := t.latest.find(t.node)
-	if n == nil {
-		n = t.node
-	}
-	request.Node, request.Restarts = n.Name, slices.Concat(request.Restarts, t.gate.reconfigured)
-	isRepetition := t.gate.hasTakenDown || n.BootedSince(t.node)
-	isDown := analysis.IsShuttingDown(n) || !t.latest.etcd.HasHealthyMember(n)
-	failures := checks.Scope{}.With(t.latest.policy.Failures(t.vips)...)
-	return slices.DeleteFunc(t.latest.policy.Blockers(request), func(b checks.Blocker) bool {
-		isOfOtherNode := len(text.Without(b.Nodes(), n.Name)) > 0
+	isDown := queryErr != nil || n == nil || analysis.IsShuttingDown(n) || !t.latest.etcd.HasHealthyMember(n)
+	areOthersSafe := len(t.before.Snapshot.Nodes) < quorum.MinVoters || (queryErr == nil && t.areOtherNodesWorking())
+	return t.observed.has(talosctl.Call.TakesNodeDown) && isDown && areOthersSafe
+}
+
+// blockersOfDisruption returns the blockers of a call that takes the target down, and those that preceded the command.
+func (t *turn) blockersOfDisruption(call heldCall, isRetry bool) (blockers, earlier []checks.Blocker) {
+	name := cmp.Or(t.latest.find(t.node), t.node).Name
+	blockers, earlier = t.queryPolicy(actionOfCall(call.Call), t.target, name)
+	precedesCommand := checks.Scope{}.With(earlier...).Covers
+	isFailure := checks.Scope{}.With(t.latest.policy.Failures(t.vips)...).Covers
+	mayBeRepaired := call.ChangesConfig() || t.observed.has(talosctl.Call.ChangesConfig)
+	return slices.DeleteFunc(blockers, func(b checks.Blocker) bool {
+		// The target can share a time server with the other nodes, but needs only its own to boot.
+		isOwn := slices.Equal(b.Nodes(), []string{name}) || b.ID == nodes.TimeServersID
 		switch {
 		case isAboutImage(b):
 			return false
-		case isRepetition:
-			return !isOfOtherNode || (isDown && t.areOtherNodesWorking())
+		case isOwn && mayBeRepaired && b.Overridable && precedesCommand(b):
+			return true
+		case b.Certain && (b.ID == checks.BlockerReturn || b.ID == nodes.TimeServersID):
+			return false
 		}
-		return !isOfOtherNode && len(b.Nodes()) > 0 && b.Certain && failures.Covers(b)
+		return isRetry || (isOwn && b.Certain && isFailure(b)) // the call takes down only what has already failed
+	}), earlier
+}
+
+// blockersOfChange returns the blockers of a change to another node. Waiting does not clear a blocker that preceded the
+// command, and the change may be its repair. Such a blocker counts only if the change can cost etcd its quorum.
+func (t *turn) blockersOfChange(name string) []checks.Blocker {
+	was := t.before.Snapshot.Node(name)
+	blockers, earlier := t.queryPolicy(safety.Reconfigure, name, cmp.Or(t.latest.find(was), was).Name)
+	precedesCommand := checks.Scope{}.With(earlier...).Covers
+	return slices.DeleteFunc(blockers, func(b checks.Blocker) bool {
+		if b.ID == checks.BlockerQuorum && analysis.RestartsEtcdOnChange(was) {
+			return false
+		}
+		return precedesCommand(b)
 	})
+}
+
+// queryPolicy returns the blockers of an action on a node that the user has not accepted, and all its blockers from before
+// the command. The plan did not know this action, so the accepted IDs also cover the faults that preceded the command.
+func (t *turn) queryPolicy(action checks.Action, nameBefore, nameNow string) (remaining, earlier []checks.Blocker) {
+	earlier = t.before.policy.Blockers(t.request(action, nameBefore))
+	accepted, _ := checks.Override(earlier, t.accept)
+	request := t.request(action, nameNow)
+	request.Restarts = slices.Concat(request.Restarts, t.changes)
+	return t.accepted.With(accepted...).Remaining(t.latest.policy.Blockers(request), t.accept), earlier
+}
+
+// changesExcept returns the changes that the command has made to other nodes than the given ones.
+func (t *turn) changesExcept(names ...string) []checks.Restart {
+	return slices.DeleteFunc(slices.Clone(t.changes), func(change checks.Restart) bool { return slices.Contains(names, change.Node) })
+}
+
+// hasSettled reports whether a changed node has finished any restart, and works at least as well as before the command.
+func (t *turn) hasSettled(change checks.Restart) bool {
+	was := t.before.Snapshot.Node(change.Node)
+	n := t.latest.find(was)
+	if n == nil || t.now.Sub(change.From) < stablePeriod || t.latest.nodes.IsRestarting(n) {
+		return false
+	}
+	return !t.hasNewFailure(was)
 }
 
 func isAboutImage(b checks.Blocker) bool { return b.ID == safety.Upgrade.Name && b.Certain }
@@ -226,23 +180,4 @@ func actionOfCall(call talosctl.Call) checks.Action {
 		upgrade.Image = image
 	}
 	return upgrade
-}
-
-// isWaitingForOwnRestarts reports whether a call is held after the command has reconfigured other nodes. The call then waits
-// for those nodes, and their restarts are no reason to terminate the command.
-func (g *gate) isWaitingForOwnRestarts() bool { return len(g.held) > 0 && len(g.reconfigured) > 0 }
-
-// describeCalls returns what the report must state about the command's calls.
-func (t *turn) describeCalls(hasShim bool) (caveats []string) {
-	var others []string
-	for _, change := range t.gate.reconfigured {
-		others = text.AppendUnique(others, change.Node)
-	}
-	if len(others) > 0 {
-		caveats = append(caveats, "The command also changed the configuration of "+text.List(others)+".")
-	}
-	if n := t.latest.find(t.node); hasShim && n != nil && n.BootedSince(t.node) && !t.gate.hasTakenDown {
-		caveats = append(caveats, "The command was not checked in advance: vipctl saw no talosctl call that reboots the node.")
-	}
-	return caveats
 }

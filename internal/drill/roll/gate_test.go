@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,12 +21,14 @@ type script struct {
 	ctx   context.Context
 	calls chan *PendingCall
 	ran   []string // the verbs of the calls that reached talosctl
+
+	memberDownUntil time.Time
 }
 
 // talosctl makes a call, and applies its effect unless the roll refuses the call.
 func (s *script) talosctl(args string, effects ...func()) {
 	call := talosctl.Parse(strings.Fields(args))
-	if submit(s.calls, newPendingCall(s.ctx, call, call.Nodes)) != nil {
+	if submit(s.calls, newPendingCall(s.ctx, call, call.Nodes)).refusal != nil {
 		return
 	}
 	s.mu.Lock()
@@ -36,12 +39,28 @@ func (s *script) talosctl(args string, effects ...func()) {
 	}
 }
 
-func (s *script) rebootTarget() { s.reboot(2) }
+func (s *script) rebootTarget() {
+	s.memberDownUntil = time.Now().Add(50 * time.Second)
+	s.reboot(2)
+}
 
 func (s *script) rebootWith(args string) { s.talosctl(args, s.rebootTarget) }
 
 func (s *script) cause(until time.Duration, change snap.Change) func() {
 	return func() { s.during(0, until, change) }
+}
+
+// changeEtcd applies a configuration that restarts etcd on node i. If another member is down, etcd loses quorum.
+func (s *script) changeEtcd(i int) {
+	s.talosctl("apply-config -n "+snap.NodeName(i), func() {
+		const stop, start = time.Second, 10 * time.Second
+		if time.Now().Before(s.memberDownUntil) {
+			s.ran = append(s.ran, "(quorum lost)")
+		}
+		s.memberDownUntil = time.Now().Add(start)
+		s.during(stop, start, snap.EtcdStopped(i))
+		s.during(stop, start, snap.ForEachNode(func(j int) snap.Change { return snap.SetEtcdLeader(j, snap.MemberID(i%3+1)) }))
+	})
 }
 
 func calling(args string) func(*script) { return func(s *script) { s.rebootWith(args) } }
@@ -50,7 +69,9 @@ var (
 	secondAddress = snap.EditNode(3, func(n *cluster.Node) {
 		n.Addresses.Value = append(n.Addresses.Value, cluster.Address{Prefix: netip.MustParsePrefix("fd00::3/64"), Link: "eth1"})
 	})
-	badEtcdFlag = snap.EditNode(2, func(n *cluster.Node) {
+	talos115      = snap.ForEachNode(release("v1.15.0"))
+	goodEtcdFlags = snap.EditNode(2, func(n *cluster.Node) { n.EtcdConfig.Value.ExtraArgs = nil })
+	badEtcdFlag   = snap.EditNode(2, func(n *cluster.Node) {
 		n.EtcdConfig = cluster.Got(cluster.EtcdConfig{ExtraArgs: map[string]string{"election-timeuot": "5000"}})
 	})
 )
@@ -101,9 +122,58 @@ var gateTests = map[string]struct {
 	"reboot that applies a staged repair": {
 		run: func(s *script) {
 			s.talosctl("-n cp-2 patch mc -m staged")
-			s.talosctl("-n cp-2 reboot", func() { s.reboot(2, snap.EditNode(2, func(n *cluster.Node) { n.EtcdConfig.Value.ExtraArgs = nil })) })
+			s.talosctl("-n cp-2 reboot", func() { s.reboot(2, goodEtcdFlags) })
 		},
 		fault: badEtcdFlag, noReboot: true, wantRan: "patch reboot",
+	},
+	"repair that reboots the node": {
+		run:   func(s *script) { s.talosctl("-n cp-2 patch mc -m reboot", func() { s.reboot(2, goodEtcdFlags) }) },
+		fault: badEtcdFlag, noReboot: true, wantRan: "patch",
+	},
+	"staged repair of the time server": {
+		run: func(s *script) {
+			s.talosctl("-n cp-2 patch mc -m staged")
+			s.talosctl("-n cp-2 reboot", func() { s.effects = nil; s.reboot(2) })
+		},
+		fault: snap.ForEachNode(snap.NoTimeServer("ntp.example")), noReboot: true, wantRan: "patch reboot",
+	},
+	"second reboot after a patch with which the node would not return": {
+		run: func(s *script) {
+			s.rebootWith("-n cp-2 reboot")
+			time.Sleep(2 * time.Minute)
+			s.talosctl("-n cp-2 patch mc", s.cause(forever, badEtcdFlag))
+			s.rebootWith("-n cp-2 reboot")
+		},
+		wantRan: "reboot patch", wantError: "return",
+	},
+	"etcd change for each node": {
+		run:   func(s *script) { s.changeEtcd(1); s.changeEtcd(2); s.changeEtcd(3) },
+		fault: talos115, noReboot: true, wantRan: "apply-config apply-config apply-config", wantCaveat: "also changed the configuration of cp-1 and cp-3",
+	},
+	"parallel etcd changes": {
+		run: func(s *script) {
+			var calls sync.WaitGroup
+			for i := range 3 {
+				calls.Go(func() { s.changeEtcd(i + 1) })
+			}
+			calls.Wait()
+		},
+		fault: talos115, noReboot: true, wantRan: "apply-config apply-config apply-config", wantCaveat: "also changed",
+	},
+	"etcd change after a reboot without a wait": {
+		run:   func(s *script) { s.rebootWith("-n cp-2 reboot --wait=false"); s.changeEtcd(3) },
+		fault: talos115, wantRan: "reboot apply-config", wantCaveat: "also changed the configuration of cp-3",
+	},
+	"etcd change while another member is down": {
+		run:   func(s *script) { s.changeEtcd(3) },
+		fault: together(talos115, snap.EtcdStopped(2)), noReboot: true, wantError: "quorum",
+	},
+	"repair of all nodes before Talos 1.15": {
+		run: func(s *script) {
+			s.talosctl("-n cp-1 apply-config")
+			s.talosctl("-n cp-2 apply-config", func() { s.effects = nil })
+		},
+		fault: snap.EtcdStopped(2), noReboot: true, wantRan: "apply-config apply-config", wantCaveat: "also changed the configuration of cp-1",
 	},
 	"staged change, and a patch after which the node would not return": {
 		run: func(s *script) {

@@ -8,8 +8,10 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -17,15 +19,21 @@ import (
 // areOtherNodesWorking reports whether the core components of the other nodes are known to work as they did before the action.
 func (t *turn) areOtherNodesWorking() bool {
 	for _, other := range t.before.Snapshot.Each() {
-		now := t.latest.find(other)
-		if other == t.node || now == nil {
-			continue
-		}
-		if down := t.latest.downComponent(now); down != "" && down != t.before.downComponent(other) {
+		if other != t.node && t.hasNewFailure(other) {
 			return false
 		}
 	}
 	return true
+}
+
+// hasNewFailure reports whether a core component of a node has stopped working since the action began.
+func (t *turn) hasNewFailure(was *cluster.Node) bool {
+	n := t.latest.find(was)
+	if n == nil {
+		return false
+	}
+	down := t.latest.downComponent(n)
+	return down != "" && down != t.before.downComponent(was)
 }
 
 // mayStillDisrupt reports whether the command is running and has not begun to take the target down. From then on, the
@@ -47,20 +55,36 @@ func (t *turn) findHazard(queryErr error) error {
 			return fmt.Errorf("%w %s", chaos.ErrSplitBrain, v.Addr)
 		}
 	}
-	for _, other := range t.before.Snapshot.Each() {
-		if now := t.latest.find(other); other != t.node && now != nil && now.BootedSince(other) {
-			return usererr.WithCommandHint(fmt.Errorf("%s rebooted while %s was in progress", other.Name, t.node.Name),
-				"before you continue, verify that the roll's command targets only one node, and run", "vipctl doctor")
-		}
+	if err := t.findOtherReboots(); err != nil {
+		return err
 	}
 	n := t.latest.find(t.node)
 	if !t.isUndisrupted(n) || (!t.isRunning() && t.noReboot) {
 		return nil // the other nodes may only be electing a new etcd leader, and requireNoNewFailure waits for them
 	}
-	if t.gate.isWaitingForOwnRestarts() {
-		return nil
+	isInProgress := func(change checks.Restart) bool { return t.now.Before(change.To) && !t.hasSettled(change) }
+	if slices.ContainsFunc(t.changesExcept(t.target), isInProgress) {
+		return nil // the gate has allowed this restart, and holds further calls until it has finished
 	}
 	return t.findFailureOfOtherNode(n)
+}
+
+// findOtherReboots returns an error if other nodes have rebooted since the action began.
+func (t *turn) findOtherReboots() error {
+	var names []string
+	for _, other := range t.before.Snapshot.Each() {
+		if now := t.latest.find(other); other != t.node && now != nil && now.BootedSince(other) {
+			names = append(names, other.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	err := fmt.Errorf("%s rebooted while %s was in progress", text.List(names), t.target)
+	if len(t.command) == 0 {
+		return withDoctorHint(err)
+	}
+	return usererr.WithHint(otherNodesError{err}, "pass only the node in progress to each call of talosctl, as in --nodes {}")
 }
 
 // findFailureOfOtherNode returns a failure of a vital component that began during the action on the target n, or nil.

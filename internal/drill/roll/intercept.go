@@ -14,13 +14,14 @@ import (
 // PendingCall is a talosctl call that may change this cluster, and waits for the roll's permission.
 type PendingCall struct {
 	talosctl.Call
-	hosts   []string        // the names and addresses of the call's nodes; nil if unknown
-	ctx     context.Context // done when the caller has exited
-	verdict chan error      // receives nil or the refusal, and has room for it
+	hosts       []string        // the names and addresses of the call's nodes; nil if unknown
+	isDivisible bool            // the shim can make the call once for each node
+	ctx         context.Context // done when the caller has exited
+	verdict     chan verdict    // has room for the verdict
 }
 
 func newPendingCall(ctx context.Context, call talosctl.Call, hosts []string) *PendingCall {
-	return &PendingCall{Call: call, hosts: hosts, ctx: ctx, verdict: make(chan error, 1)}
+	return &PendingCall{Call: call, hosts: hosts, ctx: ctx, verdict: make(chan verdict, 1)}
 }
 
 var errNodeFinished = errors.New("the roll has finished with the node for which the command was started")
@@ -44,31 +45,57 @@ func (c *Command) Intercept() (<-chan *PendingCall, error) {
 		return calls, err
 	}
 	ownContext := parseTalosContext(own, "")
-	c.shim, err = shim.Install(original, func(ctx context.Context, invocation shim.Invocation) error {
-		call := talosctl.Parse(invocation.Args)
-		if call.IsReadOnly() || call.Verb == "" {
-			return nil
-		}
-		selected := readTalosContext(call, invocation)
-		if selected.isOtherCluster(ownContext) {
-			return nil
-		}
-		return submit(calls, newPendingCall(ctx, call, resolveHosts(ctx, call, selected)))
+	c.shim, err = shim.Install(original, func(ctx context.Context, invocation shim.Invocation) ([][]string, error) {
+		return handleCall(ctx, invocation, ownContext, calls)
 	})
 	return calls, err
 }
 
+// handleCall implements shim.Handler. A call that the roll has checked runs with the nodes that were checked, because a
+// version manager's talosctl can replace the talosconfig.
+func handleCall(ctx context.Context, invocation shim.Invocation, own talosContext, calls chan<- *PendingCall) ([][]string, error) {
+	call := talosctl.Parse(invocation.Args)
+	if call.IsReadOnly() || call.Verb == "" {
+		return nil, nil
+	}
+	selected := readTalosContext(call, invocation)
+	if selected.isOtherCluster(own) {
+		return nil, nil
+	}
+	nodes := call.Nodes
+	if len(nodes) == 0 {
+		nodes = selected.Nodes
+	}
+	var parts [][]string
+	for _, node := range nodes {
+		if args := talosctl.WithNodes(invocation.Args, []string{node}); args != nil {
+			parts = append(parts, args)
+		}
+	}
+	pending := newPendingCall(ctx, call, resolveHosts(ctx, call, selected))
+	pending.isDivisible = len(parts) > 1 && len(parts) == len(nodes)
+
+	v := submit(calls, pending)
+	if v.mustSplit {
+		return parts, nil
+	}
+	if args := talosctl.WithNodes(invocation.Args, nodes); len(call.Nodes) == 0 && args != nil {
+		return [][]string{args}, v.refusal
+	}
+	return nil, v.refusal
+}
+
 // submit passes a call to the roll, and waits for the verdict.
-func submit(calls chan<- *PendingCall, call *PendingCall) error {
+func submit(calls chan<- *PendingCall, call *PendingCall) verdict {
 	select {
 	case calls <- call:
 		return <-call.verdict
 	case <-call.ctx.Done():
 	}
 	if call.TakesNodeDown() {
-		return errNodeFinished
+		return verdict{refusal: errNodeFinished}
 	}
-	return nil
+	return verdict{}
 }
 
 // Close removes the shim.

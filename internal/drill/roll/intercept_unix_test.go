@@ -62,12 +62,40 @@ func TestInterceptSubmitsCallsThatChangeThisCluster(t *testing.T) {
 			}
 			select {
 			case call := <-calls:
-				call.verdict <- errors.New(call.hosts[0])
+				call.verdict <- verdict{refusal: errors.New(call.hosts[0])}
 				<-exited // the output has the result
 			case <-exited:
 			}
 			if output, _ := os.ReadFile(runstate.CommandLogPath(c.RunDirectory, "cp-2")); !strings.Contains(string(output), tt.wantOutput) {
 				t.Errorf("output = %q; want %q", output, tt.wantOutput)
+			}
+		})
+	}
+}
+
+func TestCallRunsWithTheNodesThatWereChecked(t *testing.T) {
+	for args, want := range map[string]string{
+		"reboot":                           "ran reboot --nodes=10.5.0.3\n",
+		"-n 10.5.0.3 reboot":               "ran -n 10.5.0.3 reboot\n",
+		"-n 10.5.0.2,10.5.0.3 patch mc -p": "ran patch --nodes=10.5.0.2 mc -p\nran patch --nodes=10.5.0.3 mc -p\n",
+	} {
+		t.Run(args, func(t *testing.T) {
+			c := newInterceptedCommand(t, strings.Fields("./bin/talosctl "+args)...)
+			calls, interceptErr := c.Intercept()
+			exited, err := c.Start(t.Context(), cluster.Node{Name: "cp-2", Addr: netip.MustParseAddr("10.5.0.3")})
+			if err := errors.Join(interceptErr, err); err != nil {
+				t.Fatal(err)
+			}
+			for exited != nil {
+				select {
+				case call := <-calls:
+					call.verdict <- verdict{mustSplit: call.isDivisible}
+				case <-exited:
+					exited = nil
+				}
+			}
+			if output, _ := os.ReadFile(runstate.CommandLogPath(c.RunDirectory, "cp-2")); string(output) != want {
+				t.Errorf("output = %q; want %q", output, want)
 			}
 		})
 	}

@@ -61,15 +61,16 @@ func (t task) selectsImage() bool {
 	}
 	return slices.ContainsFunc(strings.Fields(strings.Join(t.command, " ")), func(word string) bool {
 		_, afterInstaller, _ := strings.Cut(word, "installer")
-		return strings.Contains(word, "rollback") || strings.Contains(afterInstaller, ":")
+		return strings.Contains(afterInstaller, ":")
 	})
 }
 
-// runsRollbackTask reports whether the command is a script or task that is named as a rollback, as in "task rollback".
-// Such a script may downgrade by running an older talosctl without --image.
+// runsRollbackTask reports whether the command is a script or task whose own name begins with "rollback", as in
+// "task talos:rollback". Such a script may downgrade by running an older talosctl without --image.
 func (t task) runsRollbackTask() bool {
-	return len(t.plannedCalls()) == 0 && slices.ContainsFunc(t.command, func(arg string) bool {
-		return strings.Contains(arg, "rollback") && !strings.HasPrefix(arg, "-")
+	return len(t.plannedCalls()) == 0 && slices.ContainsFunc(strings.Fields(strings.Join(t.command, " ")), func(word string) bool {
+		name := word[strings.LastIndexAny(word, `/\:`)+1:]
+		return strings.HasPrefix(name, "rollback") && !strings.HasPrefix(word, "-")
 	})
 }
 

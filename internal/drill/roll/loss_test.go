@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -27,6 +28,14 @@ func TestRollNoticesWhatANodeLost(t *testing.T) {
 			want: stopped, wantActed: "cp-2", wantErr: "extensions", wantCaveat: reinstallWarning,
 		},
 		"script": {command: "./upgrade {}", effect: downgrade, want: stopped, wantActed: "cp-2", wantErr: "downgraded"},
+		"script that only mentions a rollback": {
+			command: "./upgrade-with-rollback.sh {}", effect: downgrade, want: stopped, wantActed: "cp-2", wantErr: "downgraded",
+		},
+		"rollback task": {command: "task talos:rollback-node {}", effect: downgrade, want: pass, wantActed: allNodes, wantCaveat: "downgraded"},
+		"rollback task that fails": {
+			command: "./rollback.sh {}", effect: func(c *simulation, i int) error { return errors.Join(downgrade(c, i), errInjected) },
+			want: stopped, wantActed: "cp-2", wantErr: "injected", wantCaveat: "downgraded",
+		},
 		"script with a later version": {
 			command: "./upgrade {} v1.12.60", effect: downgrade, want: stopped, wantActed: "cp-2", wantErr: "downgraded",
 		},

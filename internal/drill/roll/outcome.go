@@ -1,8 +1,12 @@
 package roll
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -37,11 +41,7 @@ func (s *step) recordResult() {
 			s.caveats = append(s.caveats, reinstallWarning)
 		}
 	}
-	if t.expectsQuorumLoss(t.before.Snapshot) {
-		s.caveats = append(s.caveats, "Downtime was expected, because etcd needs this node (--accept quorum).")
-	} else if t.lostQuorum {
-		s.caveats = append(s.caveats, "etcd lost quorum while this node was in progress.")
-	}
+	s.caveats = append(s.caveats, t.describeIncidents()...)
 	if t.result == chaos.ResultPass {
 		s.caveats = slices.Concat(t.describeUnverified(n), s.caveats, t.describeRemainingProblems(n, len(s.Left) == 1))
 	}
@@ -76,6 +76,10 @@ func (s *step) end(phase chaos.Phase, result chaos.Result, err error) {
 // measure adds the downtime to the outcome, unless the VIP was unreachable before the action.
 func (s *step) measure() {
 	s.probes.Measure(&s.out, s.Limits)
+	if t := &s.turn; t.result != chaos.ResultPass && t.node != nil && t.isUndisrupted(t.latest.find(t.node)) {
+		// The probes of a node that never left can fail because of the other nodes.
+		s.out.Moments = slices.DeleteFunc(s.out.Moments, func(m chaos.Moment) bool { return m.What == chaos.TargetAnswers })
+	}
 	isUpBefore := func(sample outage.Sample) bool { return sample.Result == outage.OK && sample.Sent < s.out.FaultAt }
 	if len(s.out.Probes) == 0 || slices.ContainsFunc(s.out.Probes[0].Samples, isUpBefore) {
 		return
@@ -87,6 +91,31 @@ func (s *step) measure() {
 	}
 }
 
+// describeIncidents lists what has happened to the rest of the cluster, unless the failure of the turn already does.
+func (t *turn) describeIncidents() (caveats []string) {
+	if len(t.wentDown) > 0 && t.result != chaos.ResultPass {
+		caveats = append(caveats, text.List(slices.Sorted(slices.Values(t.wentDown)))+" went down while this node was in progress.")
+	}
+	isFailure := t.failure != nil && t.failure.Error() == t.describeQuorumLoss().Error()
+	if t.expectsQuorumLoss(t.before.Snapshot) {
+		caveats = append(caveats, "Downtime was expected, because etcd needs this node (--accept quorum).")
+	} else if t.hasLostQuorum && !isFailure {
+		caveats = append(caveats, "etcd lost quorum while this node was in progress.")
+	}
+	return caveats
+}
+
+// describeCalls returns what the report must state about the command's calls.
+func (t *turn) describeCalls(hasShim bool) (caveats []string) {
+	if len(t.reconfigured) > 0 {
+		caveats = append(caveats, "The command also changed the configuration of "+text.List(slices.Sorted(slices.Values(t.reconfigured)))+".")
+	}
+	if n := t.latest.find(t.node); hasShim && n != nil && n.BootedSince(t.node) && !t.observed.has(talosctl.Call.TakesNodeDown) {
+		caveats = append(caveats, "The command was not checked in advance: vipctl saw no talosctl call that reboots the node.")
+	}
+	return caveats
+}
+
 // describeSideEffects lists the changes to a node that the user may not expect.
 func (t *turn) describeSideEffects(n *cluster.Node) (caveats []string) {
 	if n.Name != t.node.Name {
@@ -95,7 +124,7 @@ func (t *turn) describeSideEffects(n *cluster.Node) (caveats []string) {
 	if t.node.Etcd.Known() && n.Etcd.Known() && n.Etcd.Value.MemberID != t.node.Etcd.Value.MemberID {
 		caveats = append(caveats, "The node rejoined etcd as a new member.")
 	}
-	if loss := describeLoss(t.node, n); loss != "" && t.failure == nil {
+	if loss := describeLoss(t.node, n); loss != "" && !strings.Contains(fmt.Sprint(t.failure), loss) {
 		caveats = append(caveats, "The node "+loss+".")
 	}
 	if facts := unreadableFacts(n); len(facts) > 0 && t.failure == nil {
@@ -115,14 +144,16 @@ func (t *turn) describeUnverified(n *cluster.Node) []string {
 	if n.BootedSince(t.node) {
 		return t.describeUnverifiedImage(t.node, n)
 	}
-	hasKubeletRestarted := analysis.Service(n, "kubelet").Since.After(analysis.Service(t.node, "kubelet").Since)
+	hasRestarted := func(service string) bool {
+		return analysis.Service(n, service).Since.After(analysis.Service(t.node, service).Since)
+	}
 	switch {
-	case !maps.Equal(n.EtcdConfig.Value.ExtraArgs, t.node.EtcdConfig.Value.ExtraArgs):
+	case !maps.Equal(n.EtcdConfig.Value.ExtraArgs, t.node.EtcdConfig.Value.ExtraArgs) && !analysis.RestartsEtcdOnChange(n):
 		return []string{"The new etcd arguments take effect only after a reboot."}
 	case !t.arePodsObservable(n):
 		return []string{"Static pods not verified: Talos does not report their status."}
-	case !t.hasManifestChanged(n) && !hasKubeletRestarted:
-		return []string{"Change not verified: neither the kubelet nor a control plane pod restarted."}
+	case !t.hasManifestChanged(n) && !hasRestarted("kubelet") && !hasRestarted("etcd"):
+		return []string{"Change not verified: no control plane component restarted."}
 	}
 	return nil
 }

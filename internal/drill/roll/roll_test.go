@@ -350,7 +350,7 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 	runCases(t, map[string]rollCase{
 		"power loss": {
 			setUp: whileCommandRuns(forever, snap.PoweredOff(3)), command: reboot, effect: rebootsInto(noChange),
-			want: chaos.ResultNotRecovered, wantErr: "cp-3",
+			want: chaos.ResultNotRecovered, wantErr: "cp-3", wantCaveat: "cp-3 went down",
 		},
 		"power loss 4s before the reboot": {
 			setUp: func(c *simulation) {
@@ -358,7 +358,7 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 				c.during(27*time.Second, forever, snap.PoweredOff(3))
 			},
 			command: reboot, effect: rebootsInto(noChange),
-			want: chaos.ResultNotRecovered, wantErr: "cp-3",
+			want: chaos.ResultNotRecovered, wantErr: "cp-3", wantCaveat: "cp-3 went down",
 		},
 		"power loss during the reboot": {
 			setUp: func(c *simulation) {
@@ -366,9 +366,31 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 			},
 			want: chaos.ResultNotRecovered, wantActed: "cp-2", wantErr: "cp-3", wantCaveat: "etcd lost quorum",
 		},
+		"quorum is lost briefly": {
+			setUp: func(c *simulation) {
+				c.during(20*time.Second, 21*time.Second, together(snap.EtcdStopped(3), snap.Leaderless(1)))
+			},
+			want: chaos.ResultStopped, wantActed: "cp-2", wantErr: "etcd lost quorum", wantCaveat: "cp-3 went down",
+		},
+		"leader election": {
+			setUp: func(c *simulation) {
+				c.during(20*time.Second, 23*time.Second, together(snap.Leaderless(1), snap.Leaderless(3)))
+			},
+			want: chaos.ResultPass, wantActed: allNodes,
+		},
+		"no leader for longer than an election": {
+			setUp: func(c *simulation) {
+				c.during(20*time.Second, 30*time.Second, together(snap.Leaderless(1), snap.Leaderless(3)))
+			},
+			want: chaos.ResultStopped, wantActed: "cp-2", wantErr: "etcd lost quorum",
+		},
+		"command reboots every node": {
+			command: reboot, effect: func(c *simulation, i int) error { c.reboot(i, newBoot(1), newBoot(3)); return nil },
+			want: chaos.ResultStopped, wantActed: "cp-2", wantErr: "cp-1 and cp-3 rebooted", wantCaveat: "cp-1 and cp-3 went down",
+		},
 		"etcd restarts": {
 			setUp: whileCommandRuns(10*time.Second, snap.EtcdStopped(3)), command: reboot, effect: rebootsInto(noChange),
-			want: chaos.ResultStopped, wantErr: "cp-3",
+			want: chaos.ResultStopped, wantErr: "cp-3", wantCaveat: "cp-3 went down",
 		},
 		"slow disk": {
 			setUp: whileCommandRuns(10*time.Second, snap.SetEtcdResponseTime(3, 2)), command: reboot, effect: rebootsInto(noChange),
@@ -380,7 +402,7 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 		},
 		"reboot while the target is down": {
 			setUp: from(20*time.Second, snap.EditNode(3, func(n *cluster.Node) { n.BootID = cluster.Got("second") })),
-			want:  chaos.ResultStopped, wantActed: "cp-2", wantErr: "cp-3 rebooted",
+			want:  chaos.ResultStopped, wantActed: "cp-2", wantErr: "cp-3 rebooted", wantCaveat: "cp-3 went down",
 		},
 		"failure after the plan": {
 			setUp: from(time.Second, snap.EtcdStopped(3)),

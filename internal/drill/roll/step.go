@@ -60,7 +60,7 @@ func (s *step) run(ctx context.Context) {
 // awaitEvent returns the next event, after pollInterval at the latest. The first wait gives the probes a sample before the
 // action.
 func (s *step) awaitEvent(ctx context.Context) event {
-	for _, held := range s.turn.gate.held {
+	for _, held := range s.turn.held {
 		if held.source.ctx.Err() != nil {
 			return withdrawn{call: held.source}
 		}
@@ -152,7 +152,7 @@ func (s *step) send(ctx context.Context, e event) {
 		s.saveProgress(previous)
 	}
 	for _, v := range fx.verdicts {
-		v.call.verdict <- v.refusal
+		v.call.verdict <- v
 	}
 	if _, isQuery := e.(queried); isQuery && s.turn.phase == paused {
 		s.show(describePause(s.canSuspend))

@@ -187,6 +187,7 @@ func TestCaveatsOfAPatchedNode(t *testing.T) {
 	}{
 		"none":                         {},
 		"new etcd argument":            {change: snap.SetEtcdArgument(2, "log-level"), want: []string{"after a reboot"}},
+		"etcd restarted on Talos 1.15": {existing: talos115, change: snap.SetEtcdArgument(2, "log-level")},
 		"problem of this node":         {existing: snap.EtcdStopped(2), want: []string{"etcd", "quorum"}},
 		"problem of a later node":      {existing: snap.EtcdStopped(3)},
 		"member ID has become unknown": {change: snap.EtcdStopped(2), want: []string{"etcd", "quorum"}},

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/health/quorum"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -53,14 +51,16 @@ type turn struct {
 
 	waitingFor *condition               // the first condition that the latest query did not meet, or nil
 	waited     map[string]time.Duration // the total wait, by the stage of the condition
-	exitedAt   time.Time                // when the command exited
-	gate       gate
-	hazard     error // the failure of another node that awaits confirmation by a second query
+	hazard     error                    // the failure of another node that awaits confirmation by a second query
+	incidents
 
-	hasSucceeded  bool // the command has exited without an error
-	isInterrupted bool
-	hadSplitBrain bool
-	lostQuorum    bool
+	held         []heldCall       // the talosctl calls that await a verdict
+	changes      []checks.Restart // the calls that may have restarted a node
+	reconfigured []string         // the other nodes whose configuration the command has changed
+
+	exitedAt            time.Time // when the command exited
+	isCommandIncomplete bool      // the command has failed, or one of its calls was refused
+	isInterrupted       bool
 
 	// failure is the first reason why the target cannot pass. A turn with a failure still waits for the cluster to settle.
 	failure error
@@ -124,13 +124,14 @@ func newTurn(task task, target string, earlier *runstate.Attempt, now time.Time)
 //	any phase             -> ended       the deadline, a second Ctrl-C, or a condition that outlasts its own limit
 //
 // The target passes only if the turn ends from verifying after stablePeriod, and has had neither a failure nor a split
-// brain. A failure is a failed command, a refused talosctl call, or a hazard that two queries in a row show. A hazard is a
-// failure of another node. It terminates the command, unless the target is already going down.
+// brain. A failure is a failed command, a refused talosctl call, a loss of quorum, or a hazard that two queries in a row
+// show. A hazard is a failure of another node. It terminates the command, unless the target is already going down.
 //
 // The invariants are:
 //
 //  1. The turn ends at the first event at or after its deadline, in any phase.
 //  2. No call that takes down another control plane node is allowed.
+//  3. The target never passes if etcd lost quorum during the turn, unless the user has accepted the blocker quorum.
 func (t turn) next(now time.Time, e event) (turn, effects) {
 	var fx effects
 	if t.phase == ended {
@@ -156,7 +157,8 @@ func (t turn) next(now time.Time, e event) (turn, effects) {
 	case withdrawn:
 		t.withdraw(e.call, &fx)
 	case exited:
-		t.exitedAt, t.hasSucceeded, t.failure = now, e.err == nil, cmp.Or(t.failure, e.err)
+		t.exitedAt, t.failure = now, cmp.Or(t.failure, e.err)
+		t.isCommandIncomplete = t.isCommandIncomplete || e.err != nil
 		t.enter(converging)
 	case interrupted:
 		if t.isInterrupted = true; t.phase == checking {
@@ -187,10 +189,9 @@ func (t *turn) check(queryErr error, fx *effects) {
 
 // observe handles a query after the action has started.
 func (t *turn) observe(queryErr error, fx *effects) {
-	t.hadSplitBrain = t.hadSplitBrain || errors.Is(queryErr, chaos.ErrSplitBrain)
-	t.lostQuorum = t.lostQuorum || (queryErr == nil && t.latest.etcd.Quorum.CurrentStatus() == quorum.Lost)
+	t.recordIncidents(queryErr)
 	t.watchOtherNodes(queryErr, fx)
-	t.decideCalls(queryErr == nil, fx)
+	t.decideCalls(queryErr, fx)
 
 	unmet := t.evaluate(queryErr)
 	switch {
@@ -239,6 +240,9 @@ func (t *turn) end(unmet *condition) {
 	if unmet != nil && t.failure == nil {
 		t.failure = unmet.cause(t.latest)
 	}
+	if t.hasLostQuorum && !slices.Contains(t.accept, checks.BlockerQuorum) {
+		t.failure = cmp.Or(t.failure, t.describeQuorumLoss())
+	}
 	switch {
 	case t.phase == checking && errors.Is(t.failure, context.Canceled):
 		t.result = chaos.ResultInterrupted
@@ -258,11 +262,6 @@ func (t *turn) end(unmet *condition) {
 	t.enter(ended)
 }
 
-func (t *turn) describeTimeout() *condition {
-	err := fmt.Errorf("%s was not verified within %s", t.target, text.ExactDuration(t.timeout))
-	return &condition{err: withTimeoutHint(err)}
-}
-
 func (t *turn) enter(p phase) {
 	if t.phase != p {
 		t.phase, t.since = p, t.now
@@ -276,6 +275,9 @@ func (t *turn) setPaused(isPaused bool) {
 		t.enter(acting)
 	}
 }
+
+// isCommandComplete reports whether the command has succeeded, and none of its calls was refused.
+func (t *turn) isCommandComplete() bool { return !t.exitedAt.IsZero() && !t.isCommandIncomplete }
 
 // isRunning reports whether the command has started and has not exited.
 func (t *turn) isRunning() bool { return t.phase == acting || t.phase == paused }

@@ -50,7 +50,7 @@ func (w *walk) injectFault() {
 }
 
 func (w *walk) newCall() event {
-	verb := pick(w, "reboot", "shutdown", "rollback", "upgrade", "reset --reboot", "patch mc -m reboot", "service etcd restart", "etcd leave")
+	verb := pick(w, "reboot", "shutdown", "rollback", "upgrade --later", "reset --reboot", "patch mc -m reboot", "service etcd restart", "etcd leave")
 	isDisruptive := !w.oneIn(3)
 	if !isDisruptive {
 		verb = pick(w, "patch mc", "patch mc -m staged", "reboot --help", "etcd defrag")
@@ -76,7 +76,8 @@ func (w *walk) nextEvent() event {
 		return exited{err: pick(w, nil, nil, nil, nil, errInjected)}
 	}
 	now := w.stateWith()
-	w.lostQuorum = w.lostQuorum || (w.turn.phase != checking && now.etcd.Quorum.CurrentStatus() == quorum.Lost)
+	isLeaderless := now.etcd.Quorum.CurrentStatus() == quorum.Lost
+	w.lostQuorum = w.lostQuorum || (w.turn.phase != checking && isLeaderless && len(now.nodes.NamesMatching(now.etcd.HasHealthyMember)) < 2)
 	return queried{state: now}
 }
 
@@ -137,6 +138,9 @@ func TestRandomWalkKeepsTheInvariants(t *testing.T) {
 			}
 			if isPass := w.turn.result == chaos.ResultPass; isPass != (w.turn.failure == nil) {
 				t.Errorf("result = %s with the failure %v", w.turn.result, w.turn.failure)
+			}
+			if w.turn.result == chaos.ResultPass && w.lostQuorum && len(r.Accept) == 0 {
+				t.Error("the node passed although etcd lost quorum")
 			}
 			results[cmp.Or(w.turn.result, "none")]++
 		})

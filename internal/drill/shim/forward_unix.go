@@ -3,7 +3,7 @@
 package shim
 
 import (
-	"encoding/json"
+	"encoding/gob"
 	"errors"
 	"fmt"
 	"net"
@@ -31,12 +31,23 @@ func init() {
 	if directory == "" {
 		return
 	}
-	if refusal := report(directory); refusal != "" {
-		fmt.Fprintln(os.Stderr, "error: vipctl refused this talosctl call:", refusal)
-		os.Exit(exitRefused) //nolint:forbidigo // this is the shim's own entry
+	os.Exit(run(directory)) //nolint:forbidigo // this is the shim's own entry
+}
+
+// run reports the call, and carries out the roll's response. It returns the exit code, unless talosctl replaces this process.
+func run(directory string) int {
+	result := report(directory)
+	switch {
+	case result.Refusal != "":
+		fmt.Fprintln(os.Stderr, "error: vipctl refused this talosctl call:", result.Refusal)
+		return exitRefused
+	case len(result.Calls) > 1:
+		return runEach(filepath.Join(directory, programName), result.Calls)
+	case len(result.Calls) == 1:
+		os.Args = append(os.Args[:1], result.Calls[0]...)
 	}
 	fmt.Fprintln(os.Stderr, "error: cannot run talosctl:", forward(directory))
-	os.Exit(exitCannotRun) //nolint:forbidigo // this is the shim's own entry
+	return exitCannotRun
 }
 
 // findLinkDirectory returns the directory of the shim's link through which this process was started, or "".
@@ -64,11 +75,11 @@ func containsThisProgram(directory string) bool {
 	return selfErr == nil && err == nil && os.SameFile(self, found)
 }
 
-// report sends the call to the roll, and returns the roll's refusal. It returns "" if the roll has been killed.
-func report(directory string) (refusal string) {
+// report sends the call to the roll, and returns the response. The response is empty if the roll has been killed.
+func report(directory string) response {
 	conn, err := net.Dial("unix", filepath.Join(directory, socketName))
 	if err != nil {
-		return ""
+		return response{}
 	}
 	defer conn.Close()
 	call := Invocation{Args: os.Args[1:], Env: map[string]string{}, PipedTalosconfig: readPipedTalosconfig(os.Args[1:])}
@@ -77,10 +88,10 @@ func report(directory string) (refusal string) {
 		call.Env[name] = os.Getenv(name)
 	}
 	var result response
-	if json.NewEncoder(conn).Encode(call) != nil || json.NewDecoder(conn).Decode(&result) != nil {
-		return ""
+	if gob.NewEncoder(conn).Encode(call) != nil || gob.NewDecoder(conn).Decode(&result) != nil {
+		return response{}
 	}
-	return result.Refusal
+	return result
 }
 
 // forward replaces this process with the talosctl that would have run without the shim. It returns only after an error.

@@ -8,7 +8,7 @@ package shim
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
@@ -51,12 +51,15 @@ type Invocation struct {
 }
 
 type response struct {
-	Refusal string // "" if the call may run
+	Refusal string     // "" if the call may run
+	Calls   [][]string // see Handler
 }
 
-// Handler returns an error to refuse a call. Calls run concurrently. ctx is done when the caller has exited, or the shim is
-// being closed.
-type Handler func(ctx context.Context, call Invocation) error
+// Handler returns an error to refuse a call. It may also return the arguments of the calls that replace the call. A single
+// replacement runs unchecked. Several replacements run one at a time, and each is reported like a new call.
+//
+// Calls run concurrently. ctx is done when the caller has exited, or the shim is being closed.
+type Handler func(ctx context.Context, call Invocation) (replacements [][]string, err error)
 
 // Shim is an installed shim.
 type Shim struct {
@@ -174,8 +177,8 @@ func serve(ctx context.Context, conn net.Conn, handle Handler) {
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })
 
-	var call Invocation
-	if err := json.NewDecoder(conn).Decode(&call); err != nil {
+	var call Invocation // gob keeps arguments that are not UTF-8, which JSON would change
+	if err := gob.NewDecoder(conn).Decode(&call); err != nil {
 		return
 	}
 	go func() {
@@ -183,8 +186,10 @@ func serve(ctx context.Context, conn net.Conn, handle Handler) {
 		cancel()
 	}()
 	var result response
-	if err := handle(ctx, call); err != nil {
+	calls, err := handle(ctx, call)
+	if err != nil {
 		result.Refusal = err.Error()
 	}
-	_ = json.NewEncoder(conn).Encode(result) // the caller may have exited
+	result.Calls = calls
+	_ = gob.NewEncoder(conn).Encode(result) // the caller may have exited
 }

@@ -44,7 +44,7 @@ func replaceScriptWithLink(t *testing.T, s *Shim) {
 	}
 }
 
-func allow(context.Context, Invocation) error { return nil }
+func allow(context.Context, Invocation) ([][]string, error) { return nil, nil }
 
 // shell runs a script whose PATH starts with the directories of the programs, and returns its output and exit status.
 func shell(t testing.TB, script string, programs ...string) string {
@@ -78,9 +78,9 @@ func TestShimIsInvisible(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var isReported atomic.Bool
 			original := writeTalosctl(t, "#!/bin/sh\n"+tt.talosctl)
-			s := install(t, original, func(context.Context, Invocation) error {
+			s := install(t, original, func(context.Context, Invocation) ([][]string, error) {
 				isReported.Store(true)
-				return nil
+				return nil, nil
 			})
 			got, want := shell(t, tt.script, s.Path(), original), shell(t, tt.script, original)
 			if got != want || !isReported.Load() {
@@ -122,11 +122,11 @@ func TestShimRunsTheHiddenTalosctl(t *testing.T) {
 
 func TestRefusedCallDoesNotRun(t *testing.T) {
 	original := writeTalosctl(t, "#!/bin/sh\necho ran")
-	s := install(t, original, func(_ context.Context, call Invocation) error {
+	s := install(t, original, func(_ context.Context, call Invocation) ([][]string, error) {
 		if !slices.Equal(call.Args, []string{"-n", "a b", "reboot"}) || call.Directory != "/" || call.Env["TALOSCONFIG"] != "file" {
 			t.Errorf("call = %+v; want its arguments, directory and talosconfig", call)
 		}
-		return errors.New("unsafe")
+		return nil, errors.New("unsafe")
 	})
 	got := shell(t, "cd /; TALOSCONFIG=file talosctl -n 'a b' reboot", s.Path(), original)
 	if want := "error: vipctl refused this talosctl call: unsafe\nexit status 1"; got != want {
@@ -136,7 +136,7 @@ func TestRefusedCallDoesNotRun(t *testing.T) {
 
 func TestCallRunsWithoutTheRoll(t *testing.T) {
 	original := writeTalosctl(t, "#!/bin/sh\necho ran")
-	s := install(t, original, func(context.Context, Invocation) error { return errors.New("unsafe") })
+	s := install(t, original, func(context.Context, Invocation) ([][]string, error) { return nil, errors.New("unsafe") })
 	s.cancel()
 	_ = s.listener.Close()
 	if got := shell(t, "talosctl reboot", s.Path(), original); got != "ran\n<nil>" {
@@ -146,11 +146,11 @@ func TestCallRunsWithoutTheRoll(t *testing.T) {
 
 func TestHandlerLearnsThatTheCallerHasExited(t *testing.T) {
 	received, canceled := make(chan struct{}), make(chan struct{})
-	s := install(t, "/bin/false", func(ctx context.Context, _ Invocation) error {
+	s := install(t, "/bin/false", func(ctx context.Context, _ Invocation) ([][]string, error) {
 		close(received)
 		<-ctx.Done()
 		close(canceled)
-		return ctx.Err()
+		return nil, ctx.Err()
 	})
 	cmd := exec.CommandContext(t.Context(), s.Path())
 	if err := cmd.Start(); err != nil {
@@ -169,7 +169,7 @@ func TestInstallAvoidsUnusableTemporaryDirectories(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Setenv("TMPDIR", parent)
-		s := install(t, original, func(context.Context, Invocation) error { return errors.New("unsafe") })
+		s := install(t, original, func(context.Context, Invocation) ([][]string, error) { return nil, errors.New("unsafe") })
 		if got := shell(t, "talosctl", s.Path(), original); !strings.Contains(got, "unsafe") {
 			t.Errorf("TMPDIR=%s: result = %q; want a refusal", name, got)
 		}
@@ -180,6 +180,26 @@ func TestInstallAvoidsUnusableTemporaryDirectories(t *testing.T) {
 		left, _ := os.ReadDir(parent)
 		if _, err := os.Stat(s.directory); err == nil || len(left) > 0 {
 			t.Errorf("TMPDIR=%s: a directory still exists after Close", name)
+		}
+	}
+}
+
+func TestShimRunsTheReplacements(t *testing.T) {
+	original := writeTalosctl(t, `#!/bin/sh
+echo "$1 $(cat "${2#@}" "$3")"; test "$1" != fails`)
+	s := install(t, original, func(_ context.Context, call Invocation) (replacements [][]string, _ error) {
+		for name := range strings.SplitSeq(call.Args[0], ",") {
+			replacements = append(replacements, append([]string{strings.TrimPrefix(name, "old-")}, call.Args[1:]...))
+		}
+		return replacements, nil
+	})
+	for script, want := range map[string]string{
+		`talosctl old-a /dev/null /dev/null`:                                       "a \n<nil>",
+		`printf 1 | { exec 7<&0; printf 2 | talosctl a,b @/dev/stdin /dev/fd/7; }`: "a 21\nb 21\n<nil>",
+		`printf 1 | talosctl a,fails,c - /dev/null`:                                "a 1\nfails 1\nexit status 1",
+	} {
+		if got := shell(t, script, s.Path(), original); got != want {
+			t.Errorf("%s: output = %q; want %q", script, got, want)
 		}
 	}
 }

@@ -93,6 +93,9 @@ func (c Call) IsReadOnly() bool {
 // node if the change requires it, which the arguments do not show.
 func (c Call) ChangesConfig() bool { return c.Does(Patch, ApplyConfig, Edit) }
 
+// MayRestart reports whether the call changes the active configuration, which can restart any component of its nodes.
+func (c Call) MayRestart() bool { return c.ChangesConfig() && c.Mode != ModeStaged }
+
 // Reboots reports whether the call reboots its nodes or powers them off.
 func (c Call) Reboots() bool {
 	return c.Does(Reboot, Shutdown, Reset, Rollback) || (c.Does(Upgrade) && !c.NoReboot) || (c.ChangesConfig() && c.Mode == ModeReboot)

@@ -93,3 +93,19 @@ func TestCallContainsNoPatch(t *testing.T) {
 		}
 	}
 }
+
+func TestWithNodes(t *testing.T) {
+	for args, want := range map[string]string{
+		"reboot":                              "reboot --nodes=x",
+		"-e a etcd leave":                     "-e a etcd --nodes=x leave",
+		"-n a,b patch mc -nc --nodes d -p -n": "patch --nodes=x mc -p -n",
+		"apply --nodes=a,b -f - -- --nodes=c": "apply --nodes=x -f - -- --nodes=c",
+		"upgrade --image":                     "upgrade --nodes=x --image",
+		"apply -in a":                         "",
+		"get members":                         "",
+	} {
+		if got := strings.Join(WithNodes(strings.Fields(args), []string{"x"}), " "); got != want {
+			t.Errorf("WithNodes(%q) = %q; want %q", args, got, want)
+		}
+	}
+}

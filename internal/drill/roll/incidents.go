@@ -1,0 +1,60 @@
+package roll
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// electionTime is how long etcd may need to elect a leader. It allows for a split vote.
+const electionTime = 5 * time.Second
+
+// incidents are what has happened to the cluster during a turn, even if the cluster has since recovered.
+type incidents struct {
+	hadSplitBrain bool
+	hasLostQuorum bool
+	// leaderlessSince is when the queries began to show no etcd leader. It is zero while there is a leader.
+	leaderlessSince time.Time
+	wentDown        []string // the other nodes that rebooted, became unreachable or stopped their etcd member
+}
+
+// recordIncidents adds what the latest query shows.
+func (t *turn) recordIncidents(queryErr error) {
+	t.hadSplitBrain = t.hadSplitBrain || errors.Is(queryErr, chaos.ErrSplitBrain)
+	if queryErr != nil {
+		return
+	}
+	for _, was := range t.before.Snapshot.Each() {
+		n := t.latest.find(was)
+		if was != t.node && n != nil && (n.BootedSince(was) || (isDown(n) && !isDown(was))) {
+			t.wentDown = text.AppendUnique(slices.Clip(t.wentDown), was.Name)
+		}
+	}
+
+	if t.latest.etcd.Quorum.CurrentStatus() != quorum.Lost {
+		t.leaderlessSince = time.Time{}
+		return
+	}
+	if t.leaderlessSince.IsZero() {
+		t.leaderlessSince = t.now
+	}
+	running := len(t.latest.Snapshot.Nodes) - len(t.latest.nodes.NamesMatching(isDown))
+	mayBeElecting := quorum.IsMajority(running, t.latest.etcd.Quorum.VoterCount()) && t.now.Sub(t.leaderlessSince) < electionTime
+	t.hasLostQuorum = t.hasLostQuorum || !mayBeElecting
+}
+
+func isDown(n *cluster.Node) bool {
+	return analysis.IsUnreachable(n) || analysis.IsShuttingDown(n) || analysis.IsEtcdStopped(n)
+}
+
+func (t *turn) describeQuorumLoss() error {
+	return usererr.WithCommandHint(errors.New("etcd lost quorum while "+t.target+" was in progress"),
+		"to find out why, run", "vipctl doctor --since 1h")
+}
