@@ -3,6 +3,7 @@ package roll
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
@@ -18,6 +20,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/shim"
 	"github.com/vipctl/vipctl/internal/logs/redact"
 	"github.com/vipctl/vipctl/internal/util/child"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/statefile"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -40,8 +43,9 @@ type Command struct {
 	// Kubeconfig is a list of files, as in $KUBECONFIG. If Kubeconfig is set, kubectl defaults to KubeContext.
 	Kubeconfig, KubeContext string
 
-	started *exec.Cmd  // the most recent process
-	shim    *shim.Shim // nil unless Intercept has succeeded
+	started     *exec.Cmd // the most recent process
+	isSuspended atomic.Bool
+	shim        *shim.Shim // nil unless Intercept has succeeded
 }
 
 // Start starts the command for the node. The command is terminated when ctx is done, but keeps running if this process is
@@ -55,7 +59,9 @@ func (c *Command) Start(ctx context.Context, node cluster.Node) (<-chan error, e
 	if err != nil {
 		return nil, &chaos.RejectedError{Err: err}
 	}
+	ctx, terminate := context.WithCancelCause(ctx)
 	cleanUp := func() {
+		terminate(nil)
 		_ = log.Close()
 		runstate.RemoveCommandCredentials(c.RunDirectory)
 	}
@@ -71,9 +77,12 @@ func (c *Command) Start(ctx context.Context, node cluster.Node) (<-chan error, e
 	}
 	c.started = cmd
 	exited := make(chan error, 1)
+	go c.watchForPrompt(ctx, cmd, terminate)
 	go func() {
 		err := cmd.Wait()
-		if err != nil {
+		if cause := context.Cause(ctx); errors.Is(cause, errPrompt) {
+			err = cause
+		} else if err != nil {
 			var output child.Tail
 			_, _ = log.Seek(0, io.SeekStart)
 			_, _ = io.Copy(&output, log)
@@ -85,8 +94,27 @@ func (c *Command) Start(ctx context.Context, node cluster.Node) (<-chan error, e
 	return exited, nil
 }
 
-// Suspend pauses or resumes the command that Start has started. It returns false if this system cannot pause commands.
-func (c *Command) Suspend(isSuspended bool) (isSupported bool) {
+var errPrompt = errors.New("the command cannot use the terminal")
+
+// watchForPrompt terminates a command that the system has stopped. The command runs in the background, so the system stops a
+// process that prompts on the terminal, and nothing would resume that process.
+func (c *Command) watchForPrompt(ctx context.Context, cmd *exec.Cmd, terminate context.CancelCauseFunc) {
+	const requiredPolls = 3 // a process takes a moment to resume after a pause
+	for polls := 0; pause.For(ctx, pollInterval) == nil; {
+		name := child.StoppedProcess(cmd)
+		if polls++; name == "" || c.isSuspended.Load() {
+			polls = 0
+		}
+		if polls == requiredPolls {
+			terminate(usererr.WithHint(fmt.Errorf("%w: %s was stopped, probably at a prompt", errPrompt, name),
+				"unlock any credentials before the roll, and turn off the command's confirmations, as with task --yes"))
+		}
+	}
+}
+
+// Suspend pauses or resumes the command that Start has started. It returns false if that is not possible.
+func (c *Command) Suspend(isSuspended bool) (hasSucceeded bool) {
+	c.isSuspended.Store(isSuspended)
 	return child.Suspend(c.started, isSuspended)
 }
 

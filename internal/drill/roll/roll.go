@@ -44,8 +44,8 @@ type Env struct {
 	Collect func(context.Context) (chaos.State, error)
 	// StartCommand starts the command for a node, and terminates the command when ctx is done.
 	StartCommand func(ctx context.Context, node cluster.Node) (exited <-chan error, err error)
-	// SuspendCommand pauses or resumes the running command. It returns false if this system cannot pause commands.
-	SuspendCommand func(isSuspended bool) (isSupported bool)
+	// SuspendCommand pauses or resumes the running command. It returns false if that is not possible.
+	SuspendCommand func(isSuspended bool) (hasSucceeded bool)
 	// Calls receives the command's talosctl calls before they run. It is nil if the roll has no command.
 	Calls <-chan *PendingCall
 	// Save stores the progress for --continue.

@@ -168,7 +168,7 @@ func describePause(canSuspend bool) string {
 	if canSuspend {
 		return "Paused the command until the other nodes are known to work"
 	}
-	return "Another node may be down, but this OS cannot pause the command"
+	return "Another node may be down, but vipctl cannot pause the command"
 }
 
 // saveProgress stores what --continue needs to know about the command, if the latest event has changed that. Run saves

@@ -11,7 +11,7 @@ import (
 func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	setProcessGroup(cmd)
-	cmd.Cancel = func() error { return KillProcessGroup(cmd) }
+	cmd.Cancel = func() error { return Kill(cmd) }
 	return cmd
 }
 

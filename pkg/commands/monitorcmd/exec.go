@@ -110,7 +110,7 @@ func runHook(ctx context.Context, command string, timeout time.Duration, e repor
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // the command has exited, and its background processes may keep running
 		return nil
 	}
-	_ = child.KillProcessGroup(cmd) // kill leftover processes, which would otherwise overlap with the retry
+	_ = child.Kill(cmd) // kill leftover processes, which would otherwise overlap with the retry
 	if ctx.Err() != nil {
 		err = fmt.Errorf("timed out after %s", text.ExactDuration(timeout))
 	}
