@@ -106,12 +106,19 @@ func (r *DrillReport) rollLines() []string {
 	return []string{strings.Join(append([]string{r.rollProgress()}, describeOtherVIPs(r.Drills)...), " ")}
 }
 
-// resumeLines returns the command that resumes a roll, unless no node is left.
+// resumeLines returns the next step for the remaining nodes of a roll, if there are any.
 func (r *DrillReport) resumeLines() []string {
 	if r.Roll == nil || r.DryRun || len(r.Roll.Left) == 0 {
 		return nil
 	}
-	return []string{"To resume with " + text.List(r.Roll.Left) + ", run: vipctl roll --continue"}
+	left := text.List(r.Roll.Left)
+	switch {
+	case r.Roll.CommandAffectsOtherNodes: // --continue would repeat the command
+		return []string{"Correct the command, and then start a new roll: vipctl roll " + text.ShellJoin(r.Roll.Left) + " -- COMMAND"}
+	case len(r.Drills) > 0 && r.Drills[len(r.Drills)-1].Result.Stops():
+		return []string{"Once the cause is fixed, resume with " + left + ": vipctl roll --continue"}
+	}
+	return []string{"To resume with " + left + ", run: vipctl roll --continue"}
 }
 
 // failureAndNoteLines returns everything to report about a drill, most severe first.

@@ -19,6 +19,9 @@ type Roll struct {
 	Left []string `json:"left"`
 	// Versions has an entry for each node after which the cluster recovered.
 	Versions []NodeVersions `json:"versions,omitempty"`
+	// CommandAffectsOtherNodes is true if the roll stopped because its command disrupted another node than the one in
+	// progress, or tried to.
+	CommandAffectsOtherNodes bool `json:"commandAffectsOtherNodes,omitempty"`
 }
 
 // NodeVersions are the Talos versions of a node before and after a roll. A version is "" if it is unknown.

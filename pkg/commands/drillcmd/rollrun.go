@@ -136,6 +136,7 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 // recordNode adds the outcome for a node to the report.
 func (o *rollOptions) recordNode(ctx context.Context, d *session, out chaos.Outcome, caveats []string) {
 	d.doc.Roll = rollReport(o.Progress)
+	d.doc.Roll.CommandAffectsOtherNodes = errors.Is(out.Err, roll.ErrOtherNodes)
 	d.recordOutcome(ctx, out, caveats...)
 	last := &d.doc.Drills[len(d.doc.Drills)-1]
 	last.Hint = cmp.Or(usererr.HintOf(out.Err), last.Hint)
