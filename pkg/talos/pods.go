@@ -5,7 +5,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -36,22 +38,51 @@ func readStaticPods(ctx context.Context, c *connection) ([]cluster.StaticPod, er
 	}
 	statuses, err := listPodStatuses(ctx, c)
 	pods := []cluster.StaticPod{}
-	for _, resource := range manifests {
-		manifest := resource.Metadata()
-		pod := cluster.StaticPod{Name: manifest.ID(), Version: imageTag(resource.TypedSpec().Pod)}
+	for _, r := range manifests {
+		manifest := r.Metadata()
+		pod := cluster.StaticPod{Name: manifest.ID(), Version: imageTag(r.TypedSpec().Pod)}
 		if !slices.Contains(controlPlanePods, pod.Name) {
 			continue
 		}
-		// Talos recreates an identical manifest after etcd was unhealthy, and the kubelet may keep the running pod.
+		pod.Status, _ = findPodStatus(statuses, pod.Name)
 		if manifest.Version().Value() > 1 {
 			pod.ChangedAt = manifest.Updated()
+		} else if since := runningSince(statuses, pod); pod.Name == k8s.APIServerID && manifest.Created().After(since) && !since.IsZero() {
+			pod.ChangedAt = readAPIServerInputChange(ctx, c, since)
 		}
-		leaderElect, _ := podArg(resource, leaderElectFlag)
+		leaderElect, _ := podArg(r, leaderElectFlag)
 		pod.NoLeaderElection = leaderElect == "false" || (leaderElect == redactedValue && mayOverrideLeaderElection(ctx, c, pod.Name))
-		pod.Status, _ = findPodStatus(statuses, pod.Name)
 		pods = append(pods, pod)
 	}
 	return pods, err
+}
+
+// runningSince returns when the kubelet was first known to run a pod, or the zero time.
+func runningSince(statuses []*k8s.StaticPodStatus, pod cluster.StaticPod) time.Time {
+	since := pod.Status.StartedAt
+	for _, s := range statuses {
+		if created := s.Metadata().Created(); isStatusOf(s, pod.Name) && (since.IsZero() || created.Before(since)) {
+			since = created
+		}
+	}
+	return since
+}
+
+// readAPIServerInputChange returns when a resource from which Talos renders the kube-apiserver's manifest last changed, or
+// the zero time if none has changed since the given time. Talos deletes the manifests while etcd is down, and recreates them
+// at version 1. The kubelet keeps the running pod if its manifest is the same as before.
+func readAPIServerInputChange(ctx context.Context, c *connection, since time.Time) (changedAt time.Time) {
+	for inputType, id := range map[resource.Type]resource.ID{
+		k8s.APIServerConfigType: k8s.APIServerConfigID,
+		k8s.SecretsStatusType:   k8s.StaticPodSecretsStaticPodID,
+		k8s.ConfigStatusType:    k8s.ConfigStatusStaticPodID,
+	} {
+		_, input, err := readSpec[struct{}](acceptRedacted(ctx), c, k8s.ControlPlaneNamespaceName, inputType, id)
+		if err == nil && input.Version().Value() > 1 && input.Updated().After(since) && input.Updated().After(changedAt) {
+			changedAt = input.Updated()
+		}
+	}
+	return changedAt
 }
 
 const leaderElectFlag = "leader-elect"
@@ -88,11 +119,15 @@ func podArg(pod *k8s.StaticPod, name string) (value string, isSet bool) {
 
 func findPodStatus(statuses []*k8s.StaticPodStatus, name string) (status cluster.APIServerPod, isReported bool) {
 	for _, s := range statuses {
-		if strings.HasPrefix(s.Metadata().ID(), "kube-system/"+name+"-") {
+		if isStatusOf(s, name) {
 			return convertPodStatus(s.TypedSpec().PodStatus), true
 		}
 	}
 	return cluster.APIServerPod{}, false
+}
+
+func isStatusOf(s *k8s.StaticPodStatus, podName string) bool {
+	return strings.HasPrefix(s.Metadata().ID(), "kube-system/"+podName+"-")
 }
 
 // imageTag returns the image tag of the first container in a pod manifest, or "".

@@ -15,11 +15,13 @@ import (
 	"time"
 
 	"github.com/cosi-project/runtime/pkg/safe"
+	"github.com/cosi-project/runtime/pkg/state"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	configres "github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v4"
 	"google.golang.org/grpc/codes"
 )
 
@@ -44,6 +46,7 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	graceful := flags.Bool("graceful", true, "")
 	image := flags.StringP("image", "i", "", "")
 	patches := flags.StringArrayP("patch", "p", nil, "")
+	file := flags.StringP("file", "f", "", "")
 	mode := flags.StringP("mode", "m", "auto", "")
 	flags.Bool("drain", false, "") // lab nodes have no pods to evict
 	flags.Bool("wait", false, "")
@@ -71,6 +74,14 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 		return upgradeNode(context.WithoutCancel(ctx), c, *image) // the installation can take minutes
 	case "patch machineconfig", "patch mc":
 		return patchMachineConfig(ctx, c, *patches, *mode)
+	case "get machineconfig":
+		return printMachineConfig(ctx, c)
+	case "apply-config":
+		data, err := os.ReadFile(*file)
+		if err == nil {
+			_, err = c.ApplyConfiguration(ctx, &machineapi.ApplyConfigurationRequest{Data: data, Mode: machineapi.ApplyConfigurationRequest_AUTO})
+		}
+		return err
 	case "reset":
 		req := &machineapi.ResetRequest{Graceful: *graceful, Reboot: *reboot}
 		for _, label := range *wipe {
@@ -91,6 +102,22 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	default: // a read-only command
 		return nil
 	}
+	return err
+}
+
+// printMachineConfig prints the active configuration without decoding it, so that it can have the documents of any release.
+func printMachineConfig(ctx context.Context, c *talosclient.Client) error {
+	skipDecoding := state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal())
+	active, err := c.COSI.Get(ctx, configres.NewMachineConfig(nil).Metadata(), skipDecoding)
+	if err != nil {
+		return err
+	}
+	var config string
+	quoted, err := yaml.Marshal(active.Spec())
+	if err == nil {
+		err = yaml.Unmarshal(quoted, &config)
+	}
+	fmt.Print(config)
 	return err
 }
 

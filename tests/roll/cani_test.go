@@ -52,6 +52,27 @@ func TestWaitsForEveryChangedAPIServer(t *testing.T) {
 	}
 }
 
+// Arguments of sed that edit a machine configuration of Talos 1.15.
+const (
+	addEtcdFlag      = `-e 's/^kind: EtcdMemberConfig/&\nextraArgs: {log-level: warn}/'`
+	addAPIServerFlag = `-e 's/^    apiServer:/&\n        extraArgs: {shutdown-watch-termination-grace-period: 1s}/'`
+)
+
+// Talos recreates the manifests when etcd restarts, so their versions do not show the change.
+func TestWaitsForAnAPIServerThatChangedWithEtcd(t *testing.T) {
+	t.Parallel()
+	l := newRollLab(t, lab.Spec{TalosVersion: "v1.15.0", KubeletDelay: 22 * time.Second})
+	l.since = truth.Now()
+	r := l.shell(`set -e; talosctl -n $(address $A) get machineconfig | sed ` + addEtcdFlag + ` ` + addAPIServerFlag + ` >config.yaml
+		talosctl -n $(address $A) apply-config -f config.yaml
+		vipctl can-i reboot $B --wait 2m`)
+	returnedAt := truth.Now()
+	replaced := l.eventsOf(truth.PodReplaced)
+	if r.Code != 0 || len(replaced) == 0 || replaced[0].At > returnedAt {
+		t.Errorf("want a yes after the kube-apiserver was replaced\n%s", r)
+	}
+}
+
 func TestCanIWarnsIfItCannotReadTheDrillLease(t *testing.T) {
 	t.Parallel()
 	l := newRollLab(t, lab.Spec{})

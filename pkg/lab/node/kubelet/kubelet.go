@@ -160,6 +160,7 @@ func (k *Kubelet) Start() {
 // NotifyEtcdStarted notifies the kubelet that etcd has started. As on Talos, the kube-apiserver static pod starts
 // only after etcd.
 func (k *Kubelet) NotifyEtcdStarted() {
+	k.restoreManifests()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.startAPIServer()

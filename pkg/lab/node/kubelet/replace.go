@@ -39,9 +39,10 @@ type podSpec struct {
 // manifest tracks the kube-apiserver's static pod. It has its own lock, because the APIServer unit calls
 // launchAPIServer with the unit's lock held.
 type manifest struct {
-	mu      sync.Mutex // guards the following fields
-	desired podSpec
-	current *podSpec // nil if there is no pod, in which case the next start creates the desired pod
+	mu        sync.Mutex // guards the following fields
+	desired   podSpec
+	current   *podSpec // nil if there is no pod, in which case the next start creates the desired pod
+	isRemoved bool     // true while etcd restarts
 }
 
 // outdatedPod returns the current pod if the manifest has changed since its creation, and nil otherwise.
@@ -80,9 +81,36 @@ func (k *Kubelet) SetAPIServerArgs(args node.Args) error {
 		k.Truth.Record(truth.Event{Kind: truth.ConfigApplied, Detail: "apiserver"})
 	}
 	m.desired = podSpec{version: m.desired.version + 1, args: args}
+	if m.isRemoved {
+		k.State.PublishAPIServerConfig(args)
+		return nil
+	}
 	k.State.PublishStaticPod(k8s.APIServerID, m.desired.version, args)
 	k.requestResync()
 	return nil
+}
+
+// RemoveManifests removes the static pod manifests until etcd has started again. The pods keep running, as they do if etcd
+// restarts between two polls of the kubelet.
+func (k *Kubelet) RemoveManifests() {
+	k.manifest.mu.Lock()
+	defer k.manifest.mu.Unlock()
+	k.manifest.isRemoved = true
+	k.State.RemoveStaticPods()
+}
+
+func (k *Kubelet) restoreManifests() {
+	m := &k.manifest
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.isRemoved {
+		return
+	}
+	m.isRemoved = false
+	k.State.PublishStaticPod(k8s.APIServerID, m.desired.version, m.desired.args)
+	k.State.PublishStaticPod(k8s.ControllerManagerID, 1, nil)
+	k.State.PublishStaticPod(k8s.SchedulerID, 1, nil)
+	k.requestResync()
 }
 
 func (k *Kubelet) requestResync() {

@@ -90,7 +90,7 @@ func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bo
 	m.GoingDown = m.sequencer.isShuttingDown
 	m.etcd = member.New(r)
 	m.kubelet = kubelet.New(r, mark.ID, m.etcd.Process)
-	m.etcd.Started = m.kubelet.NotifyEtcdStarted
+	m.etcd.Started, m.etcd.Restarting = m.kubelet.NotifyEtcdStarted, m.kubelet.RemoveManifests
 	m.operators = &operatorManager{m: m}
 	m.api = &apiService{m: m, faults: &talosapi.Faults{}}
 	return m, nil

@@ -98,6 +98,9 @@ func (e *Member) RestartOnChange(ctx context.Context) {
 			continue
 		}
 		log.Info("etcd service spec has changed, restarting etcd")
+		if e.Restarting != nil {
+			e.Restarting()
+		}
 		e.Stop()
 		if e.Process.AwaitExit(ctx) && !e.GoingDown() {
 			e.launch()

@@ -45,10 +45,11 @@ const (
 // Member manages the node's etcd member.
 type Member struct {
 	*services.Runtime
-	Process *services.Unit
-	Parts   Parts
-	files   pki.EtcdFiles
-	Started func() // called after each start of etcd
+	Process    *services.Unit
+	Parts      Parts
+	files      pki.EtcdFiles
+	Started    func() // called after each start of etcd
+	Restarting func() // called before a changed setting restarts etcd
 	// RenewPeer issues a new etcd peer certificate. A negative ttl yields an expired certificate.
 	RenewPeer func(ttl time.Duration) error
 

@@ -237,11 +237,13 @@ func (s *Store) ChangeEtcdSpec(change func(*etcd.SpecSpec)) {
 // lab.
 var ControlPlanePods = []string{k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID}
 
+const staticPodManifestOwner = "k8s.ControlPlaneStaticPodController"
+
 // PublishStaticPod publishes the manifest of a static pod.
 func (s *Store) PublishStaticPod(name string, configVersion int, extra node.Args) {
 	command := []any{"/usr/local/bin/" + name}
 	if name == k8s.APIServerID {
-		s.publishAPIServerConfig(extra)
+		s.PublishAPIServerConfig(extra)
 		for _, arg := range extra.MergeInto(APIServerArgs(s.Config, "$(POD_IP)")) {
 			command = append(command, arg)
 		}
@@ -255,11 +257,18 @@ func (s *Store) PublishStaticPod(name string, configVersion int, extra node.Args
 			"name": name, "image": fmt.Sprintf("registry.k8s.io/%s:%s", name, s.Config.KubernetesVersion), "command": command,
 		}}},
 	}
-	SetSpec(s, "k8s.ControlPlaneStaticPodController", k8s.NewStaticPod(k8s.NamespaceName, name), k8s.StaticPodSpec{Pod: pod})
+	SetSpec(s, staticPodManifestOwner, k8s.NewStaticPod(k8s.NamespaceName, name), k8s.StaticPodSpec{Pod: pod})
 }
 
-// publishAPIServerConfig publishes the settings from which Talos renders the kube-apiserver pod.
-func (s *Store) publishAPIServerConfig(extra node.Args) {
+// RemoveStaticPods removes the manifests, as Talos does while etcd is down. Their versions then start at 1 again.
+func (s *Store) RemoveStaticPods() {
+	for _, name := range ControlPlanePods {
+		Remove(s, staticPodManifestOwner, k8s.NewStaticPod(k8s.NamespaceName, name).Metadata())
+	}
+}
+
+// PublishAPIServerConfig publishes the settings from which Talos renders the kube-apiserver pod.
+func (s *Store) PublishAPIServerConfig(extra node.Args) {
 	args := map[string]k8s.ArgValues{}
 	for name, values := range extra {
 		args[name] = k8s.ArgValues{Values: values}
