@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
@@ -64,6 +65,9 @@ func TestRollRefusesUnsafeCalls(t *testing.T) {
 		if r.Code != e2etest.ExitStopped || len(r.Drills) != 1 || !strings.Contains(r.Drills[0].Error, l.expand(tt.wantError)) {
 			t.Errorf("%s: want a stop with %q\n%s", tt.name, l.expand(tt.wantError), r.Result)
 		}
+		if affectsOthers := strings.Contains(tt.wantError, "take down"); strings.Contains(r.Stdout, "commandAffectsOtherNodes") != affectsOthers {
+			t.Errorf("%s: want the report to rule out --continue: %t\n%s", tt.name, affectsOthers, r.Result)
+		}
 		if booted := l.nodesWith(truth.PowerOn); booted != "" {
 			t.Fatalf("%s: %s rebooted", tt.name, booted)
 		}
@@ -107,5 +111,37 @@ func TestRollRunsSafeCalls(t *testing.T) {
 	l.shell(`timeout 60 sh -c 'while vipctl etcd --timeout 1s; do :; done'; vipctl doctor --wait 1m`)
 	if got, want := l.nodesWith(truth.PowerOn), l.expand("$A $A $A"); got != want {
 		t.Errorf("booted nodes = %q; want %q", got, want)
+	}
+}
+
+// talhelper prints one apply-config call for each node, unless the user passes --node.
+func TestRollAppliesAnEtcdChangeToOneNodeAtATime(t *testing.T) {
+	t.Parallel()
+	e2etest.ReserveDrillSlot(t)
+	l := newRollLab(t, lab.Spec{TalosVersion: "v1.15.0"})
+	l.shell(`for node in $A $B $OWNER; do
+		talosctl -n $(address $node) get machineconfig | sed `+addEtcdFlag+` >$node.yaml
+		echo "talosctl -n $(address $node) apply-config -f $node.yaml"
+	done >apply.sh`).AssertOutput(t, 0, "")
+	r := l.roll("$A --no-reboot --node-timeout 3m -- sh apply.sh {}")
+	if r.Code != 0 || r.hasCaveat("after a reboot") {
+		t.Errorf("want a pass with the change in effect\n%s", r.Result)
+	}
+	starts := slices.DeleteFunc(l.eventsOf(truth.ProcessStarted), func(e truth.Event) bool { return e.Detail != "etcd" })
+	if len(starts) != 3 || starts[1].At-starts[0].At < 2*time.Second || starts[2].At-starts[1].At < 2*time.Second {
+		t.Errorf("etcd started at %+v; want three restarts, one at a time", starts)
+	}
+}
+
+func TestRollStopsAtAPromptOfItsCommand(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("script"); err != nil {
+		t.Skip("requires script to create a controlling terminal")
+	}
+	l := newRollLab(t, lab.Spec{})
+	l.writeFile("prompt.sh", "read answer </dev/tty")
+	r := l.shell(`script -qec "vipctl roll $A --yes --no-reboot --node-timeout 1m -- sh prompt.sh {}" /dev/null`)
+	if r.Code != e2etest.ExitStopped || !strings.Contains(r.Stdout, "cannot use the terminal") {
+		t.Errorf("want a stop that names the terminal\n%s", r)
 	}
 }

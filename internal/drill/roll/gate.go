@@ -64,7 +64,7 @@ func (t *turn) findCallObstacle(call heldCall, queryErr error) *condition {
 		return &condition{err: fmt.Errorf("the roll is stopping: %w", t.failure)}
 	}
 	isRetry := len(call.others) == 0 && t.isTargetAlreadyDown(queryErr)
-	if !isRetry && (queryErr != nil || t.phase == paused) {
+	if !isRetry && (queryErr != nil || t.hazard != nil) {
 		err := withDoctorHint(fmt.Errorf("cannot verify that the nodes other than %s work", t.target))
 		return &condition{stage: "the other nodes are known to work", limit: repairLimit, err: err}
 	}

@@ -76,10 +76,7 @@ func (s *step) end(phase chaos.Phase, result chaos.Result, err error) {
 // measure adds the downtime to the outcome, unless the VIP was unreachable before the action.
 func (s *step) measure() {
 	s.probes.Measure(&s.out, s.Limits)
-	if t := &s.turn; t.result != chaos.ResultPass && t.node != nil && t.isUndisrupted(t.latest.find(t.node)) {
-		// The probes of a node that never left can fail because of the other nodes.
-		s.out.Moments = slices.DeleteFunc(s.out.Moments, func(m chaos.Moment) bool { return m.What == chaos.TargetAnswers })
-	}
+	s.out.Moments = s.turn.withoutFalseRecovery(s.out.Moments)
 	isUpBefore := func(sample outage.Sample) bool { return sample.Result == outage.OK && sample.Sent < s.out.FaultAt }
 	if len(s.out.Probes) == 0 || slices.ContainsFunc(s.out.Probes[0].Samples, isUpBefore) {
 		return
@@ -89,6 +86,15 @@ func (s *step) measure() {
 			s.out.Probes[i].Measurement = outage.Measurement{}
 		}
 	}
+}
+
+// withoutFalseRecovery removes the target's recovery from the timeline of a failed turn, if the target never left. Its probes
+// can fail because of the other nodes.
+func (t *turn) withoutFalseRecovery(timeline []chaos.Moment) []chaos.Moment {
+	if t.result == chaos.ResultPass || t.node == nil || !t.isUndisrupted(t.latest.find(t.node)) {
+		return timeline
+	}
+	return slices.DeleteFunc(timeline, func(m chaos.Moment) bool { return m.What == chaos.TargetAnswers })
 }
 
 // describeIncidents lists what has happened to the rest of the cluster, unless the failure of the turn already does.

@@ -178,6 +178,18 @@ func TestDowntimeRequiresAResponseBeforeTheAction(t *testing.T) {
 	}
 }
 
+func TestStoppedRollReportsARecoveryTimeOnlyAfterAReboot(t *testing.T) {
+	for name, change := range map[string]snap.Change{"node never left": nil, "node rebooted": newBoot(2)} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			s := c.turnAfter(reboot, nil, change)
+			s.end(&condition{err: errInjected})
+			if timeline := s.withoutFalseRecovery([]chaos.Moment{{What: chaos.TargetAnswers}}); (len(timeline) > 0) != (change != nil) {
+				t.Errorf("timeline = %+v; want a recovery only after a reboot", timeline)
+			}
+		})
+	}
+}
+
 func TestCaveatsOfAPatchedNode(t *testing.T) {
 	kubeletRestarted := snap.EditNode(2, func(n *cluster.Node) { n.Services.Value[1].Since = snap.TestTime })
 	for name, tt := range map[string]struct {
