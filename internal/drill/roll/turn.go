@@ -60,7 +60,7 @@ type turn struct {
 
 	exitedAt            time.Time // when the command exited
 	isCommandIncomplete bool      // the command has failed, or one of its calls was refused
-	isInterrupted       bool
+	isInterrupted       bool      // the user has pressed Ctrl-C; see awaitReboot
 
 	// failure is the first reason why the target cannot pass. A turn with a failure still waits for the cluster to settle.
 	failure error
@@ -115,17 +115,18 @@ func newTurn(task task, target string, earlier *runstate.Attempt, now time.Time)
 //
 //	checking              -> acting      the policy has allowed the action, and the action has started
 //	acting                -> paused      a query is delayed, fails or shows a hazard, and the target is not yet going down
-//	paused                -> acting      a query shows that the other nodes work, or the turn has failed
+//	paused                -> acting      a query shows that the other nodes work, the target goes down, or the turn fails
 //	acting, paused        -> converging  the command has exited
 //	converging            -> verifying   a query meets every condition
 //	verifying             -> converging  a query fails, or does not meet a condition
-//	verifying             -> ended       the phase has lasted for stablePeriod
+//	verifying             -> ended       a query meets every condition, and the phase has lasted for stablePeriod
 //	checking              -> ended       Ctrl-C, or a blocker that outlasts maxWait
-//	any phase             -> ended       the deadline, a second Ctrl-C, or a condition that outlasts its own limit
+//	any phase             -> ended       the deadline, a second Ctrl-C, or a condition for which waiting is futile
 //
 // The target passes only if the turn ends from verifying after stablePeriod, and has had neither a failure nor a split
-// brain. A failure is a failed command, a refused talosctl call, a loss of quorum, or a hazard that two queries in a row
-// show. A hazard is a failure of another node. It terminates the command, unless the target is already going down.
+// brain. A failure is a failed command, a refused talosctl call (see gate.go), a loss of quorum that the user has not
+// accepted, or a hazard that a second query confirms. A hazard is a failure of another node. As the first failure, it
+// terminates the command, unless the target is already going down. After checking, one Ctrl-C lets the target finish.
 //
 // The invariants are:
 //
@@ -147,7 +148,7 @@ func (t turn) next(now time.Time, e event) (turn, effects) {
 			t.observe(e.err, &fx)
 		}
 	case queryDelayed:
-		t.setPaused(t.mayStillDisrupt())
+		t.setPaused(t.failure == nil && t.mayStillDisrupt())
 	case started:
 		if t.waitFor(e.obstacle); e.obstacle == nil {
 			t.enter(acting)
@@ -207,7 +208,7 @@ func (t *turn) observe(queryErr error, fx *effects) {
 }
 
 // watchOtherNodes pauses the command as soon as another node may be down, and fails the turn if a second query confirms
-// the hazard. The command resumes only if a query shows that the other nodes work.
+// the hazard. A query that lacks the facts neither confirms nor clears a hazard.
 // Talos completes an installation whose client has disconnected (internal/app/lifecycle/container.go).
 func (t *turn) watchOtherNodes(queryErr error, fx *effects) {
 	hazard := t.findHazard(queryErr)
