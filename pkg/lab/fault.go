@@ -67,6 +67,7 @@ const (
 	flagVIP       = "vip"
 	flagAnnounce  = "announce"
 	flagClock     = "clock"
+	flagWipe      = "wipe"
 	flagMemory    = "memory"
 	flagDiskFull  = "disk-full"
 	flagExpired   = "expired-cert"
@@ -102,7 +103,10 @@ func Faults() []Fault { //nolint:funlen // a table
 	vip := map[string]string{flagVIP: "VIP to use (default: the first VIP)"}
 	return []Fault{
 		{Name: faultPowerOff, Scope: ScopePower, What: "cut power to the node (undoing the fault powers the node on)",
-			Flags: map[string]string{flagClock: "clock offset to apply at the node's next boot, such as 90s (ahead) or -1h (behind)"}},
+			Flags: map[string]string{
+				flagClock: "clock offset to apply at the node's next boot, such as 90s (ahead) or -1h (behind)",
+				flagWipe:  "also wipe the node's etcd data, so that it returns like a replacement machine with the same configuration",
+			}},
 		{Name: faultFreeze, Scope: ScopePower, What: "pause all processes on the node and drop its network traffic"},
 		{Name: faultPartition, Scope: ScopeSwitch, What: "drop all traffic between the node and other hosts",
 			Flags: map[string]string{FlagFrom: "comma-separated list of hosts to isolate the node from (default: all)", flagDirection: direction}},
@@ -204,12 +208,13 @@ func flagValidators() map[string]func(string) error {
 		"after":       checkStage,
 		"offset":      checkOffset,
 		flagClock:     checkOffset,
+		flagWipe:      checkBool,
 	}
 }
 
 // IsSwitch reports whether the named fault flag is a boolean flag, which can be specified without a value.
 func IsSwitch(name string) bool {
-	return slices.Contains([]string{flagAnnounce, "hold", "once", flagMemory, flagDiskFull, flagExpired}, name)
+	return slices.Contains([]string{flagAnnounce, "hold", "once", flagWipe, flagMemory, flagDiskFull, flagExpired}, name)
 }
 
 func checkBool(v string) error { _, err := strconv.ParseBool(v); return err }

@@ -13,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lab/bmc"
 	"github.com/vipctl/vipctl/pkg/lab/l2"
 	"github.com/vipctl/vipctl/pkg/lab/node"
+	"github.com/vipctl/vipctl/pkg/lab/node/member"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
@@ -59,12 +60,15 @@ func (f *faultInjector) lookupFaultSetter(fault Fault) faultSetter {
 
 func (f *faultInjector) setPowerOff(_ context.Context, a ActiveFault, on bool) error {
 	m := f.machines[a.Node]
-	if on {
-		m.powerOff()
-		offset, _ := time.ParseDuration(a.Args[flagClock]) // already validated; zero if the flag is not set
-		m.setClockOffset(offset)
-	} else {
+	if !on {
 		m.powerOn(m.bootTime)
+		return nil
+	}
+	m.powerOff()
+	offset, _ := time.ParseDuration(a.Args[flagClock]) // already validated; zero if the flag is not set
+	m.setClockOffset(offset)
+	if node.FaultArgs(a.Args).Flag(flagWipe) {
+		return member.WipeEtcdData(m.disk)
 	}
 	return nil
 }

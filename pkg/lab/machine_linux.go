@@ -35,6 +35,7 @@ const reasonReset = "reset"
 type machine struct {
 	layout   nodeLayout
 	config   string // path of the node.Config
+	disk     string // the directory that serves as the node's disk
 	bootTime time.Duration
 	console  console
 	lab      machineEnv
@@ -75,7 +76,7 @@ func newMachine(p nodeLayout, cfg node.Config, dir string, bootTime time.Duratio
 	if err := process.WriteConfig(process.Machine, path, cfg); err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Name, err)
 	}
-	return &machine{layout: p, config: path, bootTime: bootTime, lab: c, power: PowerOff}, nil
+	return &machine{layout: p, config: path, disk: cfg.Dir, bootTime: bootTime, lab: c, power: PowerOff}, nil
 }
 
 // powerOn powers on the machine, which boots after the given firmware delay. It does nothing if the machine

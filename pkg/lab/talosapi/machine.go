@@ -210,13 +210,10 @@ func (s *machineService) Reset(_ context.Context, req *machine.ResetRequest) (*m
 
 // Bootstrap starts a new etcd cluster on this node.
 func (s *machineService) Bootstrap(_ context.Context, req *machine.BootstrapRequest) (*machine.BootstrapResponse, error) {
-	switch {
-	case s.cfg.Worker:
+	if s.cfg.Worker {
 		return nil, status.Error(codes.FailedPrecondition, "bootstrap can only be performed on a control plane node")
-	case req.GetRecoverEtcd():
-		return nil, status.Error(codes.Unimplemented, "the lab does not support recovering etcd from a snapshot")
 	}
-	if err := s.cfg.Sequencer.Bootstrap(); err != nil {
+	if err := s.cfg.Sequencer.Bootstrap(req); err != nil {
 		return nil, err
 	}
 	return &machine.BootstrapResponse{Messages: []*machine.Bootstrap{{}}}, nil

@@ -104,6 +104,8 @@ var controlPlaneOnly = map[string]string{
 	"/machine.MachineService/EtcdRemoveMemberByID":  "etcd remove member",
 	"/machine.MachineService/EtcdForfeitLeadership": "etcd forfeit leadership",
 	"/machine.MachineService/EtcdSnapshot":          "etcd snapshot",
+	"/machine.MachineService/EtcdRecover":           "etcd recover",
+	"/machine.MachineService/EtcdLeaveCluster":      "etcd leave",
 	"/machine.MachineService/EtcdAlarmList":         "etcd alarm list",
 	"/machine.MachineService/EtcdAlarmDisarm":       "etcd alarm disarm",
 	"/machine.MachineService/EtcdDefragment":        "etcd defragment",

@@ -114,7 +114,9 @@ type Sequencer interface {
 	Reset(graceful bool) (actor string)
 	// Bootstrap starts a new etcd cluster with this node as its only member. If etcd already has data, it
 	// returns the same gRPC status as Talos.
-	Bootstrap() error
+	Bootstrap(req *machine.BootstrapRequest) error
+	// LeaveEtcd removes the node from the etcd cluster, and deletes its etcd data.
+	LeaveEtcd(ctx context.Context) error
 	// Install and SelectPrevious choose the Talos image of the next boot. They do not reboot the machine.
 	Install(image labnode.Image) error
 	SelectPrevious() error

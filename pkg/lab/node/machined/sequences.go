@@ -78,7 +78,10 @@ func (m *machine) Reset(graceful bool) string {
 }
 
 // Bootstrap implements "talosctl bootstrap".
-func (m *machine) Bootstrap() error { return m.etcd.Bootstrap() }
+func (m *machine) Bootstrap(req *machineapi.BootstrapRequest) error { return m.etcd.Bootstrap(req) }
+
+// LeaveEtcd implements "talosctl etcd leave".
+func (m *machine) LeaveEtcd(ctx context.Context) error { return m.etcd.LeaveAndWipe(ctx) }
 
 // leaveTimeout limits how long a reset tries to leave the etcd cluster.
 const leaveTimeout = 5 * time.Second

@@ -16,11 +16,14 @@ import (
 	"sync"
 	"time"
 
+	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/vipctl/vipctl/pkg/lab/node/services"
 
 	"github.com/vipctl/vipctl/pkg/lab/background"
 	labetcd "github.com/vipctl/vipctl/pkg/lab/etcd"
@@ -111,7 +114,8 @@ func (e *Member) startSingleMemberCluster() {
 }
 
 // Bootstrap starts a new cluster, as "talosctl bootstrap" does.
-func (e *Member) Bootstrap() error {
+// As on Talos, a failed restore fails the etcd service, but not the request.
+func (e *Member) Bootstrap(req *machineapi.BootstrapRequest) error {
 	switch {
 	case !e.joining.hasStarted():
 		return status.Error(codes.FailedPrecondition, "time is not in sync yet")
@@ -119,8 +123,25 @@ func (e *Member) Bootstrap() error {
 		return status.Error(codes.AlreadyExists, "etcd data directory is not empty")
 	}
 	e.joining.stop()
+	if req.GetRecoverEtcd() {
+		snapshot := e.Config.Path(talosapi.RecoverySnapshotFile)
+		if err := errors.Join(labetcd.Restore(e.config(), snapshot, req.GetRecoverSkipHashCheck()), os.RemoveAll(snapshot)); err != nil {
+			reason := "Failed to run pre stage: error recovering from the snapshot: " + err.Error()
+			e.Services.SetState("etcd", machineapi.ServiceStateEvent_FAILED, reason, services.Unknown)
+			return nil
+		}
+	}
 	e.startSingleMemberCluster()
 	return nil
+}
+
+// LeaveAndWipe removes the member from the cluster, stops etcd and deletes its data, as "talosctl etcd leave" does. The node
+// joins again at its next boot.
+func (e *Member) LeaveAndWipe(ctx context.Context) error {
+	if err := retry(ctx, func() error { return e.LeaveGracefully(ctx) }); err != nil {
+		return err
+	}
+	return e.wipeAndRestart(ctx, func() {})
 }
 
 // joinTimeout is the timeout for a single attempt to join the cluster.
