@@ -87,13 +87,25 @@ func (t *turn) respond(call heldCall, refusal error, fx *effects) {
 	}
 	if call.ChangesConfig() && len(call.others) > 0 {
 		t.reconfigured = text.AppendUnique(slices.Clip(t.reconfigured), call.others...)
-		fx.messages = append(fx.messages, "warning: the command also changes the configuration of "+text.List(call.others))
+		fx.messages = append(fx.messages, describeOtherChange(call))
 	}
 	if call.MayRestart() || call.TakesNodeDown() {
 		for _, name := range t.namesOf(call) {
 			t.changes = append(slices.Clip(t.changes), checks.Restart{Node: name, From: t.now, To: t.now.Add(repairLimit)})
 		}
 	}
+}
+
+// describeOtherChange returns the warning about a call that changes the configuration of other nodes.
+func describeOtherChange(call heldCall) string {
+	warning := "warning: the command also changes the configuration of " + text.List(call.others)
+	if len(call.Nodes) == 0 {
+		warning += ", because a call of talosctl " + string(call.Verb) + " has no --nodes"
+	}
+	if call.Verb == talosctl.ApplyConfig && len(call.Nodes) != 1 {
+		warning += ". These nodes all get the same file, including any hostname and addresses"
+	}
+	return warning
 }
 
 // withdraw forgets a call whose caller has exited.
