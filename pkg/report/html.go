@@ -55,6 +55,7 @@ const (
 	drawingWidth   = 1000
 	laneLabelWidth = 150 // the width reserved for lane names
 	laneHeight     = 30
+	characterWidth = 9 // an upper bound for the labels
 )
 
 // drawing is the SVG layout of a timeline.
@@ -79,20 +80,24 @@ func (m marker) Label() string {
 }
 
 // end returns the x coordinate of the end of the label.
-func (m marker) end() float64 { return m.X + 9*float64(len(m.Label())) }
+func (m marker) end() float64 { return m.X + characterWidth*float64(len(m.Label())) }
 
-// newDrawings returns a drawing of the failover. If the API was down or not observed later, a second drawing covers
-// that time too, at a scale on which the failover may be too short to see.
+// newDrawings returns a drawing of the whole drill, which shows every downtime in the tables. If the failover is too short to
+// see at that scale, a second drawing enlarges it.
 func newDrawings(d Drill) []*drawing {
 	if !d.faultInjected() {
 		return nil
 	}
-	all := []*drawing{newDrawing(d, d.timeline())}
-	if later := d.disruptions(); len(later) > 0 && later[len(later)-1].To.Seconds() > all[0].To {
-		all = append(all, newDrawing(d, d.buildTimelineUntil(later[len(later)-1].To.Seconds(), d.ownerSegments())))
+	whole, failover := d.wholeTimeline(), d.timeline()
+	all := []*drawing{newDrawing(d, whole)}
+	if failover.To < whole.To/enlargementFactor {
+		all = append(all, newDrawing(d, failover))
 	}
 	return all
 }
+
+// enlargementFactor is how many times longer than its failover a drill must be to get a second drawing.
+const enlargementFactor = 4
 
 func newDrawing(d Drill, line timeline) *drawing {
 	t := &drawing{timeline: line}
@@ -115,6 +120,9 @@ func (d *drawing) X(at float64) float64 {
 
 // Width returns the width of a segment. The minimum of 2 units keeps short segments visible.
 func (d *drawing) Width(s segment) float64 { return max(2, d.X(s.To)-d.X(s.From)) }
+
+// Fits reports whether a segment is wide enough for its label.
+func (d *drawing) Fits(s segment) bool { return d.Width(s) >= characterWidth*float64(len(s.Is)+1) }
 
 // Ticks returns about five evenly spaced round times to label the axis with.
 func (d *drawing) Ticks() (ticks []float64) {
@@ -157,6 +165,11 @@ func newRoundsDrawing(r *DrillReport) *roundsDrawing {
 // X returns the x coordinate at which a bar of the given duration ends.
 func (d *roundsDrawing) X(seconds float64) float64 {
 	return laneLabelWidth + math.Round(seconds/d.Longest*(drawingWidth-laneLabelWidth-90)*10)/10
+}
+
+// LabelX returns the x coordinate of a drill's label, which follows its bars and its limit.
+func (d *roundsDrawing) LabelX(drill Drill) float64 {
+	return d.X(max(*downtimeOf(drill).Seconds, drill.Predicted.UpperSeconds, drill.ObjectiveSeconds))
 }
 
 // Height returns the total height of the chart.

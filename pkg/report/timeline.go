@@ -58,13 +58,30 @@ func (d Drill) timeline() timeline {
 			end = max(end, min(before.To, o.To, d.Phases[len(d.Phases)-1].AtSeconds))
 		}
 	}
-	return d.buildTimelineUntil(end, owners)
+	margin := max(0.1, 0.3*end)
+	return d.buildTimeline(-margin, end+margin)
 }
 
-// buildTimelineUntil returns the timeline from the fault to end, with a margin on both sides.
-func (d Drill) buildTimelineUntil(end float64, owners []segment) timeline {
-	margin := max(0.1, 0.3*end)
-	t := timeline{From: -margin, To: end + margin}
+// wholeTimeline returns the timeline from shortly before the fault until the end of the drill.
+func (d Drill) wholeTimeline() timeline {
+	end := d.timeline().To
+	if len(d.Phases) > 0 {
+		end = max(end, d.Phases[len(d.Phases)-1].AtSeconds)
+	}
+	for _, p := range d.Probes {
+		for _, w := range cmp.Or(p.Outage, &Outage{}).Windows {
+			end = max(end, w.end())
+		}
+	}
+	for _, disruption := range d.disruptions() {
+		end = max(end, disruption.To.Seconds())
+	}
+	return d.buildTimeline(-0.1*end, end)
+}
+
+// buildTimeline returns the timeline of a period. It omits the busy connection if its next request, which may fail, is later.
+func (d Drill) buildTimeline(from, to float64) timeline {
+	t, owners := timeline{From: from, To: to}, d.ownerSegments()
 	if d.Downtime != nil {
 		t.unobserved = toSpans(d.Downtime.Unobserved)
 	}
@@ -89,7 +106,9 @@ func (d Drill) buildTimelineUntil(end float64, owners []segment) timeline {
 			}
 			spans = append(spans, segment{w.FromAtSeconds, up, "down"})
 		}
-		t.addLane(p.title(), append(spans, p.splitUptimeByOwnership(up, t.To, owners)...)...)
+		if isLate := p.Name == chaos.Reused && len(windows) > 0 && windows[0].FromAtSeconds >= t.To; !isLate {
+			t.addLane(p.title(), append(spans, p.splitUptimeByOwnership(up, t.To, owners)...)...)
+		}
 		if p.Name == chaos.Reused && d.IdleWatch != nil && d.IdleWatch.FromAtSeconds != nil {
 			t.addLane("idle watch", d.IdleWatch.segments(t)...)
 		}

@@ -3,6 +3,8 @@ package report
 import (
 	"slices"
 	"testing"
+
+	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
 // With the 60s lease of Talos, the old owner boots again long before another node acquires the VIP.
@@ -24,15 +26,30 @@ func TestTimelineOfAnOwnerThatBootsEarly(t *testing.T) {
 	}
 }
 
-func TestSecondTimelineRequiresALaterDisruption(t *testing.T) {
+func TestFirstTimelineIncludesALaterDisruption(t *testing.T) {
 	d := loadResultReports(t)["pass"].Drills[0]
-	if n := len(newDrawings(d)); n != 1 {
-		t.Errorf("%d timelines of a single outage; want 1", n)
-	}
 	d.Downtime = d.downtime()
 	d.Downtime.Unobserved = []Period{{FromAtSeconds: 40, ToAtSeconds: 42}}
-	all := newDrawings(d)
-	if len(all) != 2 || !slices.Contains(all[1].Lanes[1].Spans, segment{From: 40, To: 42, Is: "unobserved"}) {
-		t.Errorf("%d timelines; want a second one that shows the unobserved time", len(all))
+	if all := newDrawings(d); !slices.Contains(all[0].Lanes[1].Spans, segment{From: 40, To: 42, Is: "unobserved"}) {
+		t.Errorf("lanes = %+v; want the unobserved time", all[0].Lanes)
+	}
+}
+
+func TestDrawingsShowTheDowntimeOfTheBusyConnection(t *testing.T) {
+	end := 1.3
+	d := Drill{FaultAt: &Instant{}, Probes: []Probe{
+		{Name: "tcp", Outage: &Outage{}},
+		{Name: chaos.Reused, Outage: &Outage{Windows: []Window{{FromAtSeconds: 0.3, ToAtSeconds: &end}}}},
+	}}
+	drawings := newDrawings(d)
+	for i, drawing := range drawings {
+		j := slices.IndexFunc(drawing.Lanes, func(l lane) bool { return l.Name == "busy connection" })
+		showsDown := j >= 0 && slices.ContainsFunc(drawing.Lanes[j].Spans, func(s segment) bool { return s.Is == "down" })
+		if (j >= 0) != showsDown || (i == 0 && !showsDown) {
+			t.Errorf("drawing %d has the lanes %+v; want the busy connection down, or omitted from an enlargement", i, drawing.Lanes)
+		}
+	}
+	if len(drawings) != 2 {
+		t.Errorf("%d drawings; want the drill and its failover", len(drawings))
 	}
 }
