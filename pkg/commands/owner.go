@@ -1,7 +1,9 @@
 package commands
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -42,6 +44,9 @@ neighbor table, and ARP replies (which require CAP_NET_RAW and the same network
 segment). A failover can briefly cause two owners, no owner or conflicting
 results. In these cases, vipctl checks again after 2s.
 
+-o name prints only the address of the owner, and fails unless there is exactly
+one owner.
+
 --election reads the election queue from etcd. It shows the next owner, the time
 left on each etcd lease, and the expected downtime if the owner crashed now. It
 requires the os:admin role and changes nothing.
@@ -55,6 +60,7 @@ first. Logs from earlier boots require the os:admin role and Talos 1.12 or
 later. An owner that no log confirms is marked with a question mark.`,
 		Example: `  vipctl owner
   vipctl owner -o wide
+  vipctl owner -o name
   vipctl owner -o json --vip 10.5.0.50
   vipctl owner --election
   vipctl owner --save snapshot.json
@@ -120,8 +126,31 @@ func (opts *ownerOptions) run(ctx context.Context, f *factory.Factory) (*report.
 		return nil, 0, filterErr
 	}
 	doc := report.NewOwnership(chosen)
+	if f.Flags.Output == report.Name {
+		return doc, ownerExitCode(chosen), cmp.Or(err, requireSingleOwner(doc, ownerExitCode(chosen)))
+	}
 	doc.Nodes = filterNodes(&f.Flags, doc.Nodes)
 	return doc, ownerExitCode(chosen), err // err is set if --save failed
+}
+
+// requireSingleOwner explains why -o name has no address to print, or fails with that address. code is the exit code of the
+// other formats.
+func requireSingleOwner(doc *report.Ownership, code cli.ExitCode) error {
+	if code == cli.ExitOK && len(doc.Names()) > 0 {
+		return nil
+	}
+	if code == cli.ExitOK {
+		return usererr.WithHint(usererr.Usagef("the VIPs have different owners"), "select a VIP, as in --vip %s", doc.VIPs[0].Addr)
+	}
+	reason := "no VIP found"
+	for _, v := range slices.Backward(doc.VIPs) {
+		if v.Verdict != vip.Owned {
+			reason = fmt.Sprintf("%s has no single owner: %s", v.Addr, v.Reason)
+		} else if len(doc.Names()) > 0 {
+			reason = fmt.Sprintf("%s owns %s, but the Kubernetes API is not known to work there", v.Owner, v.Addr)
+		}
+	}
+	return usererr.WithCommandHint(cli.Exitf(code, "%s", reason), "to find the cause, run", "vipctl doctor")
 }
 
 // queryOwnerHistory reconstructs the owner changes of each VIP in one cluster from the node logs.

@@ -23,6 +23,9 @@ func runQuery[D any](ctx context.Context, f *factory.Factory, kind string, query
 	if _, err := f.OutputFormat(new(D)); err != nil {
 		return err
 	}
+	if f.Flags.Output == report.Name && f.Flags.HasMultipleContexts() {
+		return usererr.WithHint(usererr.Usagef("-o name requires a single context"), "select one with --context, or use -o jsonpath")
+	}
 	stop := f.Streams.Waiting("Querying the cluster")
 	defer stop()
 	if f.Flags.HasMultipleContexts() {

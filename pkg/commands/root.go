@@ -91,7 +91,7 @@ func groupCommands(root *cobra.Command) {
 func allCommands(f *factory.Factory) []*cobra.Command {
 	all := slices.Concat([]*cobra.Command{
 		f.WithOutputFormats(&report.StatusReport{}, f.WithMultiClusterFlags(newStatusCommand(f))),
-		f.WithMultiClusterFlags(newOwnerCommand(f)),
+		f.WithOutputFormats(&report.Ownership{}, f.WithMultiClusterFlags(newOwnerCommand(f))),
 		f.WithMultiClusterFlags(newEtcdCommand(f)),
 		f.WithOutputFormats(&report.DoctorReport{}, f.WithMultiClusterFlags(newDoctorCommand(f))),
 		f.WithOutputFormats(&report.Permissions{}, f.WithClusterFlags(newCanICommand(f))),

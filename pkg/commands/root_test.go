@@ -473,7 +473,7 @@ func TestBadInput(t *testing.T) {
 		}
 	}
 	_, stderr, code := vipctl(t, "owner -o xml")
-	if code != 2 || !strings.Contains(stderr, `"xml"`) || !strings.HasSuffix(stderr, " table, wide, json, yaml\n") {
+	if code != 2 || !strings.Contains(stderr, `"xml"`) || !strings.HasSuffix(stderr, " table, wide, json, yaml, name\n") {
 		t.Errorf("vipctl owner -o xml = exit code %d, %q; want 2 and the list of formats", code, stderr)
 	}
 	if _, stderr, code := vipctl(t, "owner -o jsn"); code != 2 || !strings.Contains(stderr, "hint: did you mean json?") {

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -63,6 +64,17 @@ type Ownership struct {
 	Nodes []Node       `json:"nodes"`
 	// Problems lists the problems that affect VIP ownership, reachability or failover.
 	Problems []checks.Problem `json:"problems"`
+}
+
+// Names returns the address of the owner for -o name. It returns nil unless one node owns all VIPs.
+func (o *Ownership) Names() []string {
+	for _, n := range o.Nodes {
+		ownsAll := !slices.ContainsFunc(o.VIPs, func(v checks.VIP) bool { return v.Owner != n.Node })
+		if ownsAll && len(o.VIPs) > 0 {
+			return []string{n.Address}
+		}
+	}
+	return nil
 }
 
 // Node is a control plane node. Error is set if the node could not be queried.

@@ -10,7 +10,9 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
+	"github.com/vipctl/vipctl/internal/util/jsonpath"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
 )
@@ -65,7 +67,7 @@ var formats = []format{
 func hasType[T any](doc any) bool { _, ok := doc.(T); return ok }
 
 // Formats returns the names of the formats that doc supports. For nil, it returns the formats that all
-// documents support.
+// documents support. All documents also support "jsonpath=TEMPLATE", which is not listed because it requires a template.
 func Formats(doc any) []string {
 	var names []string
 	for _, f := range formats {
@@ -92,7 +94,7 @@ func (e *FormatError) Error() string {
 // Hint suggests a similar format, or lists all supported formats.
 func (e *FormatError) Hint() string { return typo.Hint(e.Format, e.Known) }
 
-// CheckFormat returns a *FormatError if doc does not support the format.
+// CheckFormat returns a *FormatError if doc does not support the format, and another error for an invalid JSONPath template.
 func CheckFormat(format string, doc any) error {
 	_, err := lookupFormat(format, doc)
 	return err
@@ -131,16 +133,40 @@ func (s Style) WriteLine(w io.Writer, format string, v any) error {
 	case YAML:
 		return writeEncoded(w, "---\n", encodeYAML, v)
 	default:
-		return s.Write(w, format, v)
+		return s.Write(lineWriter{w}, format, v)
 	}
 }
 
+// lineWriter ends each write with a newline, which the result of a JSONPath template may lack.
+type lineWriter struct{ io.Writer }
+
+func (w lineWriter) Write(document []byte) (int, error) {
+	_, err := w.Writer.Write(slices.Concat(bytes.TrimSuffix(document, []byte("\n")), []byte("\n")))
+	return len(document), err
+}
+
 func lookupFormat(name string, doc any) (format, error) {
+	if kind, template, _ := strings.Cut(name, "="); kind == "jsonpath" {
+		return newJSONPathFormat(template)
+	}
 	i := slices.IndexFunc(formats, func(f format) bool { return f.name == name && (f.supports == nil || f.supports(doc)) })
 	if i < 0 {
 		return format{}, &FormatError{name, Formats(doc)}
 	}
 	return formats[i], nil
+}
+
+// newJSONPathFormat returns the format that applies a template to the JSON document.
+func newJSONPathFormat(source string) (format, error) {
+	template, err := jsonpath.Parse(source)
+	encode := func(doc any) ([]byte, error) {
+		data, err := encodeJSONLine(doc)
+		if err != nil {
+			return nil, err
+		}
+		return template.Apply(data)
+	}
+	return format{encode: encode}, err
 }
 
 func (s Style) writeTables(w io.Writer, doc any, wide bool) error {
@@ -172,6 +198,9 @@ type nameLister interface{ Names() []string }
 // encodeNames returns one name per line.
 func encodeNames(doc any) ([]byte, error) {
 	list, _ := doc.(nameLister) // lookupFormat has checked the type
+	if len(list.Names()) == 0 {
+		return nil, nil
+	}
 	return []byte(text.PrintableLines(list.Names()) + "\n"), nil
 }
 

@@ -56,7 +56,7 @@ func (f *Factory) WithOutputFormats(doc any, cmd *cobra.Command) *cobra.Command 
 
 func (g *Flags) bindFormat(cmd *cobra.Command, fs *pflag.FlagSet, doc any) {
 	formats := report.Formats(doc)
-	fs.StringVarP(&g.Output, "output", "o", report.Table, "output format: "+strings.Join(formats, ", "))
+	fs.StringVarP(&g.Output, "output", "o", report.Table, "output format: "+strings.Join(formats, ", ")+", jsonpath=TEMPLATE")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobrautil.CompleteWord(formats...))
 }
 

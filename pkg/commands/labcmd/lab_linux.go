@@ -105,6 +105,10 @@ func (s *session) validateFlags(cmd *cobra.Command, _ []string) error {
 	switch flag := cmd.LocalNonPersistentFlags().Lookup("output"); {
 	case flag == nil:
 		return usererr.WithHint(usererr.Usagef("%s does not support --output", cmd.CommandPath()), "usage: %s", cmd.UseLine())
+	case strings.HasPrefix(flag.Value.String(), "jsonpath"):
+		if err := report.CheckFormat(flag.Value.String(), nil); err != nil {
+			return usererr.Usagef("--output: %w", err)
+		}
 	case !slices.Contains(flag.Annotations[formatsKey], flag.Value.String()):
 		return usererr.Usagef("--output: %w", &report.FormatError{Format: flag.Value.String(), Known: flag.Annotations[formatsKey]})
 	}
@@ -114,10 +118,10 @@ func (s *session) validateFlags(cmd *cobra.Command, _ []string) error {
 // formatsKey is the annotation of the --output flag that lists the formats that a command supports.
 const formatsKey = "formats"
 
-// addOutputFlag adds --output to cmd. The flag accepts table, json, yaml and the formats in more.
+// addOutputFlag adds --output to cmd. The flag accepts table, json, yaml, jsonpath and the formats in more.
 func addOutputFlag(cmd *cobra.Command, more ...string) *string {
 	formats := append([]string{report.Table, report.JSON, report.YAML}, more...)
-	format := cmd.Flags().StringP("output", "o", report.Table, "output format: "+strings.Join(formats, ", "))
+	format := cmd.Flags().StringP("output", "o", report.Table, "output format: "+strings.Join(formats, ", ")+", jsonpath=TEMPLATE")
 	// Both fail only for an unknown flag.
 	_ = cmd.Flags().SetAnnotation("output", formatsKey, formats)
 	_ = cmd.RegisterFlagCompletionFunc("output", cobrautil.CompleteWord(formats...))

@@ -103,7 +103,7 @@ func newListCommand(s *session) *cobra.Command {
 			return err
 		}
 		slices.Sort(names)
-		if *format == report.JSON || *format == report.YAML {
+		if *format != report.Table && *format != report.Name {
 			return s.print(*format, struct {
 				report.Meta
 				Labs []labSummary `json:"labs"`
