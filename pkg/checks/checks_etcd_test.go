@@ -215,8 +215,8 @@ var etcdRows = map[string][]row{
 				snap.NonMember(3, "Preparing"),
 				snap.PoweredOff(1),
 			),
-			want:      Unknown,
-			wantNodes: []string{"cp-1"},
+			want:      Fail,
+			wantNodes: []string{"cp-2", "cp-3"},
 		},
 	},
 	"etcd-old-members": {

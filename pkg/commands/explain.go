@@ -58,7 +58,9 @@ func writeMarkdownAsText(out io.Writer, width int, markdown string) error {
 		}
 	}
 	for i, line := range all {
-		all[i] = wrapWithHangingIndent(line, width)
+		if !strings.HasPrefix(line, "  $"+noBreak) {
+			all[i] = wrapWithHangingIndent(line, width)
+		}
 	}
 	_, err := fmt.Fprintln(out, strings.ReplaceAll(strings.Join(all, "\n"), noBreak, " "))
 	return err

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -24,7 +25,7 @@ func TestExplainIsPlainText(t *testing.T) {
 		if err := writeMarkdownAsText(&narrow, 60, docs.CheckSection(c.ID)); err != nil {
 			t.Fatal(err)
 		}
-		for _, code := range markdownCode.FindAllStringSubmatch(strings.ReplaceAll(docs.CheckSection(c.ID), "\n", " "), -1) {
+		for _, code := range markdownCode.FindAllStringSubmatch(strings.ReplaceAll(withoutCodeBlocks(docs.CheckSection(c.ID)), "\n", " "), -1) {
 			if command := strings.Join(strings.Fields(code[1]), " "); commandPrefix.MatchString(command) && !strings.Contains(narrow.String(), command) {
 				t.Errorf("%s: %s is not on one line:\n%s", c.ID, command, &narrow)
 			}
@@ -62,5 +63,19 @@ func TestDocumentationDoesNotReadLikeAResult(t *testing.T) {
 		if got := checkDocumentation(c.ID); !strings.HasPrefix(got, want) {
 			t.Errorf("the documentation starts with %.100q; want %q", got, want)
 		}
+	}
+}
+
+func withoutCodeBlocks(markdown string) string {
+	return regexp.MustCompile("(?s)```.*?```").ReplaceAllString(markdown, "")
+}
+
+func TestExplainPrintsCommandsThatPaste(t *testing.T) {
+	var narrow strings.Builder
+	if err := writeMarkdownAsText(&narrow, 60, docs.CheckSection("etcd-quorum")); err != nil {
+		t.Fatal(err)
+	}
+	if want := "\n  $ talosctl -n NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false\n  $ "; !strings.Contains(narrow.String(), want) {
+		t.Errorf("want the line %q in\n%s", want, &narrow)
 	}
 }

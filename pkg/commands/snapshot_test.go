@@ -84,7 +84,7 @@ func TestExitCodes(t *testing.T) {
 			snapshot:   "talos-1.14-not-bootstrapped-owner",
 			args:       "can-i reboot",
 			code:       3,
-			wantOutput: "$ talosctl -n 10.7.0.11 bootstrap",
+			wantOutput: "$ talosctl -n 10.7.0.11 -e 10.7.0.11 bootstrap",
 		},
 		{snapshot: "healthy", args: "doctor", code: 0, wantOutput: "OK  Nodes "},
 		{snapshot: "power-off-owner", args: "doctor", code: 3, wantOutput: "FAIL  Nodes "},

@@ -221,7 +221,7 @@ func TestDoctorNamesProblemsInsteadOfChecks(t *testing.T) {
 func TestDoctorFitsOneScreen(t *testing.T) {
 	for name, limit := range map[string]int{
 		"power-off-owner": 15, "power-off-other": 15, "talos-cp-3-just-off": 15, "api-hang-owner": 15, "partition-owner": 15, "maintenance-owner": 15,
-		"talos-two-of-three-off": 20, "talos-two-of-three-off-for-a-minute": 20,
+		"talos-two-of-three-off": 24, "talos-two-of-three-off-for-a-minute": 24, // with the steps of a restore
 	} {
 		if got := render(t, Style{Width: 80}, Table, doctorOf(loadSnapshot(t, name))); strings.Count(got, "\n") > limit {
 			t.Errorf("%s: %d lines; want %d at most:\n%s", name, strings.Count(got, "\n"), limit, got)

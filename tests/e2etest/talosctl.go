@@ -3,11 +3,13 @@
 package e2etest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -46,6 +48,8 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	graceful := flags.Bool("graceful", true, "")
 	image := flags.StringP("image", "i", "", "")
 	patches := flags.StringArrayP("patch", "p", nil, "")
+	recoverFrom := flags.String("recover-from", "", "")
+	skipsHashCheck := flags.Bool("recover-skip-hash-check", false, "")
 	file := flags.StringP("file", "f", "", "")
 	mode := flags.StringP("mode", "m", "auto", "")
 	flags.Bool("drain", false, "") // lab nodes have no pods to evict
@@ -63,7 +67,11 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	ctx = talosclient.WithNode(ctx, *node)
 	switch words := flags.Args(); strings.Join(words[:min(2, len(words))], " ") {
 	case "bootstrap":
-		return c.Bootstrap(ctx, &machineapi.BootstrapRequest{})
+		return bootstrap(ctx, c, *recoverFrom, *skipsHashCheck)
+	case "cp /var/lib/etcd/member/snap/db":
+		return copyFile(ctx, c, words[1], words[2])
+	case "etcd leave":
+		return c.EtcdLeaveCluster(ctx, &machineapi.EtcdLeaveClusterRequest{})
 	case "reboot":
 		return c.Reboot(ctx)
 	case "rollback":
@@ -103,6 +111,30 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 		return nil
 	}
 	return err
+}
+
+func bootstrap(ctx context.Context, c *talosclient.Client, snapshotPath string, skipsHashCheck bool) error {
+	if snapshotPath != "" {
+		snapshot, err := os.ReadFile(snapshotPath)
+		if err != nil {
+			return err
+		}
+		if _, err := c.EtcdRecover(ctx, bytes.NewReader(snapshot)); err != nil {
+			return err
+		}
+	}
+	return c.Bootstrap(ctx, &machineapi.BootstrapRequest{RecoverEtcd: snapshotPath != "", RecoverSkipHashCheck: skipsHashCheck})
+}
+
+// copyFile copies a file from the node into a local directory.
+func copyFile(ctx context.Context, c *talosclient.Client, source, directory string) error {
+	archive, err := c.Copy(ctx, source)
+	if err != nil {
+		return err
+	}
+	extract := exec.CommandContext(ctx, "tar", "-xz", "-C", directory)
+	extract.Stdin, extract.Stderr = archive, os.Stderr
+	return extract.Run()
 }
 
 // printMachineConfig prints the active configuration without decoding it, so that it can have the documents of any release.
@@ -184,4 +216,14 @@ func (l *Lab) Talosctl(dir, args string) {
 	if r := l.Shell(dir + "/talosctl " + args); r.Code != 0 {
 		l.T.Fatalf("talosctl %s\n%s", args, r)
 	}
+}
+
+// BestTalosctlDir returns the directory of the real talosctl if that is in PATH, and otherwise TalosctlDir.
+func BestTalosctlDir(t *testing.T) string {
+	t.Helper()
+	if path, err := exec.LookPath("talosctl"); err == nil {
+		t.Log("using", path)
+		return filepath.Dir(path)
+	}
+	return TalosctlDir(t)
 }

@@ -84,3 +84,23 @@ func (s *Etcd) BestRecoverySource() (best *cluster.Node) {
 	}
 	return best
 }
+
+// MissingAfterRestore returns the unreachable nodes and talosconfig endpoints of a cluster that looks as it does after a
+// restore: etcd has one member, and at least two other nodes are expected. It returns nil for any other cluster.
+func (s *Etcd) MissingAfterRestore() (missing []string) {
+	if len(s.Members) != 1 || s.Quorum.CurrentStatus() == quorum.Lost {
+		return nil
+	}
+	missing = s.NamesMatching(IsUnreachable)
+	for _, e := range s.Snapshot.Endpoints {
+		isNode := func(n *cluster.Node) bool { return slices.Contains(e.Addresses, n.Addr) }
+		isVIP := func(v cluster.VIP) bool { return slices.Contains(e.Addresses, v.Addr) }
+		if e.Error != "" && !s.Any(isNode) && !slices.ContainsFunc(s.Snapshot.VIPs, isVIP) {
+			missing = append(missing, e.Name)
+		}
+	}
+	if len(missing) < quorum.MinVoters-1 {
+		return nil
+	}
+	return missing
+}

@@ -47,6 +47,7 @@ const (
 	Leases                             // etcd grants leases
 	UniqueHostnames                    // every node has a unique hostname
 	TimeServer                         // a time server responds
+	Endpoints                          // the nodes that the talosconfig lists exist
 	endOfCluster
 )
 

@@ -94,7 +94,9 @@ const otherNodeMarker = "HARMS ANOTHER NODE"
 func disruptsOtherNode(s *cluster.Snapshot, p checks.Problem, do string) bool {
 	isDisruptive := strings.HasPrefix(do, "talosctl -n ") && disruptiveStepPattern.MatchString(do)
 	repairsEtcd := strings.Contains(do, "remove-member") || strings.Contains(do, "bootstrap") || strings.Contains(do, "db .")
-	if !isDisruptive || repairsEtcd {
+	isBackup := func(step string) bool { return strings.HasSuffix(step, "db .") }
+	followsBackup := slices.ContainsFunc(p.Do[:slices.Index(p.Do, do)], isBackup) // the wipe of a restore
+	if !isDisruptive || repairsEtcd || followsBackup {
 		return false
 	}
 	for _, addr := range strings.Split(strings.Fields(do)[2], ",") {

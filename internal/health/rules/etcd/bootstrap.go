@@ -2,8 +2,6 @@
 package etcd
 
 import (
-	"slices"
-
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
@@ -43,13 +41,6 @@ var (
 	}
 )
 
-var bootstrapFix = []string{
-	"For a new cluster, bootstrap etcd once, on one node only:",
-	"$ talosctl -n {other} bootstrap",
-	"If the cluster ran before and has lost its data, bootstrap from an etcd snapshot instead:",
-	"$ talosctl -n {other} bootstrap --recover-from=FILE",
-}
-
 const otherNodesWarning = "If etcd already runs on another control plane node, do not bootstrap, because that creates a second cluster. " +
 	"Check the network path to that node instead."
 
@@ -76,31 +67,34 @@ func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	booting := d.Nodes.Count(isBootingWithoutEtcd)
 	if booting+d.Nodes.Count(func(n *cluster.Node) bool { return isPreparing(d, n) }) < len(d.Snapshot.Nodes) {
+		reportAwaitingData(d, found)
 		return
 	}
 	// While Talos retries the pull of the etcd image, the service has the same state as one that is waiting to be bootstrapped.
 	hasPullFailed := d.Logs().Select(evidence.EtcdImage, nil) != nil ||
 		d.Nodes.Any(func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.NoImage })
-	bootstrap := bootstrapFix
-	if !analysis.HasAllControlPlaneNodes(d.Snapshot) {
-		bootstrap = slices.Concat([]string{otherNodesWarning}, bootstrapFix)
-	}
+	var s *diagnosis.Symptom
 	switch {
 	case d.Nodes.Any(func(n *cluster.Node) bool { return hasJustBegunPreparing(d, n) }):
-		found.Add(&notStarted)
+		found.Add(&notStarted).AddFix("If etcd has no data, doctor then shows how to bootstrap or restore it.")
+		return
 	case hasPullFailed:
-		s := found.Add(&notStarted)
+		s = found.Add(&notStarted)
 		s.Logs, s.Cause = evidence.EtcdImage, analysis.NoImage
-		s.Fix = slices.Concat([]string{
+		s.Fix = []string{
 			"Do not bootstrap yet. etcd cannot start without its image. Check whether a later pull succeeded:",
 			"$ talosctl -n {cluster} image list --namespace system",
 			"Continue only if every node has the etcd image and etcd still does not start.",
-		}, bootstrap)
+		}
 	case booting > 0:
-		found.Add(&notStarted).AddFix(bootstrap...)
+		s = found.Add(&notStarted)
 	default:
-		found.Add(&notBootstrapped).With("queried", d.Nodes.Names()).AddFix(bootstrap...)
+		s = found.Add(&notBootstrapped).With("queried", d.Nodes.Names())
 	}
+	if !analysis.HasAllControlPlaneNodes(d.Snapshot) {
+		s.AddFix(otherNodesWarning)
+	}
+	s.Steps = bootstrapSteps(d, d.Nodes.Each()[0])
 }
 
 // isBootingWithoutEtcd reports whether the machine stage shows a booting node whose etcd is not running. It

@@ -43,29 +43,21 @@ var QuorumCheck = diagnosis.Check{
 	Impact:   "The VIP cannot fail over without etcd quorum.",
 	Requires: []diagnosis.Requirement{requireMembers, requireSeveralVoters},
 	Inputs:   []diagnosis.Input{diagnosis.Addresses, diagnosis.EtcdPeers, diagnosis.Stage},
-	Rules:    []diagnosis.Rule{checkQuorum},
+	Rules:    []diagnosis.Rule{checkQuorum, checkMissingAfterRestore},
 	Details: []string{
 		"A member counts toward quorum only if it can reach the leader. The check is skipped for a single-node " +
 			"cluster.",
 		"`vipctl etcd --without NODE` shows the effect of losing a node. \"etcd may lose quorum\" means that " +
 			"vipctl cannot confirm that enough other members can vote. For example, a member may be unreachable, " +
 			"respond slowly, lose packets, follow a different leader, or have just lost the leadership.",
-		"Without quorum, etcd accepts no writes, and no node can join or leave. To recover, follow these steps in order:",
-		"1. Bring back the missing members. Check power, network, locked disks and `talosctl -n NODE logs etcd`. If two of three members\n" +
-			"   are missing, recovering one is enough, unless it was wiped or removed from etcd. Continue only if the members cannot be\n" +
-			"   recovered and are not running behind a network partition. Partitioned nodes can have quorum on their side, and a restore\n" +
-			"   would then create a second cluster. Writes that reached only the missing members will be lost.\n" +
-			"2. Before you wipe anything, save the etcd data of the node with the highest RAFT INDEX in `talosctl -n NODE etcd status`:\n" +
-			"   `talosctl -n NODE cp /var/lib/etcd/member/snap/db .`\n" +
-			"3. Replace the lost machines, using the same machine configuration. Never boot them from their old disks, because they\n" +
-			"   would form a quorum of the old etcd cluster.\n" +
-			"4. On each remaining node, run `talosctl -n NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false`.\n" +
-			"   If etcd has its own partition (Talos v1.14 and later), wipe `ETCD,EPHEMERAL`.\n" +
-			"5. When `talosctl -n NODE service etcd` reports Preparing on all nodes, restore the data on one node. Since Talos 1.15, wait\n" +
-			"   for the phase `joining` in `talosctl -n NODE get etcdmembershipstatus` instead. The other nodes then join:\n" +
-			"   `talosctl -n NODE bootstrap --recover-from=./db --recover-skip-hash-check`",
-		"Omit `--recover-skip-hash-check` for a file created by `talosctl etcd snapshot`. *Source:* the Talos " +
-			"documentation on [disaster " +
+		"Without quorum, etcd accepts no writes, and no node can join or leave. Bring back the missing members if you can. " +
+			"If they are lost, `vipctl doctor` prints each step of a restore with the addresses of your cluster.",
+		"To restore, first copy the database of the node with the highest RAFT INDEX in `talosctl -n NODE etcd status`. Then wipe " +
+			"each remaining node, and restore the copy on one of them. Keep the lost nodes powered off.",
+		"```\ntalosctl -n NODE cp /var/lib/etcd/member/snap/db .\n" +
+			"talosctl -n NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false\n" +
+			"talosctl -n NODE bootstrap --recover-from=./db --recover-skip-hash-check\n```",
+		"If etcd has its own partition (Talos v1.14 and later), wipe `ETCD,EPHEMERAL`. *Source:* the Talos documentation on [disaster " +
 			"recovery](https://docs.siderolabs.com/talos/v1.13/build-and-extend-talos/cluster-operations-and-maintenance/disaster-recovery).",
 	},
 }
@@ -262,39 +254,4 @@ func recoveryOptions(d *diagnosis.Diagnosis) []remedy.Step {
 		choice = fmt.Sprintf("any %d of %s", needed, text.List(nodes))
 	}
 	return []remedy.Step{remedy.Instruction("Recovering " + choice + " restores etcd quorum and the VIP.")}
-}
-
-// restoreSteps returns the steps for an etcd cluster that cannot regain quorum. They start with a backup of the remaining data.
-func restoreSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
-	if mayRegainQuorum(d) {
-		return nil
-	}
-	if locked := d.Nodes.NamesMatching(analysis.IsEtcdVolumeUnavailable); len(locked) >= d.Etcd.Quorum.Shortfall() {
-		return s.With("locked", locked).ExpandSteps(
-			"Do not reset any node or restore etcd. The etcd data is still on {locked}, where Talos cannot unlock the disk yet.")
-	}
-	source := d.Etcd.BestRecoverySource()
-	if source == nil {
-		return nil
-	}
-	proof := remedy.OnlyIf("the missing etcd members cannot be recovered, or their data is corrupt and not just locked")
-	introduction := "Copy the etcd database from {source}, then follow the restore procedure. Writes that never reached {source} will be lost:"
-	if members := d.Etcd.Quorum.VoterCount(); members-d.Nodes.Count(d.Etcd.MustRejoin) < quorum.Size(members) {
-		proof = remedy.ConfirmedBySnapshot()
-		introduction = "Do not reset {source}. Only that node still has the etcd data, and no other member can restore quorum. " +
-			"Copy its database, then follow the restore procedure:"
-	}
-	s.With("source", source.Name).With("sourceAddress", source.At())
-	steps := s.ExpandSteps(introduction, "$ talosctl -n {sourceAddress} cp "+databasePath+" .", "$ vipctl doctor explain "+QuorumID)
-	return remedy.GuardDisruptiveSteps(proof, quorum.Won, steps...)
-}
-
-// mayRegainQuorum reports whether etcd may regain quorum without a restore.
-func mayRegainQuorum(d *diagnosis.Diagnosis) bool {
-	// Nodes that are unreachable from here may have quorum among themselves.
-	mayRunEtcd := func(n *cluster.Node) bool {
-		return d.Etcd.Liveness.IsRunningButUnreachable(n) || (analysis.IsUnreachable(n) && analysis.TalosAPILayerReached(n) > analysis.NoResponse)
-	}
-	missing := d.Nodes.FilterByNames(d.Etcd.Quorum.MissingNodes())
-	return d.Etcd.Quorum.Shortfall() == 0 || d.Nodes.Any(mayRunEtcd) || slices.ContainsFunc(missing, d.Nodes.Boots.IsInTransition)
 }

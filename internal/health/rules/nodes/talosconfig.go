@@ -83,7 +83,7 @@ var (
 		Summary: "talosconfig endpoint {endpoint} is the VIP",
 	}
 	endpointIsNotNode = diagnosis.Type{
-		Check: EndpointsID, Severity: diagnosis.Warn,
+		Check: EndpointsID, Severity: diagnosis.Warn, Needs: diagnosis.Endpoints,
 		Summary:  "talosconfig endpoint {endpoint} is not a control plane node",
 		Evidence: "Querying the endpoint failed: {error}.",
 		Impact:   "Every command may be delayed while it waits for this endpoint.",
