@@ -11,6 +11,12 @@ type listError interface {
 	Lines() []string
 }
 
+// overridableError is a refusal whose last line tells the user how to proceed anyway.
+type overridableError interface {
+	error
+	Override() string
+}
+
 // errorLines returns the lines to print for err. A listError keeps its lines unless a wrapper has added text.
 // Any other error is printed on one line.
 func errorLines(err error) []string {

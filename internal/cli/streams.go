@@ -127,11 +127,21 @@ func (s *Streams) Report(err error) {
 	if err == nil || (ok && code.Err == nil) {
 		return
 	}
-	lines := errorLines(err)
+	lines, override := errorLines(err), ""
+	if refusal, ok := errors.AsType[overridableError](err); ok && len(lines) > 1 && lines[len(lines)-1] == refusal.Override() {
+		lines, override = lines[:len(lines)-1], refusal.Override()
+	}
 	s.Errorf("error: %s", lines[0])
 	for _, line := range lines[1:] {
 		s.Errorf("%s", line)
 	}
+	s.reportHint(err)
+	if override != "" { // the fix comes before the override
+		s.Errorf("%s", override)
+	}
+}
+
+func (s *Streams) reportHint(err error) {
 	hint := usererr.HintOf(err)
 	if withCommand, ok := errors.AsType[usererr.CommandHinted](err); ok && withCommand.HintCommand() != "" {
 		command := withCommand.HintCommand()

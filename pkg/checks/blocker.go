@@ -56,20 +56,37 @@ func (e *BlockedError) Error() string {
 // overrides them.
 func (e *BlockedError) Lines() []string {
 	lines := []string{text.Count(len(e.Blockers), "blocker", "blockers") + " found:"}
-	var ids []string
-	allOverridable := true
 	for _, b := range e.Blockers {
 		label := "overridable"
 		if !b.Overridable {
-			label, allOverridable = "not overridable", false
+			label = "not overridable"
 		}
 		lines = append(lines, fmt.Sprintf("  %s (%s): %s", b.ID, label, text.OneLine(b.Reason)))
-		ids = text.AppendUnique(ids, cmp.Or(b.Restates(), b.ID))
 	}
-	if allOverridable {
-		lines = append(lines, "To proceed anyway, add --accept "+strings.Join(ids, ","))
+	if override := e.Override(); override != "" {
+		lines = append(lines, override)
 	}
 	return lines
+}
+
+// Override returns a sentence with the flag that overrides all blockers, or "" if one of them is not overridable.
+func (e *BlockedError) Override() string {
+	var ids []string
+	for _, b := range e.Blockers {
+		if !b.Overridable {
+			return ""
+		}
+		ids = text.AppendUnique(ids, cmp.Or(b.Restates(), b.ID))
+	}
+	return "To proceed anyway, add --accept " + strings.Join(ids, ",")
+}
+
+// HintCommand returns the vipctl command with which the hint ends, or "".
+func (e *BlockedError) HintCommand() string {
+	if _, args, hasCommand := strings.Cut(e.Hint(), ", run: vipctl "); hasCommand {
+		return "vipctl " + args
+	}
+	return ""
 }
 
 // Hint returns the first step to try, or "" if no blocker has a fix.

@@ -295,12 +295,12 @@ func assertError(t *testing.T, name string, err error, want string) {
 	}
 }
 
-func TestGuardHintComesFromFirstBlocker(t *testing.T) {
+func TestGuardHintLeadsToTheWholeFix(t *testing.T) {
 	s := snap.Healthy(3, snap.RaiseAlarm("a1", "NOSPACE"), snap.ReleaseVIP(), snap.VIPUnreachable)
 	err := Assess(s).Guard(DrillTarget{VIP: snap.TestVIP, Target: "cp-9"})
 	guard, ok := errors.AsType[*GuardError](err)
-	if !ok || len(guard.Objections) != 4 || !strings.HasSuffix(guard.Hint(), "talosctl -n 192.0.2.1 etcd defrag") {
-		t.Errorf("Guard = %#v; want four blockers, and the fix for the first as the hint", err)
+	if !ok || len(guard.Objections) != 4 || !strings.HasSuffix(guard.Hint(), "vipctl doctor") {
+		t.Errorf("Guard = %#v; want four blockers, and the command with the whole fix as the hint", err)
 	}
 }
 

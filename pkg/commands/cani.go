@@ -111,7 +111,9 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 		if f.Flags.Output == report.Name {
 			printUnsafeNodes(f.Streams, doc.Items)
 		}
-		printUpgradeHints(f.Streams, doc.Items)
+		if action.Name == safety.Upgrade.Name {
+			printUpgradeHints(f.Streams, assessment.Snapshot, action.Image, doc.Items)
+		}
 		if running != nil {
 			f.Streams.Errorf("hint: %s", usererr.HintOf(running))
 		} else if checksBudgets {
@@ -133,15 +135,29 @@ func printUnsafeNodes(streams *cli.Streams, items []checks.Permission) {
 	}
 }
 
-func printUpgradeHints(streams *cli.Streams, items []checks.Permission) {
-	var printed []string
+// printUpgradeHints prints the fixes of the upgrade blockers, and the image for each schematic unless the user's image is usable.
+func printUpgradeHints(streams *cli.Streams, snapshot *cluster.Snapshot, image string, items []checks.Permission) {
+	var hints []string
+	nodes := map[string][]string{}
 	for _, p := range items {
+		var fixes []string
 		for _, b := range p.Blockers {
-			if b.ID == safety.Upgrade.Name && b.Fix() != "" && !slices.Contains(printed, b.Fix()) {
-				streams.Errorf("hint: %s", b.Fix())
-				printed = append(printed, b.Fix())
+			if b.ID == safety.Upgrade.Name {
+				fixes = append(fixes, b.Fix())
 			}
 		}
+		if n := snapshot.Node(p.Node); n != nil && n.Version.Known() {
+			fixes = append(fixes, safety.SuggestImage(image, n))
+		}
+		for _, fix := range text.Without(fixes, "") {
+			hints, nodes[fix] = text.AppendUnique(hints, fix), text.AppendUnique(nodes[fix], p.Node)
+		}
+	}
+	for _, hint := range hints {
+		if len(nodes[hint]) < len(items) {
+			hint = text.List(nodes[hint]) + ": " + hint
+		}
+		streams.Errorf("hint: %s", hint)
 	}
 }
 

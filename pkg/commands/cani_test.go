@@ -1,8 +1,12 @@
 package commands
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 func TestCanIWarnsOfUnsafeNodesInAListOfNames(t *testing.T) {
@@ -12,5 +16,29 @@ func TestCanIWarnsOfUnsafeNodesInAListOfNames(t *testing.T) {
 	}
 	if _, stderr, _ := vipctl(t, "can-i reboot -o name --from "+snapshots+"healthy.json"); stderr != "" {
 		t.Errorf("stderr = %q for a healthy cluster; want none", stderr)
+	}
+}
+
+func TestCanIPrintsTheImageUnlessTheUsersImageIsUsable(t *testing.T) {
+	schematic := strings.Repeat("5c", 32)
+	s := snap.Healthy(3, snap.ForEachNode(func(i int) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) { n.Schematic, n.Version.Value.Platform = cluster.Got(schematic), "nocloud" })
+	}))
+	path := filepath.Join(t.TempDir(), "snapshot.json")
+	if err := saveSnapshot(path, s); err != nil {
+		t.Fatal(err)
+	}
+	image := "factory.talos.dev/nocloud-installer/" + schematic
+	for flag, want := range map[string]string{
+		"": image + ":v1.13.9",
+		"--image ghcr.io/siderolabs/installer:v1.14.1":  image + ":v1.14.1",
+		"--image ghcr.io/siderolabs/installer:v1.13.10": image + ":v1.13.10",
+		"--image " + image + ":v1.17.0":                 image + ":v1.13.9",
+		"--image " + image + ":v1.14.1":                 "",
+	} {
+		_, stderr, _ := vipctl(t, "can-i upgrade --from "+path+" "+flag)
+		if !strings.Contains(stderr, want) || strings.Contains(stderr, "--image") != (want != "") {
+			t.Errorf("%q: stderr = %q; want the image %q", flag, stderr, want)
+		}
 	}
 }

@@ -56,7 +56,7 @@ func TestMisplacedArgumentsAreCorrected(t *testing.T) {
 }
 
 func TestVersionInPlaceOfAnImageIsCorrected(t *testing.T) {
-	for version, want := range map[string]string{"v1.14.2": ":v1.14.2", "1.14.2": ":v1.14.2", "v1.14": ":VERSION"} {
+	for version, want := range map[string]string{"v1.14.2": ":v1.14.2", "1.14.2": ":v1.14.2", "v1.14": ":v1.13.9"} {
 		_, stderr, code := vipctl(t, "can-i upgrade --from "+snapshots+"healthy.json --image "+version)
 		if code != cli.ExitProblemFound || !strings.Contains(stderr, "factory.talos.dev/metal-installer/SCHEMATIC"+want) {
 			t.Errorf("--image %s: exit code %d, %q; want a refusal with the image", version, code, stderr)

@@ -126,7 +126,7 @@ func assertRecovers(t *testing.T, lab *e2etest.Lab, state string) {
 	if r := lab.Start(state, "recover", "--timeout", "2s").Wait(); r.Code != 0 || !strings.HasSuffix(r.Stderr, "Cluster recovered\n") {
 		t.Errorf("want the cluster recovered\n%s", r)
 	}
-	if r := lab.Start(state, "recover").Wait(); r.Code != 0 || !strings.Contains(r.Stderr, "No unfinished runs") {
+	if r := lab.Start(state, "recover").Wait(); r.Code != 0 || !strings.Contains(r.Stderr, "anything to undo") {
 		t.Errorf("want nothing left to do\n%s", r)
 	}
 }

@@ -57,7 +57,7 @@ func TestKubeletRestartIsCompleted(t *testing.T) {
 			if tt.command == failover && !run.StderrContains("requires the os:admin role") {
 				t.Errorf("want the reason for the kubelet restart\n%s", run.StderrText())
 			}
-			if r := lab.Start(run.StateDir, "recover").Wait(); !strings.Contains(r.Stderr, "No unfinished runs") {
+			if r := lab.Start(run.StateDir, "recover").Wait(); !strings.Contains(r.Stderr, "anything to undo") {
 				t.Errorf("want nothing left to recover\n%s", r)
 			}
 		})

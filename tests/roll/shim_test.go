@@ -5,7 +5,6 @@ package roll
 import (
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -21,10 +20,7 @@ func newShimLab(t *testing.T, spec lab.Spec) *rollLab {
 	t.Helper()
 	e2etest.ReserveDrillSlot(t)
 	l := newRollLab(t, spec)
-	if path, err := exec.LookPath("talosctl"); err == nil {
-		t.Log("using", path)
-		l.prependPath(filepath.Dir(path))
-	}
+	l.prependPath(e2etest.BestTalosctlDir(t))
 	l.shell(`for node in $A $B $OWNER; do address $node >$node.address; done`).AssertOutput(t, 0, "")
 	return l
 }
@@ -72,6 +68,7 @@ func TestRollRefusesUnsafeCalls(t *testing.T) {
 			t.Fatalf("%s: %s rebooted", tt.name, booted)
 		}
 	}
+	l.shell("vipctl recover 2>&1").AssertOutput(t, 0, l.expand("A roll stopped before it finished $A"))
 }
 
 func TestRollRunsSafeCalls(t *testing.T) {

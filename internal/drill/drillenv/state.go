@@ -36,11 +36,11 @@ func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
 	switch {
 	case v.Verdict == vip.SplitBrain:
 		err := fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)
-		return chaos.State{}, usererr.WithCommandHint(err, "for details, run", "vipctl owner")
+		return chaos.State{}, usererr.WithCommandHint(err, "to see how to fix this, run", "vipctl doctor")
 	case v.Verdict == vip.Owned || e.Options.IsRoll:
 		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(e.VIP)}, nil
 	default:
-		return chaos.State{}, usererr.WithCommandHint(usererr.Refusef("%s: %s", e.VIP, v.Reason), "for details, run", "vipctl owner")
+		return chaos.State{}, usererr.WithCommandHint(usererr.Refusef("%s: %s", e.VIP, v.Reason), "to see how to fix this, run", "vipctl doctor")
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/observer"
@@ -51,7 +52,7 @@ func TestHintWhenVIPHasNoOwner(t *testing.T) {
 	}
 	assessment := checks.Assess(now.Snapshot)
 	obs := &observer.Observer{Talosconfig: &talos.Config{}}
-	if _, err := planMove(obs, assessment, assessment.VIPs[0]); err == nil || usererr.HintOf(err) != "vipctl doctor" {
+	if _, err := planMove(obs, assessment, assessment.VIPs[0]); err == nil || !strings.HasSuffix(usererr.HintOf(err), "vipctl doctor") {
 		t.Errorf("planMove = %v, with the hint %q; want vipctl doctor", err, usererr.HintOf(err))
 	}
 }

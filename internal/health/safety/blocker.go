@@ -23,6 +23,9 @@ type Blocker struct {
 	isWarning   bool
 }
 
+// runDoctor is the fix of a blocker that doctor diagnoses. A part of a longer fix would lead back to the same refusal.
+const runDoctor = "to see how to fix this, run: vipctl doctor"
+
 const nodeSeparator = "\x00"
 
 // Nodes returns the nodes whose state causes the blocker, or nil if the cause is cluster-wide.

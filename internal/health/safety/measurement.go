@@ -3,6 +3,7 @@ package safety
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
@@ -15,7 +16,7 @@ func (p *Policy) checkDirectPaths() []Blocker {
 	var blockers []Blocker
 	for _, symptom := range p.diagnosis.Symptoms() {
 		if symptom.Check == nodes.EndpointsID && symptom.Severity == diagnosis.Fail { // an endpoint is the VIP
-			blockers = append(blockers, certainBlocker(nodes.EndpointsID, "%s", symptom.Describe()).WithFix(symptom.FixText()...))
+			blockers = append(blockers, certainBlocker(nodes.EndpointsID, "%s", symptom.Describe()).WithFix(runDoctor))
 		}
 	}
 	for _, n := range p.snapshot.Each() {
@@ -35,8 +36,8 @@ func (p *Policy) checkElections(addrs []netip.Addr) []Blocker {
 		v := &p.diagnosis.VIPs[i]
 		for _, f := range v.Findings {
 			if f.Kind == vip.GhostKey && slices.Contains(addrs, v.Addr) {
-				fix := vips.SymptomOfFinding(p.diagnosis, v, f).FixText()
-				blockers = append(blockers, certainBlocker(BlockerElection, "%s", f.Text).causedBy(f.Node).WithFix(fix...))
+				fix := vips.SymptomOfFinding(p.diagnosis, v, f).FixText() // doctor does not read the election
+				blockers = append(blockers, certainBlocker(BlockerElection, "%s", f.Text).causedBy(f.Node).WithFix(strings.Join(fix, " ")))
 			}
 		}
 	}

@@ -22,12 +22,12 @@ func (p *Policy) checkOwner(addr netip.Addr, want string) []Blocker {
 	case v.Ownership != vip.Owned:
 		isCertain := v.Ownership == vip.SplitBrain || v.Ownership == vip.Unowned
 		b := Blocker{ID: BlockerOwner, Reason: fmt.Sprintf("%s: %s", addr, v.Reason), Certain: isCertain}
-		return []Blocker{b.WithFix("vipctl owner -o wide")}
+		return []Blocker{b.WithFix(runDoctor)}
 	case len(v.Silent) > 0:
 		b := uncertainBlocker(BlockerOwner, "%s owns %s, but %s could not be queried and may also have the address", v.SoleOwner(), addr, text.List(v.Silent))
-		return []Blocker{b.WithFix("vipctl owner -o wide")}
+		return []Blocker{b.WithFix(runDoctor)}
 	case want != "" && v.SoleOwner() != want:
-		return []Blocker{certainBlocker(BlockerOwner, "%s has moved from %s to %s", addr, want, v.SoleOwner()).WithFix("vipctl owner")}
+		return []Blocker{certainBlocker(BlockerOwner, "%s has moved from %s to %s", addr, want, v.SoleOwner()).WithFix("run the command again")}
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (p *Policy) checkFailoverOwner(r Request, v *analysis.VIP) []Blocker {
 	if r.Node != "" && (r.ByLease || isNode) {
 		return nil
 	}
-	return []Blocker{uncertainBlocker(BlockerOwner, "%s: %s", v.Addr, v.Reason).WithFix("vipctl doctor")}
+	return []Blocker{uncertainBlocker(BlockerOwner, "%s: %s", v.Addr, v.Reason).WithFix(runDoctor)}
 }
 
 // hasNameOrHostname reports whether name is the node's name or its hostname, which identifies the node in the election.

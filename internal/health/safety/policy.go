@@ -12,7 +12,6 @@ import (
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -108,12 +107,8 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 	if r.Action == Reconfigure {
 		return append(blockers, p.checkReconfiguration(r)...)
 	}
-	canI := []string{"vipctl", "can-i", r.Action.Name, r.Node}
-	if r.Action.Image != "" {
-		canI = append(canI, "--image", r.Action.Image)
-	}
 	for _, b := range p.checkDisruption(r) {
-		blockers = append(blockers, b.WithFix(cmp.Or(b.fix, text.ShellJoin(canI))))
+		blockers = append(blockers, b.WithFix(cmp.Or(b.fix, runDoctor)))
 	}
 	return blockers
 }

@@ -64,7 +64,7 @@ func (p *Policy) activeCauses(outcomes ...diagnosis.Outcome) diagnosis.Symptoms 
 func blockersOf(causes diagnosis.Symptoms) (blockers []Blocker) {
 	for _, s := range causes {
 		b := Blocker{ID: s.Check, Reason: s.Describe(), Certain: !s.IsMissingFact}.causedBy(s.Nodes...)
-		blockers = append(blockers, b.identifiedBy(s).WithFix(s.FixText()...))
+		blockers = append(blockers, b.identifiedBy(s).WithFix(runDoctor))
 	}
 	return blockers
 }

@@ -112,7 +112,7 @@ func (p *Policy) isAPIDown() (certainly, possibly bool) {
 // crash, no kube-apiserver is ready until etcd has a new leader.
 func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 	if r.ByLease && r.Successor == "" {
-		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is in the election for %s", v.Addr).WithFix("vipctl owner --election")}
+		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is in the election for %s", v.Addr).WithFix(runDoctor)}
 	}
 	var blockers []Blocker
 	anyResponds := false
@@ -127,7 +127,7 @@ func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 		}
 		if successor.Serves != diagnosis.Pass {
 			reason := fmt.Sprintf("%s may move to %s, %s", v.Addr, n.Name, successor.Why)
-			blockers = append(blockers, Blocker{ID: BlockerSuccessor, Reason: reason, Certain: successor.Serves == diagnosis.Fail}.WithFix("vipctl doctor"))
+			blockers = append(blockers, Blocker{ID: BlockerSuccessor, Reason: reason, Certain: successor.Serves == diagnosis.Fail}.WithFix(runDoctor))
 		}
 		anyResponds = anyResponds || successor.Serves == diagnosis.Pass || (n.Reachable.Known() && n.APIServer.Value.Answered)
 	}
@@ -137,9 +137,9 @@ func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 	case anyResponds || len(blockers) > 0:
 		return blockers
 	case r.Successor != "":
-		return []Blocker{certainBlocker(BlockerSuccessor, "the next candidate, %s, is not serving the Kubernetes API", r.Successor).WithFix("vipctl doctor")}
+		return []Blocker{certainBlocker(BlockerSuccessor, "the next candidate, %s, is not serving the Kubernetes API", r.Successor).WithFix(runDoctor)}
 	default:
-		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is serving the Kubernetes API").WithFix("vipctl doctor")}
+		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is serving the Kubernetes API").WithFix(runDoctor)}
 	}
 }
 

@@ -18,6 +18,8 @@ var (
 	referencePattern = text.LazyRegexp(`^([\w.:\[\]-]+/)?([a-z0-9][a-z0-9._-]*/)*[a-z0-9][a-z0-9._-]*(:\w[\w.-]*)?(@\w+:[0-9a-f]+)?$`)
 	// schematicPattern matches the ID of an Image Factory schematic.
 	schematicPattern = text.LazyRegexp(`^[0-9a-f]{64}$`)
+	// platformPattern matches the name of a Talos platform, such as metal or hcloud.
+	platformPattern = text.LazyRegexp(`^[a-z][a-z0-9-]*$`)
 	// releasePattern captures the Talos release at the start of a version or image tag. A custom image can add a suffix.
 	releasePattern = text.LazyRegexp(`^v?(1\.\d+\.\d+(?:-(?:alpha|beta|rc)\.\d+)?)`)
 )
@@ -102,7 +104,7 @@ func (p *Policy) checkUpgrade(action Action, node string) (blockers []Blocker) {
 	}
 	if action.Image != "" && !IsValidImage(action.Image) {
 		b := certainBlocker(Upgrade.Name, "%q is not a valid installer image", action.Image)
-		return append(blockers, b.WithFix(suggestImage(action.Image, p.snapshot.Node(node))))
+		return append(blockers, b.WithFix(SuggestImage(action.Image, p.snapshot.Node(node))))
 	}
 	target, isKnown := analysis.ParseRelease(ParseImage(action.Image).Version)
 	n := p.snapshot.Node(node)
@@ -112,23 +114,52 @@ func (p *Policy) checkUpgrade(action Action, node string) (blockers []Blocker) {
 	return append(blockers, checkCompatibility(n, int(target.Minor))...)
 }
 
-// suggestImage completes an invalid image with the node's current schematic. n may be nil.
-func suggestImage(invalid string, n *cluster.Node) string {
-	schematic := "SCHEMATIC"
-	if n != nil && schematicPattern().MatchString(n.Schematic.Value) {
-		schematic = n.Schematic.Value
+// SuggestImage returns advice with the complete installer image for the node's schematic and platform. It returns "" if the
+// user's image is usable as it is. reference may be "", and n may be nil.
+func SuggestImage(reference string, n *cluster.Node) string {
+	n = cmp.Or(n, &cluster.Node{})
+	version := cmp.Or(TalosRelease(reference), ParseImage(reference).Version)
+	target, isKnown := analysis.ParseRelease(version)
+	isIncompatible := isKnown && slices.ContainsFunc(checkCompatibility(n, int(target.Minor)), func(b Blocker) bool { return b.fix == stepwise })
+	if IsValidImage(reference) && !isIncompatible && !isUnpublished(reference) && !losesExtensions(n, reference) {
+		return ""
 	}
-	version := cmp.Or(TalosRelease(invalid), ParseImage(invalid).Version, "VERSION")
-	return "copy the installer image from https://factory.talos.dev. On bare metal without SecureBoot, " +
-		"use --image factory.talos.dev/metal-installer/" + schematic + ":" + version
+
+	schematic := "SCHEMATIC"
+	if schematicPattern().MatchString(n.Schematic.Value) {
+		schematic = n.Schematic.Value
+	} else if n.Schematic.Known() {
+		schematic = emptySchematic
+	}
+	platform := "metal"
+	if platformPattern().MatchString(n.Version.Value.Platform) {
+		platform = n.Version.Value.Platform
+	}
+	advice := "to keep the system extensions, use --image "
+	if !isKnown || isIncompatible {
+		version = cmp.Or(TalosRelease(n.Version.Value.Tag), "VERSION")
+		advice = "to keep the system extensions, change only the version in --image "
+	}
+	return fmt.Sprintf("%sfactory.talos.dev/%s-installer/%s:%s (with SecureBoot, %s-installer-secureboot)", advice, platform, schematic, version, platform)
 }
+
+func isUnpublished(reference string) bool {
+	target, _ := analysis.ParseRelease(ParseImage(reference).Version)
+	return strings.HasPrefix(reference, plainInstaller) && target.Minor > lastPlainInstaller
+}
+
+// losesExtensions reports whether an image has no schematic, although the node has system extensions.
+func losesExtensions(n *cluster.Node, reference string) bool {
+	return HasExtensions(n.Schematic.Value) && !HasExtensions(ParseImage(reference).Schematic)
+}
+
+const stepwise = "change the Talos version by one minor release at a time"
 
 // checkCompatibility repeats the checks of the Talos installer, except that of the kubelet version.
 func checkCompatibility(n *cluster.Node, minor int) (blockers []Blocker) {
 	if analysis.IsRequestFailure(n.Version) || analysis.IsRequestFailure(n.StaticPods) {
 		return []Blocker{uncertainBlocker(Upgrade.Name, "cannot read the Talos and Kubernetes versions of %s", n.Name).causedBy(n.Name)}
 	}
-	const stepwise = "change the Talos version by one minor release at a time"
 	switch host, isKnown := analysis.ParseRelease(n.Version.Value.Tag); {
 	case isKnown && int(host.Minor) < minor+oldestHost, host.Minor == 7 && minor == 9: // Talos 1.9 requires 1.8
 		blockers = append(blockers, certainBlocker(Upgrade.Name, "Talos %s is too old to upgrade to 1.%d", host, minor).WithFix(stepwise))
@@ -159,7 +190,7 @@ func imageWarnings(n *cluster.Node, reference string) (warnings []string) {
 	image := ParseImage(reference)
 	current, _ := analysis.ParseRelease(n.Version.Value.Tag)
 	target, isKnown := analysis.ParseRelease(image.Version)
-	if strings.HasPrefix(reference, plainInstaller) && target.Minor > lastPlainInstaller { // a registry mirror may have the image
+	if isUnpublished(reference) { // a registry mirror may have the image
 		warnings = append(warnings, "ghcr.io/siderolabs/installer is not published for Talos 1.14 and later, "+
 			"so copy the installer image from https://factory.talos.dev")
 	}

@@ -115,6 +115,23 @@ func recoverRun(ctx context.Context, f *factory.Factory, id string, wait time.Du
 	})
 }
 
+// mentionStoppedRolls names the latest roll of each cluster if that roll has nodes left. Such a roll has nothing to undo.
+func mentionStoppedRolls(streams *cli.Streams) {
+	isSeen := map[string]bool{}
+	for _, id := range slices.Backward(runs.All()) {
+		var roll runstate.Progress
+		run, err := runs.Find(id)
+		if err != nil || run.Roll(&roll) != nil || isSeen[roll.Cluster] {
+			continue
+		}
+		isSeen[roll.Cluster] = true
+		if len(roll.Left) > 0 && !run.Unfinished() {
+			streams.Errorf("A roll stopped before it finished %s. To see why, and how to resume it:", text.List(roll.Left))
+			streams.WriteLines([]string{"$ vipctl runs show " + text.ShellQuote(id)})
+		}
+	}
+}
+
 // recoverLatestRun undoes the fault of the most recent run that can be recovered. If there is none, it reports the nodes
 // that are powered off.
 func recoverLatestRun(ctx context.Context, f *factory.Factory, wait time.Duration) error {
@@ -130,6 +147,7 @@ func recoverLatestRun(ctx context.Context, f *factory.Factory, wait time.Duratio
 	if id == "" {
 		err = reportPoweredOffNodes(ctx, f, len(unreadable) == 0)
 	}
+	mentionStoppedRolls(f.Streams)
 	return reportUnreadableRecords(f.Streams, err, unreadable)
 }
 
@@ -228,7 +246,7 @@ func reportPoweredOffNodes(ctx context.Context, f *factory.Factory, allReadable 
 		}
 	}
 	if allReadable {
-		f.Streams.Errorf("No unfinished runs on this host.")
+		f.Streams.Errorf("No run on this host left anything to undo.")
 	}
 	switch {
 	case len(off) > 0:

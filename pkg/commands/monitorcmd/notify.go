@@ -38,6 +38,16 @@ func (o *notifyOptions) registerFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&o.Heartbeat, "heartbeat", "", "heartbeat URL to request every 30s as long as the monitor can query all clusters (default $VIPCTL_HEARTBEAT)")
 }
 
+// describe states which events the monitor notifies.
+func (o *notifyOptions) describe() string {
+	services := text.Count(len(o.services), "service", "services")
+	if o.After == 0 {
+		return "Notifying " + services + " of every outage and every move of the VIP."
+	}
+	return fmt.Sprintf("Notifying %s when the VIP is down for %s or longer, and after each fast failover. "+
+		"To include graceful moves, add --notify-after 0.", services, text.ExactDuration(o.After))
+}
+
 // complete parses all URLs, so that errors are reported before the monitor starts.
 func (o *notifyOptions) complete(fs *pflag.FlagSet) error {
 	if err := factory.RejectEmpty(fs, "notify", "notify-file", "heartbeat"); err != nil {

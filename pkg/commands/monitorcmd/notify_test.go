@@ -236,3 +236,11 @@ func TestHookTimeoutIncludesOutput(t *testing.T) {
 		t.Errorf("runHook = %v; want %q", err, want)
 	}
 }
+
+func TestStartupStatesWhatIsNotified(t *testing.T) {
+	for after, want := range map[time.Duration]string{5 * time.Second: "down for 5s or longer", 0: "every move"} {
+		if got := (&notifyOptions{After: after}).describe(); !strings.Contains(got, want) {
+			t.Errorf("--notify-after %s: %q; want %q", after, got, want)
+		}
+	}
+}

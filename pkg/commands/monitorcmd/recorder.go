@@ -142,6 +142,7 @@ func openRecorder(f *factory.Factory, opts *monitorOptions, format string, keep 
 			Contexts: f.Flags.HasMultipleContexts(),
 			Warn:     f.Streams.Errorf,
 		})
+		f.Streams.Errorf("%s", opts.Notify.describe())
 	}
 	ongoing, closing := monitor.EventsLeftOpen(contents.Events, contents.Mark, time.Now().Round(time.Millisecond))
 	isWatched := func(e monitor.Event) bool { return opts.clusters == nil || slices.Contains(opts.clusters, e.Context) }
