@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -134,6 +135,9 @@ func faultTolerance(a *Assessment) int {
 	}
 	if slices.ContainsFunc(a.diagnosis.Symptoms(), func(s *diagnosis.Symptom) bool { return s.MayBePlanned }) {
 		return 0 // one node's reboot may have taken another node down
+	}
+	if a.diagnosis.Run(etcd.QuorumID).Status == diagnosis.Unreadable {
+		return 0 // the members may be unable to reach each other
 	}
 	many := a.Etcd().Tolerance
 	for _, p := range list {

@@ -57,27 +57,29 @@ func (a *Assessment) Summary(results []Result) []Line {
 		}
 	}
 	for i := range lines {
-		lines[i].Text += describeUnchecked(lines[i], results)
+		lines[i].Text += a.describeMissingFacts(lines[i], results)
 	}
 	return appendFastFailoverLine(a, lines, results)
 }
 
-// describeUnchecked returns the suffix of a passing line whose category has checks that could not be decided.
-func describeUnchecked(line Line, results []Result) string {
-	var ids []string
+// describeMissingFacts returns the suffix of a passing line whose category has checks that could not be decided. The rest of
+// the line claims only what was checked.
+func (a *Assessment) describeMissingFacts(line Line, results []Result) string {
+	const maxNamed = 2
+	var facts []string
 	for _, r := range results {
 		if r.Category == line.Category && r.isUnchecked() && r.ID != vips.ResponseID { // the line names each such VIP
-			ids = append(ids, r.ID)
+			facts = text.AppendUnique(facts, a.diagnosis.Run(r.ID).MissingFacts...)
 		}
 	}
-	switch {
-	case line.Status != Pass || len(ids) == 0:
+	facts = slices.DeleteFunc(facts, func(fact string) bool { return strings.Contains(line.Text, fact+" unknown") })
+	if line.Status != Pass || len(facts) == 0 {
 		return ""
-	case len(ids) == 1:
-		return "; " + ids[0] + " not checked"
-	default:
-		return fmt.Sprintf("; %d checks undecided", len(ids))
 	}
+	if len(facts) > maxNamed {
+		facts = []string{facts[0], fmt.Sprintf("%d more facts", len(facts)-1)}
+	}
+	return "; " + text.List(facts) + " unknown"
 }
 
 // nameProblem returns the text of a line. If the line is degraded but would read like that of a healthy cluster, its

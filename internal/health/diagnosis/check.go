@@ -17,12 +17,9 @@ type Check struct {
 	Title string
 	// Impact is the default consequence of a failure. A symptom can state a more specific one.
 	Impact string
-	// Requires lists the conditions under which the check can be evaluated. If one is unmet, the check is unknown or
-	// skipped, and never passes.
-	Requires []Requirement
-	// Inputs lists the other facts without which the rules can miss a fault. If one is missing and the rules find
-	// nothing, the check is skipped. TestMissingFactsNeverImproveAResult finds the inputs that a check omits.
-	Inputs []Input
+	// Evidence lists what the check needs. The first required evidence that is missing determines the outcome.
+	// TestMissingFactsNeverImproveAResult finds the facts that a check omits.
+	Evidence []Evidence
 	// Rules find symptoms. A rule can also report symptoms of related checks, which then do not list the rule.
 	Rules []Rule
 	// RunsLast defers the rules until all others have run, so that they can read those symptoms.
@@ -51,7 +48,7 @@ func (d *Diagnosis) Check(id string) *Check {
 		return check
 	}
 	unmet := func(*Diagnosis) Outcome { return Outcome{Status: Unknown, Message: "there is no check " + id} }
-	return &Check{ID: id, Title: "the check " + id + " passes", Requires: []Requirement{unmet}}
+	return &Check{ID: id, Title: "the check " + id + " passes", Evidence: []Evidence{Condition(unmet)}}
 }
 
 // Outcome is the result of a check.
@@ -66,8 +63,12 @@ type Outcome struct {
 	Fix []string
 	// IsMissingFact is true if a required fact is missing, and nothing else is wrong.
 	IsMissingFact bool
-	// IsPartial is true if the check is skipped only because an input is missing. Its rules ran and found nothing.
+	// IsPartial is true if the check is skipped only because a supporting fact is missing. Its rules ran and found nothing.
 	IsPartial bool
+	// MissingFacts names the facts without which the check was not decided.
+	MissingFacts []string
+
+	isReported bool // some node has reported the missing fact
 }
 
 // Run evaluates the check with the given ID.
@@ -98,7 +99,7 @@ func (d *Diagnosis) Run(id string) Outcome {
 		outcome.Fix = text.AppendUnique(outcome.Fix, s.FixText()...)
 	}
 	if len(messages) == 0 {
-		unmet = d.withMissingInputs(check, unmet)
+		unmet = d.withGaps(check, unmet)
 		unmet.Check, unmet.IsMissingFact = id, unmet.Status == Unknown
 		return unmet
 	}
@@ -110,25 +111,32 @@ func (d *Diagnosis) Run(id string) Outcome {
 }
 
 func (d *Diagnosis) unmetRequirement(check *Check) Outcome {
-	for _, requirement := range check.Requires {
-		if outcome := requirement(d); outcome.Status != Pass {
+	for _, e := range check.Evidence {
+		if outcome := e.Evaluate(d); outcome.Status != Pass {
 			return outcome
 		}
 	}
 	return Met
 }
 
-// withMissingInputs corrects the outcome of a check without symptoms. A check that lacks an input does not pass, and
-// may only appear not to apply.
-func (d *Diagnosis) withMissingInputs(check *Check, outcome Outcome) Outcome {
+// withGaps corrects the outcome of a check without symptoms. A check that lacks a supporting fact does not pass, and may
+// only appear not to apply.
+func (d *Diagnosis) withGaps(check *Check, outcome Outcome) Outcome {
 	var missing nodesByReason
-	for _, gap := range d.Gaps(check.Inputs...) {
-		missing.add(gap.Node, gap.Description())
+	var facts []string
+	for _, e := range check.Evidence {
+		if e.isRequired || e.isOnlyForActions {
+			continue
+		}
+		for _, gap := range e.Gaps(d) {
+			missing.add(gap.Node, gap.Description())
+			facts = text.AppendUnique(facts, gap.Fact)
+		}
 	}
 	if len(missing.all) == 0 || (outcome.Status != Pass && outcome.Status != Skip) {
 		return outcome
 	}
-	return Outcome{Status: Unreadable, Message: missing.String(), IsPartial: outcome.Status == Pass}
+	return Outcome{Status: Unreadable, Message: missing.String(), MissingFacts: facts, IsPartial: outcome.Status == Pass}
 }
 
 func (s Status) isWorseThan(other Status) bool {

@@ -25,13 +25,13 @@ func withSeverity(t *diagnosis.Type, severity diagnosis.Status) *diagnosis.Type 
 }
 
 // diagnose returns the diagnosis of a snapshot with a single check.
-func diagnose(s *cluster.Snapshot, report func(*diagnosis.Report), requires ...diagnosis.Requirement) *diagnosis.Diagnosis {
+func diagnose(s *cluster.Snapshot, report func(*diagnosis.Report), requires ...diagnosis.Evidence) *diagnosis.Diagnosis {
 	return diagnosis.New(s, []*diagnosis.Check{{
 		ID:       checkID,
 		Category: diagnosis.CategoryNodes,
 		Title:    "the example works",
 		Impact:   "The default impact.",
-		Requires: requires,
+		Evidence: requires,
 		Rules:    []diagnosis.Rule{func(_ *diagnosis.Diagnosis, found *diagnosis.Report) { report(found) }},
 	}})
 }
@@ -121,7 +121,7 @@ func TestRootCauses(t *testing.T) {
 }
 
 func TestCheckNeverPassesWithoutItsFact(t *testing.T) {
-	requireMemory := diagnosis.Fact("memory", func(n *cluster.Node) cluster.Fact[cluster.Capacity] { return n.Memory })
+	requireMemory := diagnosis.FromEachNode("memory", func(n *cluster.Node) cluster.Fact[cluster.Capacity] { return n.Memory }).Required()
 	for reason, want := range map[cluster.Reason]diagnosis.Status{
 		cluster.Known:        diagnosis.Pass,
 		cluster.NotAsked:     diagnosis.Skip,

@@ -9,47 +9,21 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Requirement reports whether a check can be evaluated with the collected facts. The status of the result is Pass if it
-// can, Skip if the check does not apply or its facts were not requested, Unknown if a fact is missing, and Unreadable if
-// a fact is missing although nothing is wrong, for example for lack of permission.
-type Requirement func(*Diagnosis) Outcome
-
-// Met is the result of a requirement that is met.
+// Met is the outcome of required evidence that is present. The other outcomes are Skipped, NotChecked and Missing.
 var Met = Outcome{Status: Pass}
 
-// Skipped returns the result of a requirement that makes a check not apply.
+// Skipped returns the outcome of a check that does not apply.
 func Skipped(reason string) Outcome { return Outcome{Status: Skip, Message: reason} }
 
-// NotChecked returns the result of a check that applies but cannot be decided, although no fault is known.
-func NotChecked(reason string) Outcome { return Outcome{Status: Unreadable, Message: reason} }
+// NotChecked returns the outcome of a check that applies but cannot be decided without the named fact, although no fault
+// is known.
+func NotChecked(fact, reason string) Outcome {
+	return Outcome{Status: Unreadable, Message: reason, MissingFacts: []string{fact}}
+}
 
-// Missing returns the result of a requirement whose fact is missing on the given nodes, or in the whole cluster.
+// Missing returns the outcome of a check whose fact is missing on the given nodes, or in the whole cluster.
 func Missing(reason string, nodes ...string) Outcome {
 	return Outcome{Status: Unknown, Message: reason, Nodes: nodes}
-}
-
-// Fact requires a fact from every control plane node. A fact that is denied or unsupported makes the check Unreadable.
-func Fact[T any](name string, of func(*cluster.Node) cluster.Fact[T]) Requirement {
-	return func(d *Diagnosis) Outcome { return RequireFact(d.Nodes.Each(), name, of) }
-}
-
-// OptionalFact is like Fact, but makes the check Unreadable if a reachable node could not report the fact, and skips
-// it if no node did. The absence of such a fact is not a problem of the cluster.
-func OptionalFact[T any](name string, of func(*cluster.Node) cluster.Fact[T]) Requirement {
-	return func(d *Diagnosis) Outcome {
-		outcome := Fact(name, of)(d)
-		reported := d.Nodes.Count(func(n *cluster.Node) bool { return of(n).Known() })
-		switch {
-		case outcome.Status != Unknown:
-			return outcome
-		case d.IsAnyReachable(outcome.Nodes):
-			return NotChecked(outcome.Message)
-		case reported == 0:
-			return Skipped(outcome.Message)
-		default:
-			return outcome
-		}
-	}
 }
 
 // IsAnyReachable reports whether the Talos API of one of the named nodes responded.
@@ -78,9 +52,11 @@ func RequireFact[T any](nodes []*cluster.Node, name string, of func(*cluster.Nod
 	}
 	switch {
 	case len(missing.all) > 0:
-		return Missing(missing.String(), missing.all...)
+		outcome := Missing(missing.String(), missing.all...)
+		outcome.MissingFacts, outcome.isReported = []string{name}, len(missing.all)+len(skipped.all) < len(nodes)
+		return outcome
 	case len(skipped.all) > 0:
-		return Outcome{Status: skipStatus, Message: skipped.String()}
+		return Outcome{Status: skipStatus, Message: skipped.String(), MissingFacts: []string{name}}
 	case len(nodes) == 0:
 		return Missing("no control plane nodes found")
 	default:
@@ -114,21 +90,4 @@ func (g *nodesByReason) String() string {
 		clauses = append(clauses, text.List(nodes)+reason)
 	}
 	return strings.Join(clauses, "; ")
-}
-
-// HasVIP skips a check if the cluster has no VIP.
-func HasVIP(d *Diagnosis) Outcome {
-	if len(d.VIPs) == 0 {
-		return Skipped("no VIP found")
-	}
-	return Met
-}
-
-// IsNotProxied skips a check that relies on probes from this machine if the nodes are behind a proxy or tunnel,
-// because this machine is then on a different network.
-func IsNotProxied(d *Diagnosis) Outcome {
-	if analysis.IsTunneled(d.Snapshot) {
-		return Skipped("the nodes are accessed through a proxy or tunnel")
-	}
-	return Met
 }

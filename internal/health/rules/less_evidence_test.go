@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -78,8 +79,8 @@ func (l factLoss) isRoutine() bool {
 }
 
 // TestMissingFactsNeverImproveAResult removes one fact at a time from every snapshot with a problem. A check that reported
-// the problem must not pass, and can-i must not turn from no to a plain yes. If this test fails, add the fact to the Inputs
-// of the check, or to conditions in internal/health/safety.
+// the problem must not pass, and can-i must not turn from no to a plain yes. If this test fails, add the fact to the
+// Evidence of the check. A fact that can-i relies on must also state what it Confirms.
 func TestMissingFactsNeverImproveAResult(t *testing.T) {
 	files, err := filepath.Glob(sharedTestdata + "*/*.json")
 	if err != nil || len(files) == 0 {
@@ -143,6 +144,9 @@ func findProblems(s *cluster.Snapshot) (known knownProblems) {
 	return known
 }
 
+// caveatAboutLoss matches a caveat that quotes the detail of the removed fact. Another caveat does not excuse a yes.
+var caveatAboutLoss = regexp.MustCompile(`could not check [^;]*the test removed the fact`)
+
 func (known knownProblems) checkNoneIsHidden(t *testing.T, a *checks.Assessment, loss factLoss) {
 	t.Helper()
 	results := a.Run(known.checks)
@@ -157,7 +161,7 @@ func (known knownProblems) checkNoneIsHidden(t *testing.T, a *checks.Assessment,
 	}
 	for _, node := range known.unsafeNodes {
 		p, err := a.CanI(checks.Reboot, node)
-		if err == nil && p.Answer == checks.Yes && !strings.Contains(p.Reason, "could not check") {
+		if err == nil && p.Answer == checks.Yes && !caveatAboutLoss.MatchString(p.Reason) {
 			t.Errorf("can-i reboot %s is a plain yes if %s: %s", node, loss, p.Reason)
 		}
 	}

@@ -49,7 +49,8 @@ func (p *Policy) Warnings(action Action, name string) (warnings []string) {
 			warnings = append(warnings, "moving "+v.Addr.String()+" requires a valid cloud API token, which vipctl cannot verify")
 		}
 	}
-	warnings = slices.Concat(warnings, p.overdueRestarts(name), p.uncheckedConditions(action, n))
+	boots := slices.Contains(diagnosis.WithBoot, action.Name) && !analysis.IsUnreachable(n)
+	warnings = slices.Concat(warnings, p.overdueRestarts(name), p.diagnosis.Caveats(name, boots))
 	if action.Name == Upgrade.Name {
 		warnings = slices.Concat(warnings, imageWarnings(n, action.Image), preUpgradeSteps(n))
 	}

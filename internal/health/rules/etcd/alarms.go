@@ -19,8 +19,7 @@ var AlarmsCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "etcd has no active alarms",
 	Impact:   "etcd grants no new leases, so the VIP can fail over only to a node that is already in the election.",
-	Requires: []diagnosis.Requirement{requireAlarms},
-	Inputs:   []diagnosis.Input{diagnosis.EtcdStatus, diagnosis.EtcdConfig},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireAlarms), diagnosis.EtcdStatus, diagnosis.EtcdConfig},
 	Rules:    []diagnosis.Rule{checkAlarms, checkDatabaseSize, checkPastAlarms},
 	Details: []string{
 		"During an alarm, etcd stores no new data and grants no leases. The VIP can fail over only to nodes that " +
@@ -76,7 +75,7 @@ func requireAlarms(d *diagnosis.Diagnosis) diagnosis.Outcome {
 	case !d.Nodes.WasEtcdQueried():
 		return diagnosis.Skipped(notCollected)
 	case d.Nodes.AreAlarmsForbidden():
-		return diagnosis.NotChecked(AlarmsHidden)
+		return diagnosis.NotChecked("alarms", AlarmsHidden)
 	default:
 		return diagnosis.Missing("no etcd member returned the alarm list")
 	}

@@ -19,7 +19,7 @@ var ArgumentsCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "all etcd arguments are valid in the current and the next etcd release",
 	Impact:   "etcd cannot start on the node.",
-	Requires: []diagnosis.Requirement{diagnosis.Fact("etcd configuration", func(n *cluster.Node) cluster.Fact[cluster.EtcdConfig] { return n.EtcdConfig })},
+	Evidence: []diagnosis.Evidence{diagnosis.EtcdConfig.Required()},
 	Rules:    []diagnosis.Rule{checkInvalidArguments, checkRemovedFlags, checkPendingSettings},
 	Details: []string{
 		"Talos accepts a machine configuration with invalid `cluster.etcd.extraArgs`. Before Talos 1.15, etcd reads the " +

@@ -17,8 +17,7 @@ var BootstrappedCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "etcd is bootstrapped",
 	Impact:   "Kubernetes and the VIP are unavailable until etcd is bootstrapped.",
-	Requires: []diagnosis.Requirement{requireServices, requireEtcdState},
-	Inputs:   []diagnosis.Input{diagnosis.Stage},
+	Evidence: []diagnosis.Evidence{diagnosis.Services.Required(), diagnosis.Condition(requireEtcdState), diagnosis.Stage},
 	Rules:    []diagnosis.Rule{checkBootstrapped},
 	Details: []string{
 		"vipctl cannot tell a new cluster from a cluster that has lost its etcd data.",
@@ -44,8 +43,6 @@ var (
 const otherNodesWarning = "If etcd already runs on another control plane node, do not bootstrap, because that creates a second cluster. " +
 	"Check the network path to that node instead."
 
-var requireServices = diagnosis.Fact("services", func(n *cluster.Node) cluster.Fact[[]cluster.Service] { return n.Services })
-
 // requireEtcdState requires that etcd has run on some node, or that every node reports the state of its etcd. Talos 1.15 lists no
 // etcd service before it has found etcd data.
 func requireEtcdState(d *diagnosis.Diagnosis) diagnosis.Outcome {
@@ -55,7 +52,7 @@ func requireEtcdState(d *diagnosis.Diagnosis) diagnosis.Outcome {
 	}
 	hasRun := func(n *cluster.Node) bool { return analysis.MayHaveLaunchedProcess(n, "etcd") && !isUndecided(n) }
 	if d.Nodes.Any(isUndecided) && !d.Nodes.Any(hasRun) {
-		return diagnosis.Outcome{Status: diagnosis.Unreadable, Message: "etcd has not started, and not every node reports whether it has etcd data"}
+		return diagnosis.NotChecked("etcd membership", "etcd has not started, and not every node reports whether it has etcd data")
 	}
 	return diagnosis.Met
 }

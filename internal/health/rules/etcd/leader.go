@@ -22,9 +22,13 @@ var LeaderCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "all etcd members report the same leader and Raft term",
 	Impact:   "The VIP can fail over only while a quorum of etcd members agrees on the leader.",
-	Requires: []diagnosis.Requirement{requireStatus},
-	Inputs: []diagnosis.Input{
-		diagnosis.Addresses, diagnosis.Interfaces, diagnosis.EachEtcdMemberList, diagnosis.Input(diagnosis.APIServerPod).If(hasRepeatedConnections), LogInput,
+	Evidence: []diagnosis.Evidence{
+		diagnosis.Condition(requireStatus),
+		diagnosis.Addresses,
+		diagnosis.Interfaces,
+		diagnosis.EachEtcdMemberList,
+		diagnosis.APIServerPod.If(hasRepeatedConnections),
+		pastEvents,
 	},
 	Rules: []diagnosis.Rule{checkLeaderAgreement, checkElections, checkPastElections},
 	Details: []string{

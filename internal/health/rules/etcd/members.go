@@ -19,8 +19,7 @@ var StaleMembersCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "etcd has no stale members",
 	Impact:   "A stale member counts toward the quorum size but cannot vote.",
-	Requires: []diagnosis.Requirement{requireMembers},
-	Inputs:   []diagnosis.Input{diagnosis.EtcdStatus},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireMembers), diagnosis.EtcdStatus},
 	Rules:    []diagnosis.Rule{checkMembers},
 	Details: []string{
 		"A node that is reinstalled with a different address or name leaves a stale member behind. A three-node " +
@@ -39,8 +38,7 @@ var LearnersCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "every etcd member is a voting member",
 	Impact:   "A learner does not count toward quorum.",
-	Requires: []diagnosis.Requirement{requireMembers},
-	Inputs:   []diagnosis.Input{diagnosis.EtcdStatus, diagnosis.Services},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireMembers), diagnosis.EtcdStatus, diagnosis.Services},
 	Details: []string{
 		"A new member is a learner until it has caught up with the leader, which usually takes less than three minutes.",
 		"*Source:* [siderolabs/talos#13710](https://github.com/siderolabs/talos/issues/13710).",
@@ -96,7 +94,7 @@ func requireMembers(d *diagnosis.Diagnosis) diagnosis.Outcome {
 const notCollected = "etcd data was not collected"
 
 // requireFromVoters requires a fact from the nodes of the voting members, or from all nodes if the members are unknown.
-func requireFromVoters[T any](name string, of func(*cluster.Node) cluster.Fact[T]) diagnosis.Requirement {
+func requireFromVoters[T any](name string, of func(*cluster.Node) cluster.Fact[T]) func(*diagnosis.Diagnosis) diagnosis.Outcome {
 	return func(d *diagnosis.Diagnosis) diagnosis.Outcome {
 		return diagnosis.RequireFact(d.Nodes.Each(), name, func(n *cluster.Node) cluster.Fact[T] {
 			if m := d.Etcd.MemberOn(n); len(d.Etcd.Members) > 0 && (m == nil || m.Learner) {

@@ -22,12 +22,12 @@ var MemberListsCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "every node is an etcd member and reports the same member list",
 	Impact:   "A node that is not an etcd member cannot acquire the VIP.",
-	Requires: []diagnosis.Requirement{
-		requireMembers,
-		requireFromVoters("etcd member list", func(n *cluster.Node) cluster.Fact[[]cluster.Member] { return n.Members }),
+	Evidence: []diagnosis.Evidence{
+		diagnosis.Condition(requireMembers),
+		diagnosis.Condition(requireFromVoters("etcd member list", func(n *cluster.Node) cluster.Fact[[]cluster.Member] { return n.Members })),
+		diagnosis.EtcdStatus,
 	},
-	Inputs: []diagnosis.Input{diagnosis.EtcdStatus},
-	Rules:  []diagnosis.Rule{checkNonMembers, checkMemberLists},
+	Rules: []diagnosis.Rule{checkNonMembers, checkMemberLists},
 	Details: []string{
 		"Reset a node only if doctor recommends it and the other members have quorum. If etcd has its own " +
 			"partition (Talos v1.14), wipe `ETCD` instead of `EPHEMERAL`. *Source:* " +

@@ -19,12 +19,8 @@ var PeerAddressesCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "every etcd peer URL uses an address of the member's node",
 	Impact:   "The other etcd members may be unable to reach the member.",
-	Requires: []diagnosis.Requirement{
-		requireMembers,
-		diagnosis.Fact("addresses", func(n *cluster.Node) cluster.Fact[[]cluster.Address] { return n.Addresses }),
-	},
-	Inputs: []diagnosis.Input{diagnosis.EtcdConfig},
-	Rules:  []diagnosis.Rule{checkPeerSubnets, checkPeerAddresses},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireMembers), diagnosis.Addresses.Required(), diagnosis.EtcdConfig},
+	Rules:    []diagnosis.Rule{checkPeerSubnets, checkPeerAddresses},
 	Details: []string{
 		"Reboot a node only when `vipctl can-i reboot NODE` allows it. A member with a wrong peer address can still " +
 			"connect to the other members, but two such members cannot reach each other.",
@@ -43,9 +39,9 @@ var NotOnVIPCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "etcd does not advertise the VIP",
 	Impact:   "etcd members lose contact with each other when the VIP moves.",
-	Requires: []diagnosis.Requirement{
+	Evidence: []diagnosis.Evidence{
 		diagnosis.HasVIP,
-		diagnosis.Fact("advertised etcd addresses", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.Advertise }),
+		diagnosis.FromEachNode("advertised etcd addresses", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.Advertise }).Required(),
 	},
 	Rules: []diagnosis.Rule{checkAdvertisedVIP},
 }

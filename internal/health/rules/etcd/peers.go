@@ -5,7 +5,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
-	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // PeersID is the ID of PeersCheck.
@@ -17,11 +16,13 @@ var PeersCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "all etcd members can reach each other",
 	Impact:   "A member that cannot reach the leader does not count toward quorum.",
-	Requires: []diagnosis.Requirement{
-		diagnosis.Fact("etcd peer connections", func(n *cluster.Node) cluster.Fact[[]cluster.Connection] { return n.Peers }),
+	Evidence: []diagnosis.Evidence{
+		diagnosis.EtcdPeers.Required(),
+		diagnosis.Addresses,
+		diagnosis.EtcdStatus,
+		diagnosis.EtcdMembers,
 	},
-	Inputs: []diagnosis.Input{diagnosis.Addresses, diagnosis.EtcdStatus, diagnosis.EtcdMembers},
-	Rules:  []diagnosis.Rule{checkPeerConnections, checkDialedAddresses},
+	Rules: []diagnosis.Rule{checkPeerConnections, checkDialedAddresses},
 	Details: []string{
 		"The check is skipped if your role or the Talos version does not allow vipctl to list a node's " +
 			"connections. If a node is unreachable or the request fails, the result is unknown.",

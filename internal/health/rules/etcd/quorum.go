@@ -23,7 +23,7 @@ var OddVotersCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "etcd has an odd number of voting members",
 	Impact:   "The extra member is one more node that can fail, and it adds no fault tolerance.",
-	Requires: []diagnosis.Requirement{requireMembers},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireMembers)},
 	Rules:    []diagnosis.Rule{checkVoterCount},
 	Details: []string{
 		"Four members tolerate one failure, the same as three. Two members tolerate none. A single-node cluster " +
@@ -41,9 +41,14 @@ var QuorumCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "etcd keeps quorum if any one node fails",
 	Impact:   "The VIP cannot fail over without etcd quorum.",
-	Requires: []diagnosis.Requirement{requireMembers, requireSeveralVoters},
-	Inputs:   []diagnosis.Input{diagnosis.Addresses, diagnosis.EtcdPeers, diagnosis.Stage},
-	Rules:    []diagnosis.Rule{checkQuorum, checkMissingAfterRestore},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.Condition(requireMembers),
+		diagnosis.Condition(requireSeveralVoters),
+		diagnosis.Addresses,
+		diagnosis.EtcdPeers,
+		diagnosis.Stage,
+	},
+	Rules: []diagnosis.Rule{checkQuorum, checkMissingAfterRestore},
 	Details: []string{
 		"A member counts toward quorum only if it can reach the leader. The check is skipped for a single-node " +
 			"cluster.",

@@ -23,8 +23,9 @@ const (
 	slowSyncSkew = 30 * time.Second
 )
 
-// LogInput is the etcd log of each member, which is the only record of past elections.
-var LogInput = diagnosis.FromEachEtcd("etcd log", func(n *cluster.Node) cluster.Fact[[]cluster.Event] { return n.Past })
+// pastEvents is the etcd log of each member, which is the only record of past elections.
+var pastEvents = diagnosis.FromEachEtcd("etcd log", func(n *cluster.Node) cluster.Fact[[]cluster.Event] { return n.Past }).
+	Confirms("the etcd leader is stable")
 
 // unstableLeader is latent and breaks no component, so it blocks no action and does not make etcd degraded.
 var unstableLeader = diagnosis.Type{
@@ -43,7 +44,7 @@ func UnstableLeader(d *diagnosis.Diagnosis) *diagnosis.Symptom {
 
 // DescribeUncheckedElections returns the reason why the etcd logs may omit recent elections, or "" if they omit none.
 func DescribeUncheckedElections(d *diagnosis.Diagnosis) string {
-	if gaps := d.Gaps(LogInput); len(gaps) > 0 {
+	if gaps := pastEvents.Gaps(d); len(gaps) > 0 {
 		return gaps[0].Node + gaps[0].Description()
 	}
 	var longest time.Duration

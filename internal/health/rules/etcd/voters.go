@@ -23,9 +23,12 @@ var VotersCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "every voting etcd member is healthy",
 	Impact:   "An unhealthy member cannot vote, and cannot serve the kube-apiserver on its node.",
-	Requires: []diagnosis.Requirement{requireMembers, requireStatus},
-	Inputs: []diagnosis.Input{
-		diagnosis.Services, diagnosis.Stage, diagnosis.EtcdStatus,
+	Evidence: []diagnosis.Evidence{
+		diagnosis.Condition(requireMembers),
+		diagnosis.Condition(requireStatus),
+		diagnosis.Services,
+		diagnosis.Stage,
+		diagnosis.EtcdStatus,
 		diagnosis.FromEachEtcd("first etcd status", func(n *cluster.Node) cluster.Fact[cluster.EtcdStatus] { return n.Etcd }).If(hasSecondSample),
 		diagnosis.FromEachEtcd("etcd response time", func(n *cluster.Node) cluster.Fact[float64] { return n.EtcdTook }),
 		diagnosis.FromEachNode("network latency", func(n *cluster.Node) cluster.Fact[cluster.Clock] { return n.Clock }).If(hasSlowResponse),

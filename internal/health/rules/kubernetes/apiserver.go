@@ -18,9 +18,14 @@ var APIServerCheck = diagnosis.Check{
 	Category: diagnosis.CategoryKubernetes,
 	Title:    "every control plane node runs a kube-apiserver with no sign of failure",
 	Impact:   "Requests to the VIP can fail whenever such a node owns it. Talos does not move the VIP away from a failed kube-apiserver.",
-	Requires: []diagnosis.Requirement{diagnosis.Fact("kube-apiserver pod status", podStatus)},
-	Inputs:   []diagnosis.Input{diagnosis.APIServerProbe, diagnosis.APIServerPod},
-	Rules:    []diagnosis.Rule{checkAPIServers, checkRestarts},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("kube-apiserver pod status", podStatus).Required(),
+		diagnosis.APIServerProbe,
+		diagnosis.APIServerPod,
+		diagnosis.FromEachNode("static pod manifests", func(n *cluster.Node) cluster.Fact[[]cluster.StaticPod] { return n.StaticPods }).
+			Confirms("no kube-apiserver is about to restart").OnlyForActions(),
+	},
+	Rules: []diagnosis.Rule{checkAPIServers, checkRestarts},
 	Details: []string{
 		"Only HTTP 200 from `/readyz` proves readiness. Where Talos disables anonymous authentication, vipctl " +
 			"needs a kubeconfig to get that response. Run `talosctl kubeconfig` to fetch one. Without credentials, " +

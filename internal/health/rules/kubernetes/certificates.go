@@ -19,9 +19,15 @@ var CertificateNamesCheck = diagnosis.Check{
 	Category: diagnosis.CategoryKubernetes,
 	Title:    "the kube-apiserver certificate is valid for the VIP",
 	Impact:   "Clients reject the certificate and cannot connect.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.IsNotProxied, RequireVIPCertificate},
-	Inputs:   []diagnosis.Input{diagnosis.APIServerProbe, diagnosis.Endpoint, diagnosis.Addresses},
-	Rules:    []diagnosis.Rule{checkVIPCertificates},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.HasVIP,
+		diagnosis.IsNotProxied,
+		diagnosis.Condition(RequireVIPCertificate),
+		diagnosis.APIServerProbe,
+		diagnosis.Endpoint,
+		diagnosis.Addresses,
+	},
+	Rules: []diagnosis.Rule{checkVIPCertificates},
 	Details: []string{
 		"Talos adds the VIP to a node's certificate automatically once the node has owned the VIP.",
 	},
@@ -36,8 +42,11 @@ var CertificateExpiryCheck = diagnosis.Check{
 	Category: diagnosis.CategoryKubernetes,
 	Title:    "no serving certificate expires within a week",
 	Impact:   "Clients will reject the certificate once it expires.",
-	Requires: []diagnosis.Requirement{diagnosis.IsNotProxied, diagnosis.Fact("serving certificate", servingCertificate)},
-	Rules:    []diagnosis.Rule{checkCertificateExpiry},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.IsNotProxied,
+		diagnosis.FromEachNode("serving certificate", servingCertificate).Required(),
+	},
+	Rules: []diagnosis.Rule{checkCertificateExpiry},
 	Details: []string{
 		"The check covers the serving certificate of each kube-apiserver. Talos issues a new certificate when " +
 			"the node reboots. A certificate that expires within a week is a warning, and an expired certificate is " +
@@ -87,7 +96,7 @@ func RequireVIPCertificate(d *diagnosis.Diagnosis) diagnosis.Outcome {
 		case v.APIServer.Reason == cluster.NotAsked, analysis.IsPortBlocked(v.APIServer, v.Apid.Known()):
 			return diagnosis.Skipped("the certificate on " + v.Addr.String() + " was not checked")
 		case d.VIPs[i].API.LacksPath():
-			return diagnosis.NotChecked(v.Addr.String() + ": " + d.VIPs[i].API.Reason)
+			return diagnosis.NotChecked("certificate at the VIP", v.Addr.String()+": "+d.VIPs[i].API.Reason)
 		case v.APIServer.Value.Certificate.Fingerprint == "":
 			return diagnosis.Missing(v.Addr.String() + " presented no certificate")
 		case len(d.VIPs[i].Owners) == 0:

@@ -22,8 +22,8 @@ var KubeletCheck = diagnosis.Check{
 	Category: diagnosis.CategoryKubernetes,
 	Title:    "the kubelet is running on every control plane node",
 	Impact:   "Without a kubelet, the node's static pods cannot start, and Kubernetes marks the node NotReady.",
-	Requires: []diagnosis.Requirement{diagnosis.Fact("kubelet status", kubeletStatus)},
-	Inputs: []diagnosis.Input{
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("kubelet status", kubeletStatus).Required(),
 		diagnosis.Addresses,
 		diagnosis.FromEachNode("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs }),
 	},
@@ -45,9 +45,9 @@ var NodeIPCheck = diagnosis.Check{
 	Category: diagnosis.CategoryKubernetes,
 	Title:    "no kubelet uses the VIP as its node IP",
 	Impact:   "The node loses its node IP when the VIP moves.",
-	Requires: []diagnosis.Requirement{
+	Evidence: []diagnosis.Evidence{
 		diagnosis.HasVIP,
-		diagnosis.Fact("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs }),
+		diagnosis.FromEachNode("kubelet node IPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.NodeIPs }).Required(),
 	},
 	Rules: []diagnosis.Rule{checkNodeIPs},
 	Details: []string{

@@ -20,7 +20,7 @@ var LeasesCheck = diagnosis.Check{
 	Category: diagnosis.CategoryKubernetes,
 	Title:    "the Kubernetes leader Leases are renewed",
 	Impact:   "Kubernetes cannot schedule or replace pods.",
-	Requires: []diagnosis.Requirement{hasCurrentLeases},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(hasCurrentLeases)},
 	Rules:    []diagnosis.Rule{checkLeases},
 	Details: []string{
 		"kube-controller-manager and kube-scheduler work only while their leaders renew a Lease in `kube-system`. Their pods stay " +
@@ -47,7 +47,7 @@ const (
 
 func hasCurrentLeases(d *diagnosis.Diagnosis) diagnosis.Outcome {
 	if reason := d.Snapshot.LeaderLeasesError; reason != "" {
-		return diagnosis.NotChecked("cannot read the leader Leases: " + reason)
+		return diagnosis.NotChecked("leader Leases", "cannot read the leader Leases: "+reason)
 	}
 	if len(d.Snapshot.LeaderLeases) == 0 {
 		return diagnosis.Skipped("no leader Leases were read")
@@ -56,7 +56,7 @@ func hasCurrentLeases(d *diagnosis.Diagnosis) diagnosis.Outcome {
 		switch {
 		case leaseAge(d, lease).Seconds() <= lease.Duration:
 		case d.Nodes.Any(func(n *cluster.Node) bool { return mayCampaign(n, lease.Name) }): // a stale Lease still fails the check
-			return diagnosis.NotChecked("the " + lease.Name + " Lease has expired, but its election may be in progress or disabled")
+			return diagnosis.NotChecked("leader Leases", "the "+lease.Name+" Lease has expired, but its election may be in progress or disabled")
 		default:
 			return diagnosis.Skipped("no node runs " + lease.Name + " with leader election")
 		}

@@ -20,7 +20,7 @@ var ClocksCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "the clocks of all control plane nodes are in sync",
 	Impact:   "etcd logs warnings when clock skew exceeds 1s. Certificates and tokens can be rejected when it exceeds 1m.",
-	Requires: []diagnosis.Requirement{requireClocks},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireClocks)},
 	Rules:    []diagnosis.Rule{checkClockSkew},
 	Details: []string{
 		"vipctl compares each node's clock with the median of the node clocks, and subtracts the measurement " +
@@ -40,8 +40,7 @@ var TimeServersCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "every control plane node can reach a time server",
 	Impact:   "After a reboot, the node will not start etcd or the kubelet until its clock is synchronized.",
-	Requires: []diagnosis.Requirement{diagnosis.Fact("time sync status", timeServerQuery)},
-	Inputs:   []diagnosis.Input{TimeServerResponse},
+	Evidence: []diagnosis.Evidence{diagnosis.FromEachNode("time sync status", timeServerQuery).Required(), timeServerResponse},
 	Rules:    []diagnosis.Rule{checkTimeServers},
 	Details: []string{
 		"A running node keeps working without a time server, so the check only warns. However, `vipctl can-i " +
@@ -99,7 +98,7 @@ func requireClocks(d *diagnosis.Diagnosis) diagnosis.Outcome {
 		return n.Clock
 	})
 	if d.IsAnyReachable(outcome.Nodes) {
-		return diagnosis.NotChecked(outcome.Message)
+		return diagnosis.NotChecked("clock offset", outcome.Message)
 	}
 	return outcome
 }
@@ -112,8 +111,8 @@ func timeServerQuery(n *cluster.Node) cluster.Fact[cluster.Clock] {
 	return n.Clock
 }
 
-// TimeServerResponse is missing if vipctl could not have a node query the time servers that it needs.
-var TimeServerResponse = diagnosis.FromEachNode("time server response", func(n *cluster.Node) cluster.Fact[cluster.Clock] {
+// timeServerResponse is missing if vipctl could not have a node query the time servers that it needs.
+var timeServerResponse = diagnosis.FromEachNode("time server response", func(n *cluster.Node) cluster.Fact[cluster.Clock] {
 	if n.TimeSync.Value.Disabled || slices.ContainsFunc(n.TimeSync.Value.Servers, isDevice) {
 		return cluster.Got(n.Clock.Value)
 	}
@@ -121,7 +120,7 @@ var TimeServerResponse = diagnosis.FromEachNode("time server response", func(n *
 		return cluster.Fact[cluster.Clock]{Reason: n.TimeSync.Reason, Detail: "cannot list the time servers: " + n.TimeSync.Detail}
 	}
 	return n.Clock
-})
+}).ConfirmsBoot("can reach a time server, which it needs to start etcd after a boot")
 
 func isDevice(server string) bool { return strings.HasPrefix(server, "/dev/") }
 

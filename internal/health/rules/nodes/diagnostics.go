@@ -18,8 +18,10 @@ var DiagnosticsCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "Talos reports no diagnostics",
 	Impact:   "The node may not work as configured.",
-	Requires: []diagnosis.Requirement{diagnosis.OptionalFact("diagnostics", func(n *cluster.Node) cluster.Fact[[]cluster.Diagnostic] { return n.Diagnostics })},
-	Rules:    []diagnosis.Rule{checkDiagnostics},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("diagnostics", func(n *cluster.Node) cluster.Fact[[]cluster.Diagnostic] { return n.Diagnostics }).RequiredIfReadable(),
+	},
+	Rules: []diagnosis.Rule{checkDiagnostics},
 	Details: []string{
 		"Talos 1.8 and later detect some misconfigurations, and report each one after it has lasted 30s. vipctl " +
 			"quotes every diagnostic, including those of future Talos releases. The check is skipped before Talos " +

@@ -25,8 +25,10 @@ var DiskSpaceCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "etcd and the kubelet have enough disk space",
 	Impact:   "etcd exits when its disk is full.",
-	Requires: []diagnosis.Requirement{diagnosis.OptionalFact("disk usage", func(n *cluster.Node) cluster.Fact[cluster.DiskUsage] { return n.DiskUsage })},
-	Rules:    []diagnosis.Rule{checkDiskSpace},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("disk usage", func(n *cluster.Node) cluster.Fact[cluster.DiskUsage] { return n.DiskUsage }).RequiredIfReadable(),
+	},
+	Rules: []diagnosis.Rule{checkDiskSpace},
 	Details: []string{
 		"etcd shares the `EPHEMERAL` partition (`/var`) with container images, logs and pod data. The check warns if less " +
 			"than 15% is available, and fails below 10%. These are the kubelet's default eviction thresholds, " +

@@ -18,8 +18,10 @@ var HostnamesCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "every control plane node has a unique hostname",
 	Impact:   "Nodes with the same hostname evict each other from the VIP election.",
-	Requires: []diagnosis.Requirement{diagnosis.Fact("hostname", func(n *cluster.Node) cluster.Fact[string] { return n.Hostname })},
-	Rules:    []diagnosis.Rule{checkUniqueHostnames, checkGeneratedHostnames},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("hostname", func(n *cluster.Node) cluster.Fact[string] { return n.Hostname }).Required(),
+	},
+	Rules: []diagnosis.Rule{checkUniqueHostnames, checkGeneratedHostnames},
 	Details: []string{
 		"Two nodes with the same hostname usually have the same machine configuration.",
 		"A node can also lose a hostname that came from the platform or DHCP, often during an upgrade. Talos " +

@@ -19,8 +19,10 @@ var MemoryCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "every control plane node has memory available",
 	Impact:   "etcd slows down without page cache, and the kube-apiserver may be OOM-killed.",
-	Requires: []diagnosis.Requirement{diagnosis.OptionalFact("memory", func(n *cluster.Node) cluster.Fact[cluster.Capacity] { return n.Memory })},
-	Rules:    []diagnosis.Rule{checkMemory},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("memory", func(n *cluster.Node) cluster.Fact[cluster.Capacity] { return n.Memory }).RequiredIfReadable(),
+	},
+	Rules: []diagnosis.Rule{checkMemory},
 	Details: []string{
 		"The check uses `MemAvailable` in `/proc/meminfo`, which includes reclaimable caches. It fails below 100 " +
 			"MiB, and warns below 200 MiB. The kubelet's eviction signal, `memory.available`, is computed " +

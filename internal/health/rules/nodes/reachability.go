@@ -20,8 +20,8 @@ var ReachableCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "every control plane node is reachable",
 	Impact:   "vipctl cannot verify the state of an unreachable node, which may still own the VIP.",
-	Requires: []diagnosis.Requirement{diagnosis.Fact("reachability", func(n *cluster.Node) cluster.Fact[bool] { return n.Reachable })},
-	Inputs: []diagnosis.Input{
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("reachability", func(n *cluster.Node) cluster.Fact[bool] { return n.Reachable }).Required(),
 		diagnosis.Addresses,
 		diagnosis.Interfaces,
 		diagnosis.EtcdPeers,

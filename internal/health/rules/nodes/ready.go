@@ -20,7 +20,7 @@ var ReadyCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "every control plane node is running and ready",
 	Impact:   "talosctl health and upgrades wait until Talos reports the node as ready.",
-	Requires: []diagnosis.Requirement{requireStage},
+	Evidence: []diagnosis.Evidence{diagnosis.Stage.Required()},
 	Rules:    []diagnosis.Rule{checkReadiness, checkControllers},
 	RunsLast: true,
 	Details: []string{

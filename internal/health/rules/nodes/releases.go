@@ -19,7 +19,9 @@ var VersionsCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "every control plane node runs the same Talos version",
 	Impact:   "A Talos upgrade is incomplete.",
-	Requires: []diagnosis.Requirement{diagnosis.Fact("Talos version", func(n *cluster.Node) cluster.Fact[cluster.Version] { return n.Version })},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("Talos version", func(n *cluster.Node) cluster.Fact[cluster.Version] { return n.Version }).Required(),
+	},
 	Rules:    []diagnosis.Rule{checkVersions, checkUnknownRelease},
 	RunsLast: true,
 	Details: []string{
@@ -39,8 +41,11 @@ var VIPReleaseCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "no control plane node runs a Talos release with a known VIP bug",
 	Impact:   "Depending on the bug, a failover takes longer or the Kubernetes API is interrupted.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.Fact("Talos release", recognizedRelease)},
-	Inputs:   []diagnosis.Input{diagnosis.Input(diagnosis.APIServerPod).If(mayKillAPIServers)},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.HasVIP,
+		diagnosis.FromEachNode("Talos release", recognizedRelease).Required(),
+		diagnosis.APIServerPod.If(mayKillAPIServers),
+	},
 	Rules:    []diagnosis.Rule{checkReleaseBugs},
 	RunsLast: true,
 	Details: []string{

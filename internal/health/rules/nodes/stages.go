@@ -20,8 +20,7 @@ var UpCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "no control plane node is rebooting, upgrading, or waiting for time sync or the network",
 	Impact:   "The node cannot join the VIP election until it is up.",
-	Requires: []diagnosis.Requirement{requireStage},
-	Inputs:   []diagnosis.Input{diagnosis.Services},
+	Evidence: []diagnosis.Evidence{diagnosis.Stage.Required(), diagnosis.Services, bootTime},
 	Rules:    []diagnosis.Rule{checkStages, checkSimultaneousBoots, checkCrashes, checkFollowUpReboots, checkDisks},
 	Details: []string{
 		"`talosctl reboot --mode force` requires Talos 1.12 or later. The command can end a stuck reboot, but " +
@@ -36,7 +35,8 @@ var UpCheck = diagnosis.Check{
 	},
 }
 
-var requireStage = diagnosis.Fact("machine stage", func(n *cluster.Node) cluster.Fact[cluster.Stage] { return n.Stage })
+var bootTime = diagnosis.FromEachNode("boot time", func(n *cluster.Node) cluster.Fact[time.Time] { return n.BootTime }).
+	Confirms(diagnosis.NoRebootIsPending).OnlyForActions()
 
 var (
 	waitingToStart = diagnosis.Type{

@@ -21,9 +21,10 @@ var ControllersCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "no Talos controller keeps failing",
 	Impact:   "While a controller fails, Talos cannot apply that controller's settings.",
-	Requires: []diagnosis.Requirement{
-		diagnosis.OptionalFact("controller log", func(n *cluster.Node) cluster.Fact[[]cluster.ControllerFailure] { return n.FailingControllers }),
-		diagnosis.OptionalFact("services", func(n *cluster.Node) cluster.Fact[[]cluster.Service] { return n.Services }),
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("controller log", func(n *cluster.Node) cluster.Fact[[]cluster.ControllerFailure] { return n.FailingControllers }).
+			RequiredIfReadable().ConfirmsBoot(diagnosis.BootsWithConfiguration),
+		diagnosis.Services,
 	},
 	Rules: []diagnosis.Rule{checkTalosControllers},
 	Details: []string{

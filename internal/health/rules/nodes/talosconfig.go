@@ -21,7 +21,7 @@ var EndpointsCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "every talosconfig endpoint is a control plane node, not the VIP",
 	Impact:   "talosctl cannot reach the cluster while the VIP is down.",
-	Requires: []diagnosis.Requirement{requireEndpoints},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireEndpoints)},
 	Rules:    []diagnosis.Rule{checkEndpoints},
 	Details: []string{
 		"*Source:* the Talos documentation, [Virtual (shared) " +
@@ -38,7 +38,7 @@ var TalosconfigCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "the talosconfig does not expire within 30 days",
 	Impact:   "The nodes will reject talosctl and vipctl once the client certificate expires.",
-	Requires: []diagnosis.Requirement{requireClientCertificate},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireClientCertificate)},
 	Rules:    []diagnosis.Rule{checkTalosconfigExpiry},
 	Details: []string{
 		"By default, talosctl generates a talosconfig that is valid for one year. To request a new talosconfig " +

@@ -16,8 +16,10 @@ var VolumesCheck = diagnosis.Check{
 	Category: diagnosis.CategoryNodes,
 	Title:    "no Talos volume has failed",
 	Impact:   "Services and pods that use the volume cannot start. Talos may wait for the volume during boot.",
-	Requires: []diagnosis.Requirement{diagnosis.OptionalFact("volume status", func(n *cluster.Node) cluster.Fact[[]cluster.Volume] { return n.Volumes })},
-	Rules:    []diagnosis.Rule{checkVolumes},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.FromEachNode("volume status", func(n *cluster.Node) cluster.Fact[[]cluster.Volume] { return n.Volumes }).RequiredIfReadable(),
+	},
+	Rules: []diagnosis.Rule{checkVolumes},
 	Details: []string{
 		"A volume fails if Talos cannot provision, unlock or format it. A failed `STATE`, `EPHEMERAL` or `ETCD` volume " +
 			"fails the check, and any other failed volume is a warning. The check is skipped before Talos 1.8.",

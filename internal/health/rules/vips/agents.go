@@ -19,12 +19,10 @@ var AgentsCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "a working agent runs on every control plane node",
 	Impact:   "Fast failover requires an agent on the etcd leader's node.",
-	Requires: []diagnosis.Requirement{
+	Evidence: []diagnosis.Evidence{
 		diagnosis.HasVIP,
-		requireAgents,
-		diagnosis.Fact("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent }),
-	},
-	Inputs: []diagnosis.Input{
+		diagnosis.Condition(requireAgents),
+		diagnosis.FromEachNode("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent }).Required(),
 		diagnosis.FromEachNode("agent status", func(n *cluster.Node) cluster.Fact[bool] { return n.Agent }),
 	},
 	Rules: []diagnosis.Rule{checkAgents},

@@ -70,7 +70,7 @@ func adviseOnEndpoint(d *diagnosis.Diagnosis, s *diagnosis.Symptom, endpoint clu
 	}
 	subnet, link := analysis.SegmentOf(d.Nodes.Each()[0], endpoint.Addresses[0])
 	s.With("target", endpoint.Addresses[0]).With("link", link)
-	hasNoVIP := len(d.VIPs) == 0 && requireConfiguredVIPs(d).Status == diagnosis.Pass
+	hasNoVIP := len(d.VIPs) == 0 && configuredVIPs.Required().Evaluate(d).Status == diagnosis.Pass
 	if hasNoVIP && subnet.IsValid() && d.Snapshot.EndpointServer.Value.Reason == cluster.NoConnection {
 		s.Evidence += " {target} is in the nodes' subnet, but no node has a VIP configured."
 		s.AddFix("If a load balancer should have {target}, check that host. Otherwise, add the VIP to each control plane node:",

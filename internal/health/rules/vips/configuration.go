@@ -21,7 +21,7 @@ var ConfiguredCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "every control plane node has the same VIPs configured",
 	Impact:   "A node without the VIP in its configuration can never take over the VIP.",
-	Requires: []diagnosis.Requirement{requireConfiguredVIPs},
+	Evidence: []diagnosis.Evidence{configuredVIPs.Required()},
 	Rules:    []diagnosis.Rule{checkConfiguration},
 	Details: []string{
 		"`vipctl lint --vip VIP --link LINK` prints the configuration to add. Replace LINK with the name of the " +
@@ -42,8 +42,9 @@ var SegmentCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "the VIP is configured on a layer 2 network that all control plane nodes share",
 	Impact:   "Gratuitous ARP does not cross routers, so the VIP becomes unreachable if it moves to another network.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.Fact("subnets", subnets)},
-	Inputs: []diagnosis.Input{
+	Evidence: []diagnosis.Evidence{
+		diagnosis.HasVIP,
+		diagnosis.FromEachNode("subnets", subnets).Required(),
 		diagnosis.Interfaces,
 		diagnosis.FromEachNode("configured VIPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.VIPs }),
 		diagnosis.FromEachNode("KubeSpan", func(n *cluster.Node) cluster.Fact[cluster.KubeSpan] { return n.KubeSpan }),
@@ -73,19 +74,16 @@ var LinkCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "the VIP interface is up on every control plane node",
 	Impact:   "The node cannot join the VIP election while the interface is down.",
-	Requires: []diagnosis.Requirement{
+	Evidence: []diagnosis.Evidence{
 		diagnosis.HasVIP,
-		requireAddresses,
-		diagnosis.Fact("interfaces", func(n *cluster.Node) cluster.Fact[[]cluster.Link] { return n.Links }),
-		requireVIPInterfaces,
+		diagnosis.Addresses.Required(),
+		diagnosis.Interfaces.Required(),
+		diagnosis.Condition(requireVIPInterfaces),
 	},
 	Rules: []diagnosis.Rule{checkBonds},
 }
 
-var (
-	requireConfiguredVIPs = diagnosis.Fact("configured VIPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.VIPs })
-	requireAddresses      = diagnosis.Fact("addresses", func(n *cluster.Node) cluster.Fact[[]cluster.Address] { return n.Addresses })
-)
+var configuredVIPs = diagnosis.FromEachNode("configured VIPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.VIPs })
 
 var (
 	noVIP = diagnosis.Type{
@@ -195,7 +193,7 @@ func checkConfiguration(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 func checkMissingVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	hasLoadBalancer := d.Snapshot.EndpointServer.Known()
 	hasRoundRobinDNS := len(ResolvedClusterEndpoint(d).Addresses) > 1
-	if requireConfiguredVIPs(d).Status != diagnosis.Pass || hasLoadBalancer || hasRoundRobinDNS {
+	if configuredVIPs.Required().Evaluate(d).Status != diagnosis.Pass || hasLoadBalancer || hasRoundRobinDNS {
 		return
 	}
 	if endpoint := analysis.AddrFromURL(d.Nodes.ClientEndpoints.ClusterEndpoint()); d.Nodes.ClientEndpoints.IsAnycast(endpoint) {

@@ -20,11 +20,11 @@ var ElectionCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "every node with the VIP configured is in the election",
 	Impact:   "A node that is not in the election cannot take over the VIP.",
-	Requires: []diagnosis.Requirement{
+	Evidence: []diagnosis.Evidence{
 		diagnosis.HasVIP,
-		requireConfiguredVIPs,
-		diagnosis.Fact("VIP election status", func(n *cluster.Node) cluster.Fact[[]string] { return n.Campaigns }),
-		requireAddresses,
+		configuredVIPs.Required(),
+		diagnosis.FromEachNode("VIP election status", func(n *cluster.Node) cluster.Fact[[]string] { return n.Campaigns }).Required(),
+		diagnosis.Addresses.Required(),
 	},
 	Details: []string{
 		"Configure the VIP on an interface that exists on the node, or select the interface with " +

@@ -24,8 +24,7 @@ var OwnerCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "exactly one node owns the VIP",
 	Impact:   "Clients cannot reach the VIP, or reach an unpredictable node.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP},
-	Inputs:   []diagnosis.Input{diagnosis.FromAnyNode("etcd status", (*cluster.Node).LatestEtcd)},
+	Evidence: []diagnosis.Evidence{diagnosis.HasVIP, diagnosis.FromAnyNode("etcd status", (*cluster.Node).LatestEtcd)},
 	Rules:    []diagnosis.Rule{checkOwners, checkFlapping},
 	Details: []string{
 		"If the VIP has no owner or several owners, vipctl queries the nodes again 2s later, because a graceful " +

@@ -24,8 +24,7 @@ var ResponseCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "a kube-apiserver responds on the VIP with no sign of failure",
 	Impact:   "kubectl and all other clients that use the VIP fail.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP, requireResponse},
-	Inputs:   []diagnosis.Input{diagnosis.VIPProbe},
+	Evidence: []diagnosis.Evidence{diagnosis.HasVIP, diagnosis.Condition(requireResponse), diagnosis.VIPProbe},
 	Rules:    []diagnosis.Rule{checkResponses},
 	Details: []string{
 		"vipctl requests `/readyz` on the VIP. HTTP 401 and 403 count as responses, but do not [prove " +
@@ -45,9 +44,13 @@ var ResponderCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "connections to the VIP reach the owner's kube-apiserver",
 	Impact:   "Connections from this machine reach a host other than the VIP owner.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP, diagnosis.IsNotProxied, kubernetes.RequireVIPCertificate},
-	Inputs:   []diagnosis.Input{diagnosis.APIServerProbe},
-	Rules:    []diagnosis.Rule{checkResponders},
+	Evidence: []diagnosis.Evidence{
+		diagnosis.HasVIP,
+		diagnosis.IsNotProxied,
+		diagnosis.Condition(kubernetes.RequireVIPCertificate),
+		diagnosis.APIServerProbe,
+	},
+	Rules: []diagnosis.Rule{checkResponders},
 }
 
 var (
@@ -104,7 +107,7 @@ var (
 func requireResponse(d *diagnosis.Diagnosis) diagnosis.Outcome {
 	for _, v := range d.VIPs {
 		if v.API.LacksPath() || v.API.Cause == analysis.APINotProbed || v.API.Cause == analysis.APIOverloaded {
-			return diagnosis.NotChecked(v.Addr.String() + ": " + v.API.Reason)
+			return diagnosis.NotChecked("response at the VIP", v.Addr.String()+": "+v.API.Reason)
 		}
 	}
 	return diagnosis.Met

@@ -25,8 +25,9 @@ var SourcesCheck = diagnosis.Check{
 	Category: diagnosis.CategoryVIP,
 	Title:    "all available sources report the same VIP owner",
 	Impact:   "Some clients may connect to the wrong host.",
-	Requires: []diagnosis.Requirement{diagnosis.HasVIP, requireSecondSource},
-	Inputs: []diagnosis.Input{
+	Evidence: []diagnosis.Evidence{
+		diagnosis.HasVIP,
+		diagnosis.Condition(requireSecondSource),
 		diagnosis.Addresses,
 		diagnosis.Interfaces,
 		diagnosis.VIPProbe,
