@@ -226,7 +226,11 @@ func (l *noteList) addForElections(a *Assessment) {
 // addForMembers adds the notes about the databases and the versions of the members.
 func (l *noteList) addForMembers(a *Assessment, e *EtcdState) {
 	var versions, talos []string
-	for _, m := range e.Members {
+	members := slices.Clone(e.Members)
+	if i := slices.IndexFunc(members, func(m EtcdMember) bool { return m.Leader }); i >= 0 { // defragmentation blocks a member
+		members = append(slices.Delete(slices.Clone(members), i, i+1), members[i])
+	}
+	for _, m := range members {
 		if m.Version != "" {
 			versions = text.AppendUnique(versions, m.Version)
 		}
@@ -236,7 +240,7 @@ func (l *noteList) addForMembers(a *Assessment, e *EtcdState) {
 		n := a.Snapshot.Node(m.Node)
 		if m.Fragmentation > fragmentationThreshold && m.DBInUse > minBytesInUse {
 			l.add(shownNote, "fragmentation", a.talosctlOn(m.Node)+" etcd defrag",
-				"%.0f%% of the etcd database on %s (%d MiB) is unused space", 100*m.Fragmentation, m.Label(), m.DBSize>>20)
+				"%.0f%% of the etcd database on %s (%d MiB) is unused space. %s", 100*m.Fragmentation, m.Label(), m.DBSize>>20, defragmentationOrder(m))
 		}
 		if n != nil && a.diagnosis.Nodes.IsDatabaseNearQuota(n) {
 			l.add(quietNote, "databaseSize", a.talosctlOn(m.Node)+" etcd defrag",
@@ -250,6 +254,13 @@ func (l *noteList) addForMembers(a *Assessment, e *EtcdState) {
 	if len(talos) > 1 {
 		l.add(quietNote, "talosVersions", "", "the nodes run different Talos versions: %s", strings.Join(talos, ", "))
 	}
+}
+
+func defragmentationOrder(m EtcdMember) string {
+	if m.Leader {
+		return "Defragment the leader last"
+	}
+	return "Defragment one member at a time"
 }
 
 // formatRange formats a prediction in the form "61-64s".

@@ -133,8 +133,8 @@ func faultTolerance(a *Assessment) int {
 	if err != nil || len(a.VIPs) == 0 || slices.ContainsFunc(list, isRefused) {
 		return 0
 	}
-	if slices.ContainsFunc(a.diagnosis.Symptoms(), func(s *diagnosis.Symptom) bool { return s.MayBePlanned }) {
-		return 0 // one node's reboot may have taken another node down
+	if slices.ContainsFunc(a.diagnosis.Symptoms(), func(s *diagnosis.Symptom) bool { return s.MayBePlanned || s.IsRecurring() }) {
+		return 0 // another node may fail at the same time
 	}
 	if a.diagnosis.Run(etcd.QuorumID).Status == diagnosis.Unreadable {
 		return 0 // the members may be unable to reach each other

@@ -66,18 +66,13 @@ func (d *DoctorReport) closingSummary(listsChecks bool) string {
 	if listsChecks {
 		listHint = ""
 	}
-	recent := d.describeRecentEvents()
 	switch count := len(slices.DeleteFunc(slices.Clone(d.Problems), isNote)); {
-	case count > 0 && recent != "":
-		return fmt.Sprintf("%s found. Also, %s.%s", text.Count(count, "problem", "problems"), recent, d.timelineHint())
 	case count > 0:
 		return fmt.Sprintf("%s found.%s", text.Count(count, "problem", "problems"), listHint)
 	case slices.ContainsFunc(d.summary, isNotOK):
 		return "No problems confirmed, but not every component is known to be healthy." + listHint
-	case recent != "" && d.Recent.IsOngoing():
-		return fmt.Sprintf("No check failed, but %s.%s", recent, d.timelineHint())
-	case recent != "":
-		return fmt.Sprintf("No problems found now, but %s.%s", recent, d.timelineHint())
+	case d.Recent != nil:
+		return "No problems found now."
 	case d.Timeline == nil && len(d.Unchecked) == 0 && slices.ContainsFunc(d.summary, isHealthyVIP):
 		return `No problems found. Run "vipctl owner --history" to list past failovers.`
 	default:

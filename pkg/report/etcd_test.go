@@ -79,7 +79,7 @@ func TestRepeatedElectionsAreAWarning(t *testing.T) {
 
 		{name: "two elections", changes: []snap.Change{electionsAt(30*m, 10*m)}},
 		{name: "a burst that ended", changes: []snap.Change{electionsAt(2*h+16*s, 2*h+8*s, 2*h)}},
-		{name: "the followers found the same leader again", changes: []snap.Change{lostLeader(1, []int{2, 3}, s, 50*m, 30*m, 10*m)}},
+		{name: "the followers found the same leader again", changes: []snap.Change{lostLeader(1, []int{2, 3}, s, 30*m, 10*m)}},
 		{name: "hard reboots of the leader", changes: []snap.Change{spread, bootedAgo(2, 9*m)}},
 		{name: "reboots of both followers", changes: []snap.Change{lostLeader(1, []int{1}, m, 50*m, 30*m, 10*m), bootedAgo(2, 9*m), bootedAgo(3, 9*m)}},
 		{name: "transfers", changes: []snap.Change{spread, snap.EditNode(3, func(n *cluster.Node) {

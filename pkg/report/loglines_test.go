@@ -41,7 +41,7 @@ func TestLogLineScreens(t *testing.T) {
 		{
 			name:        "restarts and an OOM kill",
 			changes:     []snap.Change{slowDisk, oomKill, restarts},
-			wantVerdict: checks.Pass,
+			wantVerdict: checks.Warn,
 		},
 		{name: "unreadable data", changes: []snap.Change{unreadable}, wantVerdict: checks.Pass},
 		{
@@ -115,7 +115,7 @@ func TestLogLineOfOlderSnapshotIsQuotedOnce(t *testing.T) {
 	}
 }
 
-// A warning that breaks nothing has no related log, so errors in the logs belong in the closing line.
+// A warning that breaks nothing has no related log, so errors in the logs belong in a note.
 func TestAdvisoryWarningsQuoteNoLogLines(t *testing.T) {
 	const line = "[talos] node watch error: forbidden"
 	doc := doctorOf(snap.Healthy(3,
@@ -126,12 +126,8 @@ func TestAdvisoryWarningsQuoteNoLogLines(t *testing.T) {
 	if doc.Verdict != checks.Warn {
 		t.Fatalf("the verdict is %s, want a warning about the Talos release", doc.Verdict)
 	}
-	for _, p := range doc.Problems {
-		if len(p.LogLines) > 0 {
-			t.Errorf("%s quotes %v, want no log lines", p.ID, p.LogLines)
-		}
-	}
-	if closing := doc.closingSummary(false); !strings.Contains(closing, line) {
-		t.Errorf("the closing line is %q, want it to quote %q", closing, line)
+	quoting := slices.DeleteFunc(doc.Problems, func(p checks.Problem) bool { return len(p.LogLines) == 0 })
+	if len(quoting) != 1 || quoting[0].Severity != string(checks.Note) || quoting[0].LogLines[0].Line != line {
+		t.Errorf("the problems with log lines are %+v, want one note that quotes %q", quoting, line)
 	}
 }

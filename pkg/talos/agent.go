@@ -32,7 +32,7 @@ func agentQuery(n *cluster.Node) query {
 			if isTimeout(err) {
 				return false, newMissingError(cluster.Silent, "the request to list containers timed out")
 			}
-			agents = slices.DeleteFunc(agents, func(a *machineapi.ContainerInfo) bool { return a.GetStatus() != "CONTAINER_RUNNING" })
+			agents = slices.DeleteFunc(agents, func(a *machineapi.ContainerInfo) bool { return a.GetStatus() != containerRunning })
 			for _, a := range agents {
 				_ = c.readAgentLog(ctx, a, func(line []byte) { // the agent counts as running even if its log is unreadable
 					if state, ok := agentlog.ParseState(string(line)); ok && !state.At.Before(last.At) {

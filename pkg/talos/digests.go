@@ -108,8 +108,8 @@ func digestServiceLogs(ctx context.Context, c *connection) ([]cluster.LogDigest,
 			sources = append(sources, logline.Source{Name: s.ID, RecoveredAt: exits[len(exits)-1].Add(time.Second)})
 		}
 	}
-	return c.readAndDigestLogs(sources[:min(len(sources), maxServiceLogs)], func(name string) (logTail, error) {
-		return c.readServiceLog(ctx, name, tailLines)
+	return c.readAndDigestLogs(sources[:min(len(sources), maxServiceLogs)], func(source logline.Source) (logTail, error) {
+		return c.readServiceLog(ctx, source.Name, tailLines)
 	}), err
 }
 
@@ -126,7 +126,8 @@ func isNodeOrStaticPodNotReady(ctx context.Context, c *connection) bool {
 	return (err == nil && !isReady) || cluster.See(true, c.classifyError(err)).Reason == cluster.Absent
 }
 
-// digestStaticPodLogs digests the logs of the control plane pods that are not ready or have restarted since the boot.
+// digestStaticPodLogs digests the logs of the control plane pods that are not ready or have restarted since the
+// boot, and that of the kube-apiserver.
 func digestStaticPodLogs(ctx context.Context, c *connection) ([]cluster.LogDigest, error) {
 	statuses, err := listPodStatuses(ctx, c)
 	if err != nil {
@@ -140,9 +141,16 @@ func digestStaticPodLogs(ctx context.Context, c *connection) ([]cluster.LogDiges
 			sources = append(sources, logline.Source{Name: name})
 		case pod.Ended.Reason != "" && pod.Ended.Reason != cluster.ContainerUnknown: // a reboot leaves the reason Unknown
 			sources = append(sources, logline.Source{Name: name, RecoveredAt: exitTime(pod.Ended)})
+		case name == k8s.APIServerID: // a ready kube-apiserver can still reject every request of some clients
+			sources = append(sources, logline.Source{Name: name, IsHealthy: true})
 		}
 	}
-	return c.readAndDigestLogs(sources, func(name string) (logTail, error) { return c.readContainerLog(ctx, name, containerExited) }), nil
+	return c.readAndDigestLogs(sources, func(source logline.Source) (logTail, error) {
+		if source.IsHealthy {
+			return c.readContainerLog(ctx, source.Name, containerRunning)
+		}
+		return c.readContainerLog(ctx, source.Name, containerExited)
+	}), nil
 }
 
 // exitTime returns the latest time at which a container can have exited. Kubernetes rounds down to seconds.
@@ -154,12 +162,12 @@ func exitTime(end cluster.ContainerEnd) time.Time {
 }
 
 // readAndDigestLogs reads and digests logs in parallel.
-func (c *connection) readAndDigestLogs(sources []logline.Source, read func(name string) (logTail, error)) []cluster.LogDigest {
+func (c *connection) readAndDigestLogs(sources []logline.Source, read func(logline.Source) (logTail, error)) []cluster.LogDigest {
 	digests := make([][]cluster.LogDigest, len(sources))
 	var wg sync.WaitGroup
 	for i, source := range sources {
 		wg.Go(func() {
-			log, err := read(source.Name)
+			log, err := read(source)
 			digests[i] = c.digestLog(source, log, err)
 		})
 	}

@@ -27,7 +27,8 @@ const (
 	// tailTimeout limits the time to read a log.
 	tailTimeout = 5 * time.Second
 
-	containerExited = "CONTAINER_EXITED"
+	containerExited  = "CONTAINER_EXITED"
+	containerRunning = "CONTAINER_RUNNING"
 )
 
 // Log returns the end of a log. The name is a service such as kubelet, a control plane container such as
@@ -39,7 +40,7 @@ func (c *Client) Log(ctx context.Context, n cluster.Node, name string) (string, 
 
 // CurrentLog is like Log, but prefers the running instance of a container that has restarted.
 func (c *Client) CurrentLog(ctx context.Context, n cluster.Node, name string) (string, error) {
-	return c.readLog(ctx, n, name, "CONTAINER_RUNNING")
+	return c.readLog(ctx, n, name, containerRunning)
 }
 
 func (c *Client) readLog(ctx context.Context, n cluster.Node, name, preferredStatus string) (string, error) {

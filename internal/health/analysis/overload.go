@@ -9,7 +9,7 @@ import (
 // IsOverloaded reports whether a request to a kube-apiserver has timed out together with several Talos API requests to
 // every reachable node. The timeouts then have a common cause, and are no evidence against a kube-apiserver or a firewall.
 func (s *Nodes) IsOverloaded() bool {
-	isSlow := func(n *cluster.Node) bool { return TalosAPIResponds(n) && countTimeouts(n) > 1 }
+	isSlow := func(n *cluster.Node) bool { return TalosAPIResponds(n) && len(TimedOutRequests(n)) > 1 }
 	if !s.Any(isSlow) || s.Count(isSlow) < s.Count(TalosAPIResponds) {
 		return false
 	}
@@ -18,19 +18,29 @@ func (s *Nodes) IsOverloaded() bool {
 	return s.Any(atNode) || slices.ContainsFunc(s.VIPs, atVIP)
 }
 
-// hasTimedOut reports whether a server accepted the connection and then did not respond. The kernel accepts connections
-// even on an overloaded machine, so any other failure still counts.
-func hasTimedOut(server cluster.APIServer) bool { return server.Reason == cluster.Silent }
+// hasTimedOut reports whether a server presented its certificate, which proves that it runs, and then did not respond.
+// The kernel accepts connections even for a process that hangs.
+func hasTimedOut(server cluster.APIServer) bool {
+	return server.Reason == cluster.Silent && server.Certificate.Fingerprint != ""
+}
 
-// countTimeouts counts the requests to a node that timed out, although they depend on no other host.
-func countTimeouts(n *cluster.Node) (count int) {
-	for _, reason := range []cluster.Reason{
-		n.Stage.Reason, n.Addresses.Reason, n.Services.Reason, n.StaticPod.Reason, n.StaticPods.Reason,
-		n.TimeSync.Reason, n.Peers.Reason, n.Agent.Reason, n.FailingControllers.Reason,
+// TimedOutRequests names the Talos API requests that timed out on a node. Each request depends on a different component,
+// so a single timeout points to that component, and several point to the node or the path to the node.
+func TimedOutRequests(n *cluster.Node) (requests []string) {
+	for request, reason := range map[string]cluster.Reason{
+		"machine status":      n.Stage.Reason,
+		"addresses":           n.Addresses.Reason,
+		"services":            n.Services.Reason,
+		"static pods":         n.StaticPods.Reason,
+		"controller log":      n.FailingControllers.Reason,
+		"etcd status":         n.LatestEtcd().Reason,
+		"network connections": n.Peers.Reason,
+		"containers":          n.Agent.Reason,
 	} {
 		if reason == cluster.Silent {
-			count++
+			requests = append(requests, request)
 		}
 	}
-	return count
+	slices.Sort(requests)
+	return requests
 }

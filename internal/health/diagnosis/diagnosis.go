@@ -43,11 +43,11 @@ const (
 	Unreadable Status = "unreadable"
 )
 
-// New analyzes a snapshot for the given checks.
-func New(s *cluster.Snapshot, checks []*Check) *Diagnosis {
+// New analyzes a snapshot for the given checks. The final rules belong to no single check, and can read all other symptoms.
+func New(s *cluster.Snapshot, checks []*Check, finalRules ...Rule) *Diagnosis {
 	etcd := analysis.Analyze(s)
 	d := &Diagnosis{Snapshot: s, Nodes: etcd.Nodes, Etcd: etcd, Checks: checks}
-	d.Symptoms = sync.OnceValue(d.runRules)
+	d.Symptoms = sync.OnceValue(func() Symptoms { return d.runRules(finalRules) })
 	d.Logs = sync.OnceValue(func() *evidence.Logs { return evidence.NewLogs(s) })
 	for i := range s.VIPs {
 		d.VIPs = append(d.VIPs, analysis.NewVIP(d.Nodes, &s.VIPs[i]))
@@ -57,7 +57,7 @@ func New(s *cluster.Snapshot, checks []*Check) *Diagnosis {
 
 // runRules evaluates each component before those that depend on it. Of two symptoms that could explain each other, the
 // first one found is reported as the cause.
-func (d *Diagnosis) runRules() Symptoms {
+func (d *Diagnosis) runRules(finalRules []Rule) Symptoms {
 	var first, last []Rule
 	for _, category := range []Category{CategoryNodes, CategoryEtcd, CategoryKubernetes, CategoryVIP} {
 		for _, check := range d.Checks {
@@ -71,15 +71,16 @@ func (d *Diagnosis) runRules() Symptoms {
 		}
 	}
 	found := NewReport(d)
-	for _, rule := range slices.Concat(first, last) {
+	for _, rule := range slices.Concat(first, last, finalRules) {
 		rule(d, found)
 	}
 	for _, symptom := range found.Symptoms {
 		symptom.checkForStartup()
 	}
-	symptoms := found.Symptoms.dropSuperseded().merge()
+	symptoms := found.Symptoms.dropSuperseded().dropHistoryDuringFailure().merge()
 	for _, symptom := range symptoms {
 		symptom.LogLine = symptom.selectLogLine()
+		symptom.checkForSharedCause()
 	}
 	symptoms.attributeToResources()
 	return symptoms

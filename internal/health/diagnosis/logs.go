@@ -19,6 +19,9 @@ func (s *Symptom) hasOwnError() bool {
 
 // selectLogLine returns the log message that explains the symptom, or nil. An error that names its cause needs none.
 func (s *Symptom) selectLogLine() *evidence.Group {
+	if s.quoted != nil {
+		return s.quoted
+	}
 	if s.kill != nil {
 		return &s.kill.Line
 	}

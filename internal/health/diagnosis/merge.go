@@ -53,6 +53,7 @@ func (all Symptoms) merge() (merged Symptoms) {
 		first.BlockedNodes = text.AppendUnique(first.BlockedNodes, s.BlockedNodes...)
 		first.Blocks = text.AppendUnique(slices.Clone(first.Blocks), s.Blocks...) // the lists are shared with the type
 		first.MayBlock = text.AppendUnique(slices.Clone(first.MayBlock), s.MayBlock...)
+		first.lastEvents = append(first.lastEvents, s.lastEvents...)
 		first.Past = append(first.Past, s.Past...)
 		first.Impair(first.impairs|s.impairs, s.impairedNodes...)
 		first.Breaks |= s.Breaks

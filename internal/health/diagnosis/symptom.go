@@ -38,6 +38,8 @@ type Type struct {
 	// FaultKey identifies the fault in stopped rolls, and must never change. It defaults to Summary, so set it to the
 	// released summary before rewording that.
 	FaultKey string
+	// Restarted names the component whose restarts the symptom describes, if any.
+	Restarted string
 	// Logs selects the log lines that can explain the symptom. If it is nil, no line is quoted.
 	Logs *evidence.Source
 
@@ -115,6 +117,10 @@ type Symptom struct {
 	recentStart string
 	// isFixWithheld means that a wipe or a member removal was omitted because etcd may lack quorum.
 	isFixWithheld bool
+
+	// See recurrence.go.
+	lastEvents []time.Time // the time of the last event on each node
+	quoted     *evidence.Group
 
 	// See kills.go.
 	kill   *Kill

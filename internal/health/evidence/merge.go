@@ -13,8 +13,8 @@
 //
 // A line makes a fault the cause of other failures only if it is at most a minute old, or was repeated.
 //
-// The closing line of doctor reports any fatal error, disk error, slow etcd disk sync or OOM kill of a control plane
-// process, and otherwise requires 3 similar errors or 5 similar warnings outside the Kubernetes logs. It reports any
+// On its own, a message is notable if it is a fatal error, a disk error, a slow etcd disk sync or an OOM kill of a control
+// plane process. Other messages require 3 similar errors or 5 similar warnings outside the Kubernetes logs. So is any
 // unexpected exit of etcd or the kubelet, 3 exits of another service, and 10 restarts of a kube-apiserver.
 package evidence
 

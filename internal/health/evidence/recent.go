@@ -82,6 +82,8 @@ func (l *Logs) isNotable(g Group) bool {
 		return true
 	case networkFault().MatchString(g.Line):
 		return g.isRepeated()
+	case g.Log == "kube-apiserver":
+		return g.Level != cluster.LogWarning && g.recentCount >= logline.ManyErrors*len(g.Nodes) && g.IsOngoing(l.snapshot.TakenAt)
 	default:
 		isCommon := g.isFromKubernetes() || strings.Contains(g.Line, "fetch failed")
 		return !isCommon && g.Level != cluster.LogWarning && g.IsOngoing(l.snapshot.TakenAt)
@@ -109,5 +111,45 @@ func (l *Logs) NotableGroups() []Group {
 func (l *Logs) HasRepeatedSlowSyncs(node string) bool {
 	return slices.ContainsFunc(l.groups, func(g Group) bool {
 		return g.Nodes[0] == node && SlowDisk.rank(g) >= 0 && g.lastHourCount >= repeatedWarnings
+	})
+}
+
+// LastHourCount returns the number of messages in the last hour on all of the group's nodes.
+func (g Group) LastHourCount() int { return g.lastHourCount }
+
+// Fault describes a fault that a log message shows on its own, as in "logged a disk error".
+type Fault string
+
+// The faults of the control plane, its disks and its network.
+const (
+	SlowSync     Fault = "slow disk syncs"
+	DiskFault    Fault = "a disk error"
+	NetworkFault Fault = "a network fault"
+	OOMKill      Fault = "an OOM kill"
+	FatalError   Fault = "a fatal error"
+)
+
+// Fault returns the fault that the message shows, or "" if a healthy cluster could also log the message.
+func (g Group) Fault() Fault {
+	switch {
+	case networkFault().MatchString(g.Line):
+		return NetworkFault
+	case !g.isCritical():
+		return ""
+	case SlowDisk.rank(g) >= 0:
+		return SlowSync
+	case logline.IsDiskError(g.Line):
+		return DiskFault
+	case controlPlaneOOMKill().MatchString(g.Line):
+		return OOMKill
+	default:
+		return FatalError
+	}
+}
+
+// Shares returns the part of a merged group that each node has logged.
+func (l *Logs) Shares(merged Group) []Group {
+	return slices.DeleteFunc(slices.Clone(l.groups), func(g Group) bool {
+		return g.identity() != merged.identity() || !slices.Contains(merged.Nodes, g.Nodes[0])
 	})
 }

@@ -17,8 +17,17 @@ type Restarts struct {
 	Node, Component string
 	// Count covers RecentPeriod for a service, and the lifetime of a static pod.
 	Count int
-	// Last is on this machine's clock.
-	Last time.Time
+	// RecentCount is the part of Count that is known to be within the last hour.
+	RecentCount int
+	// First and Last are on this machine's clock. First is zero for a static pod.
+	First, Last time.Time
+}
+
+func (r *Restarts) add(exit, now time.Time) {
+	r.Count, r.First, r.Last = r.Count+1, cmp.Or(r.First, exit), exit
+	if now.Sub(exit) < time.Hour {
+		r.RecentCount++
+	}
 }
 
 // NotableRestarts returns the components that exited unexpectedly within RecentPeriod, the most frequent first. It
@@ -38,7 +47,7 @@ func (l *Logs) NotableRestarts() (list []Restarts) {
 			exits := Restarts{Node: n.Name, Component: service.ID}
 			for _, exit := range service.EndedAt.List() {
 				if isNotable(exit) {
-					exits.Count, exits.Last = exits.Count+1, localTime(n, exit)
+					exits.add(localTime(n, exit), l.snapshot.TakenAt)
 				}
 			}
 			if exits.Count >= manyServiceExits || (exits.Count > 0 && slices.Contains(logline.CoreServices, service.ID)) {

@@ -48,6 +48,22 @@ func TestCauseIsNamed(t *testing.T) {
 			problems: "fail kubelet-runs [cp-1 cp-2 cp-3]; note time-server-answers [cp-1 cp-2 cp-3]; note vip-used [cp-1 cp-2 cp-3]",
 		},
 		{
+			name:     "a worker has the machine configuration of a control plane node",
+			snapshot: snapshot(t, "../causes/kubelet-1.34-wrong-file-on-worker"),
+			problems: "fail nodes-answer [w-1]; warn controllers-run [w-1]; note time-server-answers [cp-1 cp-2 w-1]",
+		},
+		{
+			name:     "a controller stopped failing while the nodes started on a busy host",
+			snapshot: snapshot(t, "../causes/kubelet-1.34-starting-on-a-busy-host"),
+			problems: "warn nodes-answer [cp-1 cp-2 cp-3]; warn nodes-ready [cp-1 cp-2 cp-3]; note controllers-run [cp-1]; " +
+				"note time-server-answers [cp-2]; note vip-used [cp-1 cp-2 cp-3]",
+		},
+		{
+			name:     "a kube-apiserver hangs while the nodes are slow",
+			snapshot: snapshot(t, "../causes/talos-main-apiserver-hangs-on-a-busy-host"),
+			problems: "fail apiserver-ready [cp-3]; warn nodes-answer [cp-1 cp-2 cp-3]",
+		},
+		{
 			name:     "a backup stalls the disk of the only node",
 			snapshot: snapshot(t, "../causes/backup-stalls-the-only-etcd"),
 			problems: "fail etcd-voters-healthy [cp-1]; note etcd-quorum []; note vip-release [cp-1]",

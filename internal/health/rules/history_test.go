@@ -40,6 +40,7 @@ func TestPastEvents(t *testing.T) {
 		})
 	}
 	const s = time.Second
+	const disrupted = "note etcd-one-leader []"
 	cases := []doctorCase{
 		{
 			name: "the switch was off for two minutes",
@@ -51,7 +52,7 @@ func TestPastEvents(t *testing.T) {
 				losesPeer(3, 1, 9*s, 120*s),
 				losesPeer(3, 2, 20*s, 120*s),
 			),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name: "the switch was off for ten seconds",
@@ -60,7 +61,7 @@ func TestPastEvents(t *testing.T) {
 				event(2, cluster.LeaderLost, 1, 1*s, 11*s),
 				event(3, cluster.LeaderLost, 1, 1*s, 12*s),
 			),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name: "one member was partitioned",
@@ -71,17 +72,17 @@ func TestPastEvents(t *testing.T) {
 				losesPeer(1, 2, 15*s, 60*s),
 				losesPeer(3, 2, 20*s, 60*s),
 			),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name:     "one member hung",
 			snapshot: snap.Healthy(3, losesPeer(1, 3, 15*s, 60*s), losesPeer(2, 3, 20*s, 60*s), losesPeer(3, 1, 61*s, 61*s)),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name:     "etcd elected another leader for an unknown reason",
 			snapshot: snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s), event(3, cluster.LeaderLost, 1, 0, 1*s)),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name: "the leader rebooted, and the VIP stayed",
@@ -102,7 +103,7 @@ func TestPastEvents(t *testing.T) {
 				event(2, cluster.LeaderLost, 1, 600*s, 601*s),
 				event(3, cluster.LeaderLost, 1, 600*s, 601*s),
 			),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name: "a node was unreachable until it was power-cycled",
@@ -136,7 +137,7 @@ func TestPastEvents(t *testing.T) {
 			),
 			problems: "",
 		},
-		{name: "one follower was too slow", snapshot: snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s)), problems: ""},
+		{name: "one follower was too slow", snapshot: snap.Healthy(3, event(2, cluster.LeaderLost, 1, 0, 1*s)), problems: disrupted},
 		{
 			name: "two of three nodes were down for half an hour",
 			snapshot: snap.Healthy(3,
@@ -144,7 +145,7 @@ func TestPastEvents(t *testing.T) {
 				snap.EditNode(2, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(1790 * s)) }),
 				snap.EditNode(3, func(n *cluster.Node) { n.BootTime = cluster.Got(began.Add(1795 * s)) }),
 			),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name: "a disk was full",
@@ -189,7 +190,7 @@ func TestPastEvents(t *testing.T) {
 				event(3, cluster.LeaderLost, 1, 0, 60*s),
 				snap.EditNode(2, func(n *cluster.Node) { n.StaticPod.Value.StartedAt = began.Add(70 * s) }),
 			),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name: "one member was partitioned twice",
@@ -201,7 +202,7 @@ func TestPastEvents(t *testing.T) {
 				losesPeer(1, 2, 3600*s, 3660*s),
 				losesPeer(3, 2, 3600*s, 3660*s),
 			),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name: "two members lost the leadership in turn",
@@ -211,7 +212,7 @@ func TestPastEvents(t *testing.T) {
 				event(1, cluster.LeaderLost, 2, 600*s, 601*s),
 				event(3, cluster.LeaderLost, 2, 600*s, 601*s),
 			),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name: "the leader's machine was replaced",
@@ -271,7 +272,7 @@ func TestPastEvents(t *testing.T) {
 					n.BootTime, n.StaticPod.Value.StartedAt = cluster.Got(began.Add(8450*s)), began.Add(8480*s)
 				}),
 			),
-			problems: "note nodes-up [cp-2 cp-3]",
+			problems: "note nodes-up [cp-2 cp-3]; " + disrupted,
 		},
 		{
 			name: "an etcd certificate had expired",
@@ -283,7 +284,7 @@ func TestPastEvents(t *testing.T) {
 					n.Past.Value[0].Why = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"
 				}),
 			),
-			problems: "",
+			problems: disrupted,
 		},
 		{
 			name:     "etcd's database had reached its quota",
@@ -308,9 +309,9 @@ func TestPastEvents(t *testing.T) {
 				event(3, cluster.LeaderLost, 1, 0, s/100),
 				event(1, cluster.LeaderLost, 1, 2*s, 2*s+s/100),
 			),
-			problems: "",
+			problems: disrupted,
 		},
-		{name: "two members lost contact", snapshot: snap.Healthy(3, losesPeer(2, 3, 0, 60*s), losesPeer(3, 2, 0, 60*s)), problems: ""},
+		{name: "two members lost contact", snapshot: snap.Healthy(3, losesPeer(2, 3, 0, 60*s), losesPeer(3, 2, 0, 60*s)), problems: disrupted},
 		{
 			name: "two nodes were rebooted in turn, and again later",
 			snapshot: snap.Healthy(3,
@@ -403,7 +404,11 @@ func TestPastEventsInSavedSnapshots(t *testing.T) {
 			snapshot: snapshot(t, "talos-main-leadership-transferred"),
 			problems: "note nodes-up [cp-1 cp-2 cp-3]; " + settings,
 		},
-		{name: "the owner was partitioned for 20s", snapshot: snapshot(t, "talos-main-after-partition"), problems: settings},
+		{
+			name:     "the owner was partitioned for 20s",
+			snapshot: snapshot(t, "talos-main-after-partition"),
+			problems: "note time-server-answers [cp-1 cp-2 cp-3]; note etcd-one-leader []; note vip-used [cp-1 cp-2 cp-3]",
+		},
 	})
 }
 

@@ -40,7 +40,7 @@ func TestKillIsNamed(t *testing.T) {
 		return edited(snapshot(t, "../causes/talos-kills-the-kube-apiserver"), snap.EditNode(1, change))
 	}
 	expectOutput(t, "kube-apiserver is down", saved(func(*cluster.Node) {}),
-		`^  fail apiserver-ready[^\n]*OOM controller of Talos.*restarted 16 times.*4.8 GiB of 7.6 GiB.*SIGKILL.*Add memory.*CRDs`, "logs -k")
+		`^  fail apiserver-ready[^\n]*OOM controller of Talos.*restart count is 16.*4.8 GiB of 7.6 GiB.*SIGKILL.*Add memory.*CRDs`, "logs -k")
 	expectOutput(t, "kube-apiserver runs between kills", saved(func(n *cluster.Node) {
 		n.StaticPod.Value.Ready, n.StaticPod.Value.StartedAt = true, n.StaticPod.Value.Ended.At.Add(10*time.Second)
 		n.APIServer.Value, n.Stage.Value = snap.APIServerResponse(1, 200), cluster.Stage{Stage: "running", Ready: true}

@@ -60,7 +60,8 @@ func (l factLoss) apply(s *cluster.Snapshot) (reduced *cluster.Snapshot, differs
 	for i, owner := range reflect.ValueOf(reduced).Elem().FieldByName(l.owner).Seq2() {
 		fact := owner.FieldByName(l.field)
 		was := cluster.Reason(fact.FieldByName("Reason").String())
-		if was == cluster.NotAsked || (l.node != "" && s.Nodes[i.Int()].Name != l.node) {
+		isTimeout := was == cluster.Silent // which is itself evidence of load
+		if was == cluster.NotAsked || isTimeout || (l.node != "" && s.Nodes[i.Int()].Name != l.node) {
 			continue
 		}
 		fact.SetZero()

@@ -103,7 +103,7 @@ func parseSubjectValues(t *testing.T) subjectValues {
 		t.Fatal(err)
 	}
 	values := subjectValues{}
-	for _, path := range paths {
+	for _, path := range append(paths, "recurring.go") {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
 		}

@@ -64,7 +64,7 @@ var Checks = []*diagnosis.Check{
 
 // Diagnose analyzes a snapshot. The rules run on the first call of Symptoms.
 func Diagnose(s *cluster.Snapshot) *diagnosis.Diagnosis {
-	d := diagnosis.New(s, Checks)
+	d := diagnosis.New(s, Checks, checkRecurringEvents)
 	vips.AddFindings(d)
 	return d
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
+	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -65,7 +66,11 @@ func (p *Policy) quorumWarnings(action Action, name string) (warnings []string) 
 		warnings = append(warnings, text.List(unreachable)+text.SingularOrPlural(unreachable, " is", " are")+" unreachable, so no other node can be taken down")
 	}
 	for _, s := range p.diagnosis.Symptoms() {
-		isWeakness := s.MayBePlanned || (s.Check == etcd.VotersID && s.Severity != diagnosis.Note)
+		interruptsEtcd := s.IsRecurring() && (s.Check == etcd.LeaderID || s.Check == nodes.UpID)
+		if s == etcd.UnstableLeader(p.diagnosis) {
+			continue // every action has a warning about the elections
+		}
+		isWeakness := s.MayBePlanned || interruptsEtcd || (s.Check == etcd.VotersID && s.Severity != diagnosis.Note)
 		others := slices.DeleteFunc(slices.Clone(s.Nodes), func(node string) bool { return node == name || !isHealthyVoter(p.etcd, node) })
 		if isWeakness && slices.Contains(p.etcd.Quorum.NodesNeededWithout(others...), name) {
 			warnings = append(warnings, "quorum would depend on "+text.List(others)+", but "+s.Describe())

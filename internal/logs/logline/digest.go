@@ -36,7 +36,12 @@ type Source struct {
 	// RecoveredAt is when a program that is healthy now last restarted, or zero. Later messages are ignored, because a
 	// running program always logs some errors.
 	RecoveredAt time.Time
+	// IsHealthy is true if the program works and has not restarted. Only the errors that it logs ManyErrors times are kept.
+	IsHealthy bool
 }
+
+// ManyErrors is the number of similar errors in the end of a log that a healthy kube-apiserver does not reach.
+const ManyErrors = 20
 
 // Digest groups the warnings and errors of a log. The result includes the noise of the node's startup, which
 // DropNoise removes.
@@ -61,6 +66,11 @@ func Digest(source Source, log string) cluster.LogDigest {
 		entries = slices.DeleteFunc(entries, func(e logparse.Entry) bool { return e.At.After(source.RecoveredAt) })
 	}
 	digest.Groups = groupEntries(entries, isKernel)
+	if source.IsHealthy {
+		digest.Groups = slices.DeleteFunc(digest.Groups, func(g cluster.LogGroup) bool {
+			return g.Count < ManyErrors || g.Level == cluster.LogWarning || g.Secondary
+		})
+	}
 	return limitGroups(digest, maxParsedGroups)
 }
 

@@ -212,7 +212,8 @@ var (
 	// passwordLike matches a word of letters with a digit or symbol. The first group is the word.
 	passwordLike = text.LazyRegexp(` (\pL{3,}[\d!@#$%^&*][\pL\d!@#$%^&*]*)(?:[ ,;:)"]|\.?$)`)
 	// publicTerm matches punctuation, flags, error messages, paths, URLs, image references and technical terms.
-	publicTerm = text.LazyRegexp(`^(\W*|key|token|-[a-z-]+|.*: .*|/[a-z][\w./-]*|[a-z]+://\S*|[a-z\d.-]+[.:][a-z\d]+/[\w./:@-]+|\[redacted\]|` +
+	publicTerm = text.LazyRegexp(`^(\W*|key|token|invalid bearer token|(?i:unable|failed) to( [a-z]+)+|-[a-z-]+|` +
+		`.*: .*|/[a-z][\w./-]*|[a-z]+://\S*|[a-z\d.-]+[.:][a-z\d]+/[\w./:@-]+|\[redacted\]|` +
 		`(?i:(base|sha|oauth|https?|luks|tpm|utf|ipv|u?int|pkcs|asn|tag#)\d+|(eth|en.|bond|sd.|nvme)\d\w*)|(system:|kube-)\S+)$`)
 	// configFileName matches the name of a configuration file. Talos merges the CRI configuration from .part files.
 	configFileName = text.LazyRegexp(`^[\w./-]+\.(part|toml|ya?ml|json|conf)$`)

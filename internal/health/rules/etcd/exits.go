@@ -14,11 +14,11 @@ import (
 // Symptoms of past failures. The monitor shows only the summary, which must therefore be complete.
 var (
 	exited = diagnosis.Type{
-		Check: VotersID, Severity: diagnosis.Note,
+		Check: VotersID, Restarted: "etcd", Severity: diagnosis.Note,
 		Summary: "etcd on {nodes} {event}",
 	}
 	keepsExiting = diagnosis.Type{
-		Check: VotersID, Severity: diagnosis.Warn, IsLatent: true,
+		Check: VotersID, Restarted: "etcd", Severity: diagnosis.Warn, IsLatent: true,
 		Needs: diagnosis.EtcdStorage | diagnosis.PeerAddress | diagnosis.Memory, Logs: evidence.Etcd,
 		MayBlock: diagnosis.AllActions, Supersedes: []*diagnosis.Type{&exited},
 		Summary:     "etcd on {nodes} keeps exiting",

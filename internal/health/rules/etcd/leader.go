@@ -2,7 +2,6 @@ package etcd
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -32,9 +31,8 @@ var LeaderCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkLeaderAgreement, checkElections, checkPastElections},
 	Details: []string{
-		"The check warns after 3 unplanned leader elections in the last hour, or 10 in the last day if one was in the last hour. " +
-			"Leadership transfers do not count, and neither does the loss of a leader that restarted, as in a reboot or a drill. " +
-			"The warning does not block any action, and does not change the exit code of `vipctl etcd` or `vipctl can-i`.",
+		"The check also warns about [recurring](#recurring-faults) leader elections, and about a member that keeps losing " +
+			"contact. Leadership transfers do not count, and neither does the loss of a leader that restarted, as in a reboot or a drill.",
 	},
 }
 
@@ -67,7 +65,7 @@ var (
 	}
 	frequentElections = diagnosis.Type{
 		Check: LeaderID, Severity: diagnosis.Note,
-		Summary: "etcd {event}",
+		Summary: "etcd has held many leader elections since the bootstrap (Raft term {term})",
 	}
 )
 
@@ -137,23 +135,16 @@ func checkElections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
-// checkPastElections reports an unstable leader, or else repeated leader losses in the logs, or else a Raft term that
-// reboots do not explain.
+// checkPastElections reports the most specific description of the past: an unstable leader, a member that keeps losing
+// contact, other disruptions, or a Raft term that reboots do not explain.
 func checkPastElections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	const manyLosses, highTerm = 5, 100
+	const highTerm = 100
 	episodes := groupEventsIntoEpisodes(d)
-	if reportUnstableLeader(d, found, episodes) {
+	if reportUnstableLeader(d, found, episodes) || reportLostContact(d, found, episodes) || reportDisruptions(d, found, episodes) {
 		return
 	}
-	losses := slices.DeleteFunc(episodes, func(e episode) bool { return len(e.withoutRestartEvents(d).nodesLeaderlessFor(0)) == 0 })
-	if len(losses) >= manyLosses {
-		period := text.ApproximateDuration(d.Snapshot.TakenAt.Sub(losses[0].from))
-		s := found.Add(&frequentElections).With("event", fmt.Sprintf("lost its leader at least %d times in the last %s", len(losses), period))
-		if d.Snapshot.TakenAt.Sub(losses[len(losses)-1].to) < stabilityPeriod && adviseOnTunnel(d, s) {
-			s.Severity, s.IsLatent, s.Impact = diagnosis.Warn, true, elections.Impact
-		}
-	} else if leader := d.Etcd.Leader; leader != nil && leader.Status().Term > highTerm {
-		found.Add(&frequentElections).With("event", fmt.Sprintf("has held many leader elections since the bootstrap (Raft term %d)", leader.Status().Term))
+	if leader := d.Etcd.Leader; leader != nil && leader.Status().Term > highTerm {
+		found.Add(&frequentElections).With("term", leader.Status().Term)
 	}
 }
 

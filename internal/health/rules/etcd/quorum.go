@@ -48,7 +48,7 @@ var QuorumCheck = diagnosis.Check{
 		diagnosis.EtcdPeers,
 		diagnosis.Stage,
 	},
-	Rules: []diagnosis.Rule{checkQuorum, checkMissingAfterRestore},
+	Rules: []diagnosis.Rule{checkMissingAfterRestore, checkQuorum},
 	Details: []string{
 		"A member counts toward quorum only if it can reach the leader. The check is skipped for a single-node " +
 			"cluster.",

@@ -6,40 +6,54 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/evidence"
 	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-const (
-	// stabilityPeriod is how long an election counts as recent. The warning ends at most this long after the fault.
-	stabilityPeriod = time.Hour
-	// The numbers of unplanned elections that make the leader unstable. A single incident, such as a switch reboot, can
-	// cause two elections. The daily limit applies only while the last election is recent.
-	unstableRecentElections = 3
-	unstableDailyElections  = 10
-	// slowSyncSkew is the maximum time between an election and the log line of the disk sync that caused it. etcd logs a
-	// sync when it completes.
-	slowSyncSkew = 30 * time.Second
-)
+// slowSyncSkew is the maximum time between an election and the log line of the disk sync that caused it. etcd logs a sync
+// when it completes.
+const slowSyncSkew = 30 * time.Second
 
 // pastEvents is the etcd log of each member, which is the only record of past elections.
 var pastEvents = diagnosis.FromEachEtcd("etcd log", func(n *cluster.Node) cluster.Fact[[]cluster.Event] { return n.Past }).
 	Confirms("the etcd leader is stable")
 
-// unstableLeader is latent and breaks no component, so it blocks no action and does not make etcd degraded.
-var unstableLeader = diagnosis.Type{
-	Check: LeaderID, Severity: diagnosis.Warn, IsLatent: true,
-	Summary:  "etcd held at least {count} unplanned leader elections in the last {period}",
-	Evidence: "The last election was {age} ago.",
-	Impact:   "Kubernetes writes stall during each election, and controllers can lose their Leases. An election also delays a VIP failover.",
-}
+var (
+	unstableLeader = diagnosis.Type{
+		Check:    LeaderID,
+		Summary:  "etcd held at least {count} unplanned leader elections in the last {period}",
+		Evidence: "The last election was {age} ago.",
+		Impact:   "Kubernetes writes stall during each election, and controllers can lose their Leases. An election also delays a VIP failover.",
+	}
+	losesContact = diagnosis.Type{
+		Check:    LeaderID,
+		Summary:  "etcd on {nodes} keeps losing contact with the other members",
+		Evidence: "On {node}, this happened {frequency}.",
+		Impact:   "Each time, {nodes} cannot vote or serve the Kubernetes API, and a VIP on {nodes} can be down.",
+		Fix: []string{
+			"Check the NIC, cable, switch port and load of {nodes}. Compare the times with the kernel log:",
+			showTimeline,
+			"$ talosctl -n {addresses} dmesg",
+		},
+	}
+	wasDisrupted = diagnosis.Type{
+		Check:    LeaderID,
+		Summary:  "{event}",
+		Evidence: "etcd was disrupted {frequency}.",
+		Impact:   "Kubernetes writes can stall during each disruption.",
+		Fix:      []string{"Compare the times with backups, CPU load and network faults:", showTimeline},
+	}
+)
+
+const showTimeline = "$ vipctl doctor --since 24h"
 
 var slowSyncMessage = text.LazyRegexp(logline.SlowDiskPattern)
 
 // UnstableLeader returns the warning about repeated unplanned elections, or nil if there is none.
 func UnstableLeader(d *diagnosis.Diagnosis) *diagnosis.Symptom {
-	return analysis.FindFirst(d.Symptoms(), func(s *diagnosis.Symptom) bool { return s.Is(&unstableLeader) })
+	return analysis.FindFirst(d.Symptoms(), func(s *diagnosis.Symptom) bool { return s.Is(&unstableLeader) && s.IsRecurring() })
 }
 
 // DescribeUncheckedElections returns the reason why the etcd logs may omit recent elections, or "" if they omit none.
@@ -54,7 +68,7 @@ func DescribeUncheckedElections(d *diagnosis.Diagnosis) string {
 			continue
 		}
 		covered := d.Nodes.Clocks.Since(n, digest.From)
-		if !digest.Truncated || covered >= stabilityPeriod {
+		if !digest.Truncated || covered >= diagnosis.RecurrencePeriod {
 			return ""
 		}
 		longest = max(longest, covered)
@@ -71,18 +85,16 @@ func reportUnstableLeader(d *diagnosis.Diagnosis, found *diagnosis.Report, episo
 	var longest []pastEvent
 	byNode := unplannedElectionsByNode(d, episodes)
 	for _, name := range d.Nodes.Names() {
-		if logged := byNode[name]; len(logged) > len(longest) && isUnstable(d, logged) {
+		if logged := byNode[name]; len(logged) > len(longest) && recurrenceOf(d, logged).IsOngoing(d.Snapshot.TakenAt) {
 			longest = logged
 		}
 	}
 	if len(longest) == 0 {
 		return false
 	}
-	now := d.Snapshot.TakenAt
-	s := found.Add(&unstableLeader).With("count", len(longest)).With("period", now.Sub(longest[0].From))
-	s.With("age", max(time.Second, now.Sub(longest[len(longest)-1].To)))
+	s := found.AddRecurring(&unstableLeader, recurrenceOf(d, longest))
 	if !adviseOnSlowDisks(d, s, longest) && !adviseOnTunnel(d, s) {
-		s.AddFix("Compare the times of the elections with backups, CPU load and network faults:", "$ vipctl doctor --since 24h")
+		s.AddFix("Compare the times of the elections with backups, CPU load and network faults:", showTimeline)
 	}
 	return true
 }
@@ -131,14 +143,60 @@ func mayFollowRestart(d *diagnosis.Diagnosis, loss pastEvent) bool {
 	return slices.ContainsFunc(suspects, func(name string) bool { return mayHaveRestarted(d, name, during) })
 }
 
-func isUnstable(d *diagnosis.Diagnosis, unplanned []pastEvent) bool {
-	recent := 0
-	for _, election := range unplanned {
-		if d.Snapshot.TakenAt.Sub(election.To) < stabilityPeriod {
-			recent++
+// recurrenceOf returns the recurrence of events that are sorted by their start.
+func recurrenceOf(d *diagnosis.Diagnosis, events []pastEvent) diagnosis.Recurrence {
+	var times []time.Time
+	for _, e := range events {
+		times = append(times, e.To)
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return d.RecurrenceOf(times)
+}
+
+// reportLostContact reports the members that keep losing the leader without an election, or their peers. It returns whether
+// it found any.
+func reportLostContact(d *diagnosis.Diagnosis, found *diagnosis.Report, episodes []episode) (isFound bool) {
+	for _, n := range d.Nodes.Each() {
+		var leaderLosses, peerLosses []pastEvent
+		for _, e := range episodes {
+			unplanned := e.withoutRestartEvents(d)
+			for _, event := range unplanned.events {
+				if event.What == cluster.LeaderLost && event.by == n.Name && !endedTerm(d, event) && !mayFollowRestart(d, event) {
+					leaderLosses = append(leaderLosses, event)
+				}
+			}
+			if slices.Equal(unplanned.nodesInEveryPeerLoss(d), []string{n.Name}) && describeEpisode(d, &e).summary != "" {
+				peerLosses = append(peerLosses, pastEvent{Event: cluster.Event{To: unplanned.to}})
+			}
+		}
+		if len(peerLosses) > len(leaderLosses) {
+			leaderLosses = peerLosses
+		}
+		if events := recurrenceOf(d, leaderLosses); events.IsOngoing(d.Snapshot.TakenAt) {
+			adviseOnTunnel(d, found.AddRecurring(&losesContact, events, n.Name))
+			isFound = true
 		}
 	}
-	return recent >= unstableRecentElections || (recent > 0 && len(unplanned) >= unstableDailyElections)
+	return isFound
+}
+
+// reportDisruptions reports the unplanned episodes, and describes the last of them.
+func reportDisruptions(d *diagnosis.Diagnosis, found *diagnosis.Report, episodes []episode) (isFound bool) {
+	var times []time.Time
+	summary := ""
+	for _, e := range episodes {
+		if i := describeEpisode(d, &e); i.summary != "" {
+			times, summary = append(times, i.To), i.summary
+		}
+	}
+	if len(times) == 0 {
+		return false
+	}
+	s := found.AddRecurring(&wasDisrupted, d.RecurrenceOf(times)).With("event", summary)
+	if s.IsRecurring() && adviseOnTunnel(d, s) {
+		s.Fix = s.Fix[len(wasDisrupted.Fix):]
+	}
+	return true
 }
 
 // adviseOnSlowDisks names slow disks as the cause, if a slow sync of the former leader coincides with several elections,
@@ -155,6 +213,10 @@ func adviseOnSlowDisks(d *diagnosis.Diagnosis, s *diagnosis.Symptom, unplanned [
 		return false
 	}
 	s.Nodes = slow
+	messages := d.Logs().NotableGroups()
+	if i := slices.IndexFunc(messages, func(g evidence.Group) bool { return g.Fault() == evidence.SlowSync }); i >= 0 {
+		s.Quote(messages[i])
+	}
 	s.Summary += ", because the {disk|disks} on {nodes} {is|are} slow"
 	s.With("explained", explained).Evidence += " At {explained} of the elections, the leader logged a disk sync that took more than a second."
 	s.AddFix(checkDiskLoad, "If the {disk stays|disks stay} slow, move etcd to faster storage, such as SSDs with power-loss protection.")

@@ -13,14 +13,14 @@ import (
 
 var (
 	keepsRestarting = diagnosis.Type{
-		Check: APIServerID, Severity: diagnosis.Warn,
+		Check: APIServerID, Restarted: "kube-apiserver", Severity: diagnosis.Warn,
 		Needs: diagnosis.APIServerNeeds | diagnosis.LocalAPIServer, Logs: evidence.APIServer,
 		Summary:  "the kube-apiserver on {nodes} keeps restarting",
 		Evidence: "On {node}, the container has restarted {restarts} times, most recently {ago} ago.",
 		Impact:   "While the node owns the VIP, the Kubernetes API is down during each restart.",
 	}
 	outOfMemory = diagnosis.Type{
-		Check: APIServerID, Severity: diagnosis.Warn, Breaks: diagnosis.LocalAPIServer, Needs: diagnosis.Machine,
+		Check: APIServerID, Restarted: "kube-apiserver", Severity: diagnosis.Warn, Breaks: diagnosis.LocalAPIServer, Needs: diagnosis.Machine,
 		Supersedes: []*diagnosis.Type{&keepsRestarting, &serverFailed, &portUnreachable},
 		Summary:    "the kube-apiserver on {nodes} is being OOM-killed",
 		Impact:     "Each OOM kill interrupts the Kubernetes API on that node.",
@@ -32,18 +32,13 @@ var (
 		},
 	}
 	failedEarlier = diagnosis.Type{
-		Check: APIServerID, Severity: diagnosis.Note,
+		Check: APIServerID, Restarted: "kube-apiserver", Severity: diagnosis.Note,
 		Summary:  "the kube-apiserver on {nodes} {event}",
-		Evidence: "On {node}, the container has restarted {restarts} times, and last exited {ago} ago with code {exitCode}.",
-		Fix:      []string{"Check the kubelet log for failed liveness probes and evictions."},
+		Evidence: "On {node}, the container last exited {ago} ago with code {exitCode}. Its restart count is {restarts}.",
 	}
 )
 
 const countRequests = "$ kubectl get --raw /metrics | grep ^apiserver_request_total"
-
-// frequentRestarts is the restart count from which a serving kube-apiserver gets a note. The count also includes
-// reboots and the failed starts before etcd is bootstrapped.
-const frequentRestarts = 10
 
 // checkRestarts reports kube-apiservers that are OOM-killed, keep restarting, or did so earlier.
 func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
@@ -55,7 +50,6 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			return found.Add(t, n.Name).With("restarts", pod.Restarts).With("ago", exitedAgo).With("exitCode", pod.Ended.ExitCode)
 		}
 		kill := d.LastKill(n, "kube-apiserver")
-		failedAfterBoot := pod.Ended.Reason == cluster.ContainerError && !d.Nodes.Boots.HasBootedWithin(exitedAgo+analysis.CrashLoopWindow, n)
 		switch startedAgo, isRestarting := d.Nodes.APIServers.LastRestart(n); {
 		case isOOMKilled(d, n):
 			s := add(&outOfMemory)
@@ -67,12 +61,9 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			add(&keepsRestarting).With("ago", startedAgo).CheckForKill("kube-apiserver")
 		case kill != nil:
 			s := add(&failedEarlier).With("event", "was OOM-killed earlier by "+kill.Killer())
-			s.Fix = nil
 			s.SetKill(kill)
 		case pod.Ended.Reason == cluster.ContainerOOMKilled:
 			add(&failedEarlier).With("event", "was OOM-killed earlier").Fix = outOfMemory.Fix
-		case pod.Ready && pod.Restarts >= frequentRestarts && failedAfterBoot && exitedAgo < evidence.RecentPeriod:
-			add(&failedEarlier).With("event", "has restarted often")
 		}
 	}
 }

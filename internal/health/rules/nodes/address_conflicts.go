@@ -51,9 +51,25 @@ func checkAddressConflicts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 				_, conflicts = other.Holds(n.Addr)
 			}
 			if conflicts && device != n.Name {
-				found.Add(&addressConflict, n.Name).With("nodeMAC", n.ARP.Value[own].HardwareAddr).With("device", device).With("deviceMAC", mac)
+				s := found.Add(&addressConflict, n.Name).With("nodeMAC", n.ARP.Value[own].HardwareAddr).With("device", device).With("deviceMAC", mac)
+				questionIdentity(d, s, n)
 			}
 		}
+	}
+}
+
+// questionIdentity keeps an address conflict from favoring the host that responded, if etcd expects another host at its address.
+func questionIdentity(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
+	m := d.Etcd.MemberOn(n)
+	if m == nil || m.Hostname == "" || m.Hostname == n.Hostname.Value || n.LatestEtcd().Known() {
+		return
+	}
+	s.With("expected", m.Hostname).Summary = "two hosts use {addresses}, and etcd expects {expected} there instead of {nodes}"
+	s.Evidence = "Both {nodes} ({nodeMAC}) and another host ({deviceMAC}) reply to ARP for {addresses}."
+	s.Impact, s.Breaks = "Connections to {expected} can reach {nodes} instead.", diagnosis.AllOfNode
+	s.Fix = []string{
+		"Check whether {deviceMAC} is the MAC address of {expected}. If so, {nodes} has the wrong machine configuration.",
+		"Power off or disconnect the host that should not have {addresses}, and then correct its configuration.",
 	}
 }
 

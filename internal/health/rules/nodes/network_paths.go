@@ -120,7 +120,7 @@ func checkLatency(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		found.Add(&overloaded, d.Nodes.NamesMatching(analysis.TalosAPIResponds)...)
 	}
 	for _, n := range d.Nodes.Each() {
-		if requests := timedOutRequests(n); analysis.TalosAPIResponds(n) && len(requests) > 1 {
+		if requests := analysis.TimedOutRequests(n); analysis.TalosAPIResponds(n) && len(requests) > 1 {
 			found.Add(&requestsTimeOut, n.Name).With("requests", requests)
 		}
 		if !d.Nodes.Paths.HasHighLatency(n) {
@@ -132,24 +132,6 @@ func checkLatency(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s.Severity, s.IsLatent = diagnosis.Fail, false
 		}
 	}
-}
-
-// timedOutRequests names the Talos API requests that timed out on a node. Each request depends on a different component,
-// so a single timeout points to that component, and several point to the node or the path to the node.
-func timedOutRequests(n *cluster.Node) (requests []string) {
-	for request, reason := range map[string]cluster.Reason{
-		"machine status":      n.Stage.Reason,
-		"addresses":           n.Addresses.Reason,
-		"etcd status":         n.LatestEtcd().Reason,
-		"network connections": n.Peers.Reason,
-		"containers":          n.Agent.Reason,
-	} {
-		if reason == cluster.Silent {
-			requests = append(requests, request)
-		}
-	}
-	slices.Sort(requests)
-	return requests
 }
 
 // nodesWithSlowEtcd returns the nodes whose etcd member responded slowly. A member waits for the

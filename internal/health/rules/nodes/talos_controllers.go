@@ -50,6 +50,12 @@ var controllerFails = diagnosis.Type{
 	BlockReason: "the node may not come back, because the Talos controller {controller} keeps failing: {error}",
 }
 
+var controllerFailed = diagnosis.Type{
+	Check: ControllersID, Severity: diagnosis.Note,
+	Summary:  "the Talos controller {controller} failed earlier on {nodes}",
+	Evidence: "On {node}, it failed {count} times, last {ago} ago.",
+}
+
 var (
 	// bootController matches the controllers whose results the next boot needs, unless clientController or
 	// optionalController matches too.
@@ -77,7 +83,11 @@ const (
 func checkTalosControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
 		for _, f := range controllerFailures(n) {
-			if !keepsFailing(d, n, f) {
+			if !isAbnormal(d, n, f) {
+				continue
+			}
+			if hasStoppedFailing(d, n, f) {
+				reportPastFailure(d, found, n, f)
 				continue
 			}
 			s := found.Add(&controllerFails, n.Name).With("controller", f.Controller).With("count", f.Count)
@@ -134,12 +144,29 @@ func markNeededForBoot(d *diagnosis.Diagnosis, s *diagnosis.Symptom, controller 
 	s.Variant, s.Impact = missing, "Talos has not started "+missing+" on {nodes}."
 }
 
-// keepsFailing reports whether a failure is still occurring, and is neither part of a normal start nor the consequence of
-// another failure.
-func keepsFailing(d *diagnosis.Diagnosis, n *cluster.Node, f cluster.ControllerFailure) bool {
-	hasRecovered := !f.RecoveredAt.IsZero() && d.Nodes.Clocks.Since(n, f.RecoveredAt) > 0
-	hasStopped := hasRecovered || d.Nodes.Clocks.Since(n, f.Last) > maxControllerRetry
-	if hasStopped || f.Count < minControllerFailures || analysis.IsShuttingDown(n) {
+// hasStoppedFailing reports whether a controller has recovered, or has missed its next retry.
+func hasStoppedFailing(d *diagnosis.Diagnosis, n *cluster.Node, f cluster.ControllerFailure) bool {
+	quietTime := d.Nodes.Clocks.Since(n, f.Last)
+	if n.FailingControllers.Known() {
+		hasRecovered := !f.RecoveredAt.IsZero() && d.Nodes.Clocks.Since(n, f.RecoveredAt) > 0
+		return hasRecovered || quietTime > maxControllerRetry
+	}
+	// The kernel log does not show a recovery. The backoff grows by half, so it is shorter than twice the time so far.
+	nextRetry := max(transientFailurePeriod, 2*f.Last.Sub(f.First))
+	return quietTime > min(nextRetry, maxControllerRetry)
+}
+
+// reportPastFailure adds a note about a controller that failed recently, unless its recovery was observed.
+func reportPastFailure(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node, f cluster.ControllerFailure) {
+	if quietTime := d.Nodes.Clocks.Since(n, f.Last); f.RecoveredAt.IsZero() && quietTime <= maxControllerRetry {
+		s := found.Add(&controllerFailed, n.Name).With("controller", f.Controller).With("count", f.Count).With("ago", quietTime)
+		s.Error = analysis.ShortenError(f.Error)
+	}
+}
+
+// isAbnormal reports whether a failure is neither part of a normal start nor the consequence of another failure.
+func isAbnormal(d *diagnosis.Diagnosis, n *cluster.Node, f cluster.ControllerFailure) bool {
+	if f.Count < minControllerFailures || analysis.IsShuttingDown(n) {
 		return false
 	}
 	isPersistent := f.Last.Sub(f.First) >= transientFailurePeriod

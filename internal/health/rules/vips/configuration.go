@@ -200,7 +200,10 @@ func checkMissingVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		found.Add(&routedEndpoint).With("endpoint", endpoint)
 		return
 	}
-	found.Add(&noVIP)
+	s := found.Add(&noVIP)
+	if len(d.Snapshot.Nodes) == 1 && len(d.Etcd.Members) == 1 && len(d.Etcd.MissingAfterRestore()) == 0 {
+		s.Severity, s.Impact, s.Fix = diagnosis.Note, "A VIP helps only if there are other control plane nodes to take it over.", nil
+	}
 }
 
 // checkNetwork checks the subnet and the interface of a node that owns the VIP or may acquire it.
