@@ -134,6 +134,27 @@ func TestTalos115InGeneratorFile(t *testing.T) {
 	}
 }
 
+func TestTalos115Keys(t *testing.T) {
+	for _, patch := range []string{
+		"machine: {features: {trustdCheckExtKeyUsage: true}}",
+		documentHeader + "SecurityProfileConfig\nselinuxCategories: true",
+		documentHeader + "SecurityProfileConfig\nignoreCtrlAltDelete: true",
+		documentHeader + "EthernetConfig\nname: eth0\nflowControl: {rx: true}",
+		documentHeader + "KmsgLogConfig\nname: kernel\nurl: tcp://192.0.2.9:514/\nextraTags: {cluster: home}",
+		documentHeader + "KubeSpanConfig\nfilters: {peerEndpoints: [192.0.2.0/24]}",
+		documentHeader + "ContainerConfig\nname: web\nimage: nginx\nlifecycle: {}",
+		documentHeader + "InlineDataVolumeConfig\nname: web",
+	} {
+		for _, tt := range []struct{ talos, kubernetes, want string }{{"v1.15.0", "v1.38.0", ""}, {"v1.14.5", "v1.37.0", "error"}} {
+			talconfig := talconfigFor(tt.talos, tt.kubernetes, "controlPlane: {patches: ['@patch.yaml']}")
+			_, result := lintDirectory(files{"talconfig.yaml": talconfig, "patch.yaml": patch})
+			if got, _, _ := strings.Cut(summarizeFindings(result), ":"); got != tt.want {
+				t.Errorf("Talos %s with %q: got %q, want %q\n%+v", tt.talos, patch, got, tt.want, result.Findings)
+			}
+		}
+	}
+}
+
 func TestPrereleaseFollowsGeneratedData(t *testing.T) {
 	if schema.Prerelease != schema.LatestRelease()+1 {
 		t.Errorf("the generated data is for Talos %s, so schema/prerelease.go must describe the next release", schema.Latest.Talos)

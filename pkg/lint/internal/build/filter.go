@@ -279,7 +279,7 @@ func (f *filter) rejectAndCorrectScalar(n *tree.Node, t reflect.Type, path strin
 // correction.
 func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, path string) {
 	isDocument := f.document.Has("kind")
-	if slices.Contains(strings.Fields(schema.Latest.Keys[f.document.DocumentKind()]), path) { // valid in a Talos release newer than the loader
+	if schema.IsNewerKey(f.document.DocumentKind(), path, f.release) {
 		return
 	}
 	fix, message := typo.Closest(key.Value, schema.ListKeys(t)), "unknown key "+withoutValue(path)

@@ -47,9 +47,11 @@ func checkDocumentKinds(m *model.Machine, report reportFunc) {
 	}
 	for _, d := range m.Documents {
 		kind := d.Get("kind")
-		if key := schema.PrereleaseKeys[kind.Text()]; key != "" && d.Has(key) && release < schema.Prerelease {
-			report(d.Get(key), severity, "Upgrade Talos first, or remove the key.",
-				"%s requires Talos 1.%d or later, but the %s is for Talos 1.%d%s", key, schema.Prerelease, source, release, unless)
+		for path := range strings.FieldsSeq(schema.PrereleaseKeys[kind.Text()]) {
+			if value := d.Get(strings.Split(path, ".")...); value.Exists() && release < schema.Prerelease {
+				report(value, severity, "Upgrade Talos first, or remove the key.",
+					"%s requires Talos 1.%d or later, but the %s is for Talos 1.%d%s", path, schema.Prerelease, source, release, unless)
+			}
 		}
 		since := schema.Latest.Kinds[kind.Text()]
 		if since <= max(release, schema.OldestAssumedRelease) {

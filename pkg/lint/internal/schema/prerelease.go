@@ -1,8 +1,13 @@
 package schema
 
+import (
+	"slices"
+	"strings"
+)
+
 // Prerelease is the Talos 1.x minor version that follows the generated data. This file describes its additions, as of
-// the pre-release source (pkg/machinery/config/schemas/config.schema.json at commit c5c919db). The description is
-// limited to the document kinds, and to the keys that affect the VIP or appear in a generated configuration.
+// the pre-release source (pkg/machinery/config/schemas/config.schema.json at commit c5c919db) and later pull
+// requests. The keys of a new document kind are described only if they affect the VIP or appear in a generated configuration.
 const Prerelease = 15
 
 // prereleaseKubernetes is from pkg/machinery/compatibility/talos115.
@@ -23,6 +28,7 @@ var prereleaseKinds = map[string]string{
 	"CPUPartitionConfig":              "",
 	"CPUScalingConfig":                "",
 	"ContentLibraryConfig":            "",
+	"InlineDataVolumeConfig":          "",
 	"KubeAuthenticationWebhookConfig": "",
 	"SeccompProfileConfig":            "",
 	"StaticEndpointsConfig":           "",
@@ -32,8 +38,16 @@ var prereleaseKinds = map[string]string{
 	"WorkloadResourceConfig":          "",
 }
 
-// PrereleaseKeys maps an earlier document kind to the top-level key that Prerelease adds.
-var PrereleaseKeys = map[string]string{"KubePrismConfig": "readinessCheck"}
+// PrereleaseKeys maps an earlier document kind to the key paths that Prerelease adds. The legacy document has no kind.
+var PrereleaseKeys = map[string]string{
+	"":                      "machine.features.trustdCheckExtKeyUsage",
+	"ContainerConfig":       "lifecycle",
+	"EthernetConfig":        "flowControl",
+	"KmsgLogConfig":         "extraTags",
+	"KubePrismConfig":       "readinessCheck",
+	"KubeSpanConfig":        "filters.peerEndpoints",
+	"SecurityProfileConfig": "selinuxCategories ignoreCtrlAltDelete",
+}
 
 // PrereleaseControlPlanePatch and PrereleaseWorkerPatch convert a configuration that the previous release generates to
 // the configuration that Prerelease generates (see testdata/stability/v1.15 in pkg/machinery/config/types/v1alpha1).
@@ -52,6 +66,14 @@ cluster: {etcd: {$patch: delete}}
 `
 )
 
+// IsNewerKey reports whether a key path that the linked Talos loader rejects is valid in a release, which is 0 if unknown.
+func IsNewerKey(kind, path string, release int) bool {
+	if slices.Contains(strings.Fields(PrereleaseKeys[kind]), path) {
+		return release == 0 || release >= Prerelease
+	}
+	return slices.Contains(strings.Fields(Latest.Keys[kind]), path)
+}
+
 // addPrerelease extends Latest with the documents of Prerelease.
 func addPrerelease() {
 	for kind, keys := range prereleaseKinds {
@@ -60,8 +82,8 @@ func addPrerelease() {
 			Latest.Keys[kind] = "apiVersion kind " + keys
 		}
 	}
-	for kind, key := range PrereleaseKeys {
-		Latest.Keys[kind] += " " + key
+	for kind, keys := range PrereleaseKeys {
+		Latest.Keys[kind] += " " + keys
 	}
 	Latest.Refused["cluster.etcd"] = "EtcdCAConfig EtcdMemberConfig"
 }
