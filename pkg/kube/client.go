@@ -69,7 +69,7 @@ func New(cfg *Config, timeout time.Duration) (*Client, error) {
 		ports:     &sync.Map{},
 		talosPort: TalosPort,
 	}
-	c.router = &router{selectProxy: c.selectProxy}
+	c.router = &router{selectProxy: c.selectProxy, proxyCAs: c.proxyCAs}
 	return c, nil
 }
 

@@ -37,6 +37,16 @@ func (c *Client) selectProxy(addr string) *url.URL {
 	return u
 }
 
+// proxyCAs returns the CAs of the kubeconfig contexts that can select a proxy. kubectl verifies a proxy with the cluster's CA.
+func (c *Client) proxyCAs() (list [][]byte) {
+	for _, cfg := range []*Config{c.config(), c.cfg.current} {
+		if cfg != nil && cfg.full != nil {
+			list = append(list, cfg.full.CAData)
+		}
+	}
+	return list
+}
+
 // expectsDirectPath reports whether other IP addresses have shown that addr needs no proxy. The nodes and their VIP share a
 // network, so a failure at addr is then an outage, and a proxy that inspects TLS would respond in place of the node.
 func (c *Client) expectsDirectPath(addr string) bool {

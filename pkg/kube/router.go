@@ -21,6 +21,8 @@ import (
 type router struct {
 	// selectProxy returns the proxy for an address, or nil if there is none.
 	selectProxy func(addr string) *url.URL
+	// proxyCAs returns the CAs that can certify an HTTPS proxy, in addition to those of the system.
+	proxyCAs func() [][]byte
 
 	dialer net.Dialer
 
@@ -158,7 +160,7 @@ func (r *router) dialDirect(ctx context.Context, addr string) (net.Conn, error) 
 
 // dialProxy remembers the path only when the target sends data, because some proxies confirm a tunnel before they connect.
 func (r *router) dialProxy(ctx context.Context, u *url.URL, addr string) (net.Conn, error) {
-	conn, err := proxy.Dial(ctx, &r.dialer, u, addr)
+	conn, err := proxy.Dial(ctx, &r.dialer, u, addr, r.proxyCAs()...)
 	if err != nil {
 		return nil, proxy.Sanitize(ctx, err)
 	}

@@ -22,7 +22,7 @@ func servePlainHTTP(t *testing.T) (addr string) {
 
 // newRouter returns a router whose direct connections to target are dropped while isDropping is true.
 func newRouter(u *url.URL, target string) (r *router, isDropping *atomic.Bool) {
-	r, isDropping = &router{selectProxy: func(string) *url.URL { return u }}, &atomic.Bool{}
+	r, isDropping = &router{selectProxy: func(string) *url.URL { return u }, proxyCAs: func() [][]byte { return nil }}, &atomic.Bool{}
 	isDropping.Store(true)
 	r.dialer.ControlContext = func(ctx context.Context, _, addr string, _ syscall.RawConn) error {
 		if addr == target && isDropping.Load() {

@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"io"
@@ -15,10 +16,11 @@ import (
 	"golang.org/x/net/proxy"
 )
 
-// Dial connects to addr through the proxy at u. It uses direct to connect to the proxy.
-func Dial(ctx context.Context, direct *net.Dialer, u *url.URL, addr string) (net.Conn, error) {
+// Dial connects to addr through the proxy at u. It uses direct to connect to the proxy. An HTTPS proxy must have a certificate
+// from one of the system's CAs, or from the PEM-encoded extraCAs.
+func Dial(ctx context.Context, direct *net.Dialer, u *url.URL, addr string, extraCAs ...[]byte) (net.Conn, error) {
 	if u.Scheme == "http" || u.Scheme == "https" {
-		return dialHTTPProxy(ctx, direct, u, addr)
+		return dialHTTPProxy(ctx, direct, u, addr, extraCAs)
 	}
 	socks, err := proxy.FromURL(u, direct)
 	through, ok := socks.(proxy.ContextDialer)
@@ -29,7 +31,7 @@ func Dial(ctx context.Context, direct *net.Dialer, u *url.URL, addr string) (net
 }
 
 // dialHTTPProxy opens a CONNECT tunnel to addr through an HTTP proxy (RFC 9110, 9.3.6).
-func dialHTTPProxy(ctx context.Context, direct *net.Dialer, u *url.URL, addr string) (net.Conn, error) {
+func dialHTTPProxy(ctx context.Context, direct *net.Dialer, u *url.URL, addr string, extraCAs [][]byte) (net.Conn, error) {
 	at := u.Host
 	if u.Port() == "" {
 		at = net.JoinHostPort(u.Hostname(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
@@ -39,7 +41,7 @@ func dialHTTPProxy(ctx context.Context, direct *net.Dialer, u *url.URL, addr str
 		return nil, err
 	}
 	if u.Scheme == "https" {
-		conn = tls.Client(conn, &tls.Config{ServerName: u.Hostname(), MinVersion: tls.VersionTLS12})
+		conn = tls.Client(conn, &tls.Config{ServerName: u.Hostname(), RootCAs: systemRootsWith(extraCAs), MinVersion: tls.VersionTLS12})
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Host: addr}, Host: addr, Header: http.Header{}}
@@ -61,6 +63,17 @@ func dialHTTPProxy(ctx context.Context, direct *net.Dialer, u *url.URL, addr str
 		return nil, err
 	}
 	return bufferedConn{conn, read}, nil
+}
+
+func systemRootsWith(extraCAs [][]byte) *x509.CertPool {
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	for _, ca := range extraCAs {
+		roots.AppendCertsFromPEM(ca)
+	}
+	return roots
 }
 
 // bufferedConn is a connection that reads through a buffer, which may already hold data.
