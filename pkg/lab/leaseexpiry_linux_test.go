@@ -36,6 +36,8 @@ func leaderOutageBounds(lease time.Duration) (low, high time.Duration) {
 	return lease + time.Second, lease + 4*time.Second
 }
 
+const maxElectionTime = 2 * time.Second
+
 var scenarios = []scenario{
 	{fault: "power-off", outageBounds: followerOutageBounds},
 	{fault: "power-off", ownerIsLeader: true, outageBounds: leaderOutageBounds},
@@ -61,6 +63,8 @@ type roundResult struct {
 	// reelectionDelay is the time from the first etcd leader election to the last, if a busy host caused more than
 	// one. Each new leader resets the lease to its full TTL.
 	reelectionDelay time.Duration
+	// splitVotes counts the Raft terms that ended without a leader.
+	splitVotes int
 }
 
 // TestFailoverWaitsForTheLease fails the owner of a lab with Talos's timing, and checks that the VIP moves when
@@ -79,6 +83,7 @@ func checkResult(t *testing.T, s scenario, lease time.Duration, r roundResult) {
 	t.Helper()
 	t.Logf("%+v", r)
 	low, high := s.outageBounds(lease)
+	high += time.Duration(r.splitVotes) * maxElectionTime
 	if outage := r.outage - r.reelectionDelay; outage < low || outage > high {
 		t.Errorf("outage without repeated leader elections = %v; want %v to %v", outage, low, high)
 	}
@@ -155,6 +160,7 @@ func (s *leaseLab) runRound(t *testing.T, sc scenario) (r roundResult) {
 	}
 	stop := startProber(t, s.Lab, "10.5.0.50:6443", 100*time.Millisecond)
 	time.Sleep(500 * time.Millisecond)
+	term := s.raftTerm(t, owner)
 	before := truth.Now()
 	if err := s.Inject(t.Context(), FaultRequest{Fault: sc.fault, Node: owner}); err != nil {
 		t.Fatal(err)
@@ -171,7 +177,8 @@ func (s *leaseLab) runRound(t *testing.T, sc scenario) (r roundResult) {
 	if r.prober, err = longestGap(stop(), cut.At); err != nil {
 		t.Error(err)
 	}
-	s.completeResult(t, &r, sc, owner, cut.At, answered)
+	elections := s.completeResult(t, &r, sc, owner, cut.At, answered)
+	r.splitVotes = int(s.raftTerm(t, answered.Node)-term) - elections
 	if err := s.Undo(t.Context(), FaultRequest{Fault: sc.fault, Node: owner}); err != nil {
 		t.Fatal(err)
 	}
@@ -181,8 +188,8 @@ func (s *leaseLab) runRound(t *testing.T, sc scenario) (r roundResult) {
 	return r
 }
 
-// completeResult fills in the rest of a round's result from the event log.
-func (s *leaseLab) completeResult(t *testing.T, r *roundResult, sc scenario, owner string, cut time.Duration, answered truth.Event) {
+// completeResult fills in the rest of a round's result from the event log, and returns the number of new etcd leaders.
+func (s *leaseLab) completeResult(t *testing.T, r *roundResult, sc scenario, owner string, cut time.Duration, answered truth.Event) int {
 	t.Helper()
 	if sc.fault == "partition" {
 		removed := s.await(t, "removes the address from the old owner", s.lease+30*time.Second, func(e truth.Event) bool {
@@ -209,6 +216,16 @@ func (s *leaseLab) completeResult(t *testing.T, r *roundResult, sc scenario, own
 	if n := len(elected); n > 1 {
 		r.reelectionDelay = elected[n-1] - elected[0]
 	}
+	return len(elected)
+}
+
+func (s *leaseLab) raftTerm(t *testing.T, node string) uint64 {
+	t.Helper()
+	status, err := labClient{t, s.Lab}.talos(controlPlaneAddr(node), "reader").EtcdStatus(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return status.GetMessages()[0].GetMemberStatus().GetRaftTerm()
 }
 
 // arrangeOwnerRole makes the VIP owner the etcd leader or a follower, and returns the owner. A leader that

@@ -23,17 +23,10 @@ func TestCompareRolesReportsOnlyNewDenials(t *testing.T) {
 	compare := func(l *e2etest.Lab, known ...string) e2etest.Result {
 		return l.Run(append([]string{"bash", "-c", string(script), "compare-roles", l.T.TempDir()}, known...)...)
 	}
-	// On a busy machine, a transient warning can also differ between the roles. A denial persists.
-	compareUntilEqual := func(l *e2etest.Lab, known ...string) e2etest.Result {
-		return e2etest.Eventually(l.T, "no new differences", func() (e2etest.Result, bool) {
-			r := compare(l, known...)
-			return r, r.Code == 0
-		})
-	}
 	for _, release := range []string{"v1.14.5", "v1.15.0"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			compareUntilEqual(e2etest.NewLab(t, "--talos-version", release)).AssertOutput(t, 0, "New differences: 0.")
+			compare(e2etest.NewLab(t, "--talos-version", release)).AssertOutput(t, 0, "New differences: 0.")
 		})
 	}
 	t.Run("etcd status denied", func(t *testing.T) {
@@ -45,7 +38,7 @@ func TestCompareRolesReportsOnlyNewDenials(t *testing.T) {
 		for _, match := range regexp.MustCompile(`(?m)^new: (\S+)`).FindAllStringSubmatch(r.Stdout, -1) {
 			denied = append(denied, match[1])
 		}
-		compareUntilEqual(l, denied...).AssertOutput(t, 0, "known: etcd-alarms ")
+		compare(l, denied...).AssertOutput(t, 0, "known: etcd-alarms ")
 	})
 }
 
