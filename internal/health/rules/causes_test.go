@@ -64,6 +64,11 @@ func TestCauseIsNamed(t *testing.T) {
 			problems: "fail apiserver-ready [cp-3]; warn nodes-answer [cp-1 cp-2 cp-3]",
 		},
 		{
+			name:     "the last node was wiped for a restore",
+			snapshot: snapshot(t, "../causes/kubelet-1.34-wiped-for-a-restore"),
+			problems: "fail nodes-answer [10.5.0.2 10.5.0.3]; fail etcd-bootstrapped [cp-3]; note time-server-answers [cp-3]; note vip-used [cp-3]",
+		},
+		{
 			name:     "a backup stalls the disk of the only node",
 			snapshot: snapshot(t, "../causes/backup-stalls-the-only-etcd"),
 			problems: "fail etcd-voters-healthy [cp-1]; note etcd-quorum []; note vip-release [cp-1]",

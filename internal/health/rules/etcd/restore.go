@@ -23,7 +23,7 @@ import (
 var (
 	awaitingData = diagnosis.Type{
 		Check: BootstrappedID, Severity: diagnosis.Fail, Breaks: diagnosis.LocalEtcd, Needs: diagnosis.EtcdStorage,
-		Supersedes: []*diagnosis.Type{&memberInTransition},
+		Supersedes: []*diagnosis.Type{&memberInTransition, &memberStopped},
 		Summary:    "etcd has not started on {nodes}",
 		Evidence:   "etcd on a node without data waits to join a cluster, or to be restored. No reachable node runs etcd.",
 	}
@@ -72,7 +72,7 @@ func restoreSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
 		s.With("lost", lost)
 		plan += " Keep {lost} off."
 	}
-	steps := append(s.ExpandSteps(plan, "1. Copy the database to the file db:"), copyDatabase)
+	steps := append(s.ExpandSteps(plan, "1. In an empty directory, copy the database to the file db:"), copyDatabase)
 	steps = append(steps, wipeSteps(d)...)
 	steps = append(steps, s.ExpandSteps("3. Get the command that restores the copy:", "$ vipctl doctor")...)
 	return remedy.GuardDisruptiveSteps(proof, quorum.Won, steps...)
@@ -115,7 +115,7 @@ func bootstrapSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
 		remedy.Instruction("To restore an etcd snapshot instead, pass its file and omit the last flag."),
 		remedy.Instruction("Only for a new cluster, bootstrap an empty etcd instead:"),
 		talosctlOn(d, n, "bootstrap"),
-		remedy.Instruction("The other nodes join automatically. Then check again:"),
+		remedy.Instruction("The other nodes join automatically. A restored VIP returns after about a minute. Then check again:"),
 		remedy.Command("vipctl doctor"),
 	}
 }
