@@ -31,6 +31,7 @@ import (
 //   - ea91978e: schematics and a quoted log line in the snapshot, and an attempt in a roll that was killed while cp-3 rebooted
 //   - e9ebaf6a: a failing controller in the snapshot, and the downtime in a run
 //   - 0e4faa28: leader Leases in the snapshot, and an accepted fault in a roll, which a NOSPACE alarm on cp-1 stopped at cp-2
+//   - 348a035e: etcd membership in the snapshot, and a talosctl call in a roll that was killed while cp-2 rebooted
 const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.
@@ -116,6 +117,21 @@ func TestReleasedDowntimeAndFailingController(t *testing.T) {
 	} {
 		if out, errs, _ := vipctl(t, line); !strings.Contains(out, want) {
 			t.Errorf("vipctl %s\n%s\n%s\nwant %q", line, out, errs, want)
+		}
+	}
+}
+
+// TestReleasedRollNeedsRecovery opens a roll that was killed, and therefore has no report.
+func TestReleasedRollNeedsRecovery(t *testing.T) {
+	const id = "01MB5Q93B7T5WB8ANT038QZ6KE"
+	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+	xdg.StateHome = t.TempDir()
+	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+"348a035e/roll")); err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range []string{"runs list", "runs show last"} {
+		if out, errs, _ := vipctl(t, line); !strings.Contains(out+errs, "vipctl recover "+id) {
+			t.Errorf("vipctl %s\n%s\n%s\nwant a hint to recover %s", line, out, errs, id)
 		}
 	}
 }

@@ -176,6 +176,22 @@ func TestReleasedRollAcceptsOnlyItsOriginalFault(t *testing.T) {
 	})
 }
 
+// The command of this roll takes its image from a variable, so only the saved call reveals the image to verify.
+func TestReleasedRollKeepsItsObservedCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+		o := loadReleasedRoll(t, "348a035e", "dVBLybc1ldlvz3sZyjYAl8eq9AfB1ecRY1bObhbmkHg=")
+		if o.Attempt == nil || o.Attempt.Node.Name != "cp-2" || len(o.Attempt.Calls) != 1 {
+			t.Fatalf("Attempt = %+v; want one call for cp-2", o.Attempt)
+		}
+		const image = "ghcr.io/siderolabs/installer:v1.14.5"
+		call := o.Attempt.Calls[0]
+		if !call.Reboots() || call.Image != image || !slices.Equal(call.Nodes, []string{"10.5.0.3"}) {
+			t.Errorf("call = %+v; want an upgrade of 10.5.0.3 to %s with a reboot", call, image)
+		}
+	})
+}
+
 // loadReleasedRoll loads the roll of a release as --continue does. It changes xdg.StateHome.
 func loadReleasedRoll(t *testing.T, release, clusterID string) *rollOptions {
 	t.Helper()
