@@ -3,6 +3,7 @@ package checks
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -124,6 +125,15 @@ func TestFaultTolerance(t *testing.T) {
 		if got := faultTolerance(Assess(tt.snapshot)); got != tt.want {
 			t.Errorf("%s: fault tolerance = %d; want %d", name, got, tt.want)
 		}
+	}
+}
+
+func TestProblemOfAnotherCheckExplainsAChosenCheck(t *testing.T) {
+	a := Assess(snap.Healthy(2))
+	chosen := slices.DeleteFunc(All(), func(c Check) bool { return c.ID != "etcd-quorum" })
+	results := a.Run(chosen)
+	if problems := a.Problems(results); results[0].Status != Warn || len(problems) != 1 {
+		t.Errorf("status = %s, problems = %+v; want a warning and its cause", results[0].Status, problems)
 	}
 }
 

@@ -27,7 +27,7 @@ func (d *Diagnosis) RootCauses(outcomes []Outcome) (roots Symptoms) {
 	}
 	all := chosen.Symptoms
 	for _, s := range d.Symptoms() {
-		if isChosen[s.Check] {
+		if isChosen[s.Check] || isChosen[s.AlsoFails] {
 			all = append(all, new(*s)) // callers choose different checks, so the links go into copies
 		}
 	}
