@@ -34,7 +34,7 @@ args: []
 
 # Let the monitor move the VIP, for clusters that cannot run the agent. This gives the pod the os:admin role, which can read
 # etcd's client certificate. The certificate grants full access to etcd for ten years, so anyone who can read Secrets, create
-# pods or exec into pods in this namespace controls the cluster. See docs/failover.md for further requirements.
+# pods or exec into pods in this namespace controls the cluster. See docs/agent-reference.md for further requirements.
 fastFailover:
   enabled: false
 

@@ -24,7 +24,7 @@ import (
 type Blocker = safety.Blocker
 
 // Blocker IDs, such as "quorum" for BlockerQuorum. The doctor checks that a drill requires are blocker IDs too.
-// docs/drills.md lists all of them.
+// docs/safety.md lists all of them.
 const (
 	BlockerQuorum    = safety.BlockerQuorum    // etcd could lose quorum
 	BlockerOwner     = safety.BlockerOwner     // the VIP has no undisputed owner, or the owner cannot release the VIP

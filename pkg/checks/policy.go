@@ -43,5 +43,5 @@ type Request = safety.Request
 type Restart = safety.Restart
 
 // Blockers returns every reason why the request is unsafe now, certain blockers first. Overrides are not an input, but
-// a filter on the result (see Override). docs/drills.md lists the blockers.
+// a filter on the result (see Override). docs/safety.md lists the blockers.
 func (a *Assessment) Blockers(r Request) []Blocker { return a.policy.Blockers(r) }

@@ -138,7 +138,7 @@ func TestRefusalText(t *testing.T) {
 }
 
 func TestDocsListOverridableBlockers(t *testing.T) {
-	page, err := os.ReadFile("../../docs/drills.md")
+	page, err := os.ReadFile("../../docs/safety.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,6 +151,6 @@ func TestDocsListOverridableBlockers(t *testing.T) {
 	}
 	slices.Sort(documented)
 	if want := slices.Sorted(slices.Values(Acceptable())); !slices.Equal(documented, want) {
-		t.Errorf("docs/drills.md lists %v as overridable; want %v", documented, want)
+		t.Errorf("docs/safety.md lists %v as overridable; want %v", documented, want)
 	}
 }

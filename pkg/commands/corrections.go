@@ -88,7 +88,7 @@ func suggestExplanation(err error, id string) error {
 		return usererr.WithCommandHint(err, "did you mean", "vipctl doctor explain "+similar[0])
 	}
 	if slices.Contains(safety.RollOverridableBlockerIDs(), id) {
-		return usererr.WithHint(err, "%s is a blocker. See https://github.com/vipctl/vipctl/blob/main/docs/drills.md#blockers", id)
+		return usererr.WithHint(err, "%s is a blocker. See https://github.com/vipctl/vipctl/blob/main/docs/safety.md#blockers", id)
 	}
 	return err
 }

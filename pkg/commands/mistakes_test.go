@@ -47,7 +47,7 @@ func TestMisplacedArgumentsAreCorrected(t *testing.T) {
 		"doctor --only quorum":            "did you mean etcd-quorum?",
 		"doctor explain quorum":           "vipctl doctor explain etcd-quorum",
 		"doctor explain learner":          "vipctl doctor explain etcd-learners",
-		"doctor explain successor":        "docs/drills.md#blockers",
+		"doctor explain successor":        "docs/safety.md#blockers",
 	} {
 		if _, stderr, code := vipctl(t, line); code != cli.ExitUsage || !strings.HasSuffix(stderr, want+"\n") {
 			t.Errorf("vipctl %s: exit code %d, %q; want a usage error that ends in %q", line, code, stderr, want)

@@ -15,9 +15,8 @@ import (
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
-// TestDocumentedCommands runs each documented code block in a healthy lab. A command with documented output
-// must print that output, apart from numbers and node names. All other commands must succeed. Commands are
-// retried for a few seconds, because faults do not take effect immediately.
+// TestDocumentedCommands runs the documented commands in a healthy lab. A command with documented output must print that
+// output, apart from numbers and node names. All other commands must succeed. TestGuides covers the transcripts in docs/.
 func TestDocumentedCommands(t *testing.T) {
 	t.Parallel()
 	lab := e2etest.NewLab(t, "--lease-ttl", "5s")
@@ -43,8 +42,10 @@ func TestDocumentedCommands(t *testing.T) {
 	}
 	unused, done := slices.Clone(skippedCommands), map[string]bool{}
 	for _, block := range commandLines(t) {
-		broken := false
 		for _, p := range block {
+			if p.output != "" && strings.HasPrefix(p.where, "docs/") {
+				continue
+			}
 			i := slices.IndexFunc(skippedCommands, func(e struct{ line, why string }) bool { return strings.HasPrefix(p.line, e.line) })
 			if i >= 0 {
 				unused[i].line = ""
@@ -54,7 +55,6 @@ func TestDocumentedCommands(t *testing.T) {
 				continue
 			}
 			done[p.line] = true
-			broken = broken || strings.Contains(p.line, " fault inject ")
 			for end := time.Now().Add(30 * time.Second); ; time.Sleep(200 * time.Millisecond) {
 				r := lab.Shell(at + p.line)
 				missing := p.missingLines(strings.ReplaceAll(r.Stdout+r.Stderr, lab.Name, "default"))
@@ -67,10 +67,6 @@ func TestDocumentedCommands(t *testing.T) {
 				}
 			}
 		}
-		if broken {
-			lab.Fault("undo", "--all")
-			lab.WaitForExitCode(0, "doctor")
-		}
 	}
 	for _, e := range unused {
 		if e.line != "" {
@@ -79,8 +75,13 @@ func TestDocumentedCommands(t *testing.T) {
 	}
 }
 
-// missingLines returns the documented output lines that the command did not print.
+// missingLines returns the documented output lines that the command did not print. The documentation wraps long lines.
 func (p documentedCommand) missingLines(output string) []string {
-	lines := normalizeLines(output)
-	return slices.DeleteFunc(normalizeLines(p.output), func(want string) bool { return slices.Contains(lines, want) })
+	printed := reduceNumbers(strings.Join(normalizeLines(output), " "))
+	return slices.DeleteFunc(normalizeLines(p.output), func(want string) bool { return strings.Contains(printed, reduceNumbers(want)) })
 }
+
+var numbers = regexp.MustCompile(`\b(under )?N( (under )?N)*\b`)
+
+// reduceNumbers removes the difference between the forms of a duration, such as "under 1s" and "0.4s ±0.2s".
+func reduceNumbers(normalized string) string { return numbers.ReplaceAllString(normalized, "N") }

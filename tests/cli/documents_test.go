@@ -36,7 +36,6 @@ var skippedCommands = []struct{ line, why string }{
 	{".ci/run", "runs this"},
 	{"vipctl lab up ", "TestLabStaysUp, with a name"},
 	{"vipctl lab down", "TestLabStaysUp, with a name"},
-	{"vipctl owner --watch", "testMove; runs until interrupted"},
 	{"vipctl monitor", "TestMonitor; runs until interrupted"},
 	{"vipctl failover-test --mode ", "TestLab and TestDrillsInRounds"},
 	{"vipctl runs compare ", "TestReleasedRuns; needs twelve power cuts"},
@@ -85,7 +84,7 @@ func commandLines(t *testing.T) (blocks [][]documentedCommand) {
 		text := readRepoFile(t, name)
 		for _, m := range fence.FindAllStringSubmatch(text, -1) {
 			var block []documentedCommand
-			switch language, code := m[1], m[2]; {
+			switch language, code := m[1], dedent(m[2]); {
 			case language == "sh":
 				block = []documentedCommand{{name, code, ""}}
 			case language == "yaml":
@@ -93,10 +92,7 @@ func commandLines(t *testing.T) (blocks [][]documentedCommand) {
 					block = append(block, documentedCommand{name, run[1], ""})
 				}
 			case language == "" && strings.HasPrefix(code, "$ "):
-				for _, example := range regexp.MustCompile(`(?m)^\$ `).Split(code, -1)[1:] {
-					line, output, _ := strings.Cut(example, "\n")
-					block = append(block, documentedCommand{name, line, output})
-				}
+				block = parseTranscript(name, code)
 			case language == "":
 				for line := range strings.Lines(code) {
 					line, _, _ = strings.Cut(line, " #")
@@ -112,6 +108,21 @@ func commandLines(t *testing.T) (blocks [][]documentedCommand) {
 		}
 	}
 	return blocks
+}
+
+// dedent removes the indentation of a code block in a list.
+func dedent(code string) string {
+	indent := code[:len(code)-len(strings.TrimLeft(code, " "))]
+	return regexp.MustCompile(`(?m)^`+indent).ReplaceAllString(code, "")
+}
+
+// parseTranscript returns the commands that follow "$ " in a code block, each with its output.
+func parseTranscript(page, code string) (list []documentedCommand) {
+	for _, example := range regexp.MustCompile(`(?m)^\$ `).Split(code, -1)[1:] {
+		line, output, _ := strings.Cut(example, "\n")
+		list = append(list, documentedCommand{page, line, output})
+	}
+	return list
 }
 
 // isCommandName reports whether line is only the name of a command, as used in prose, instead of a full
@@ -212,6 +223,25 @@ func TestReferencedPagesExist(t *testing.T) {
 	for _, dir := range []string{"deploy", "internal", "pkg"} {
 		if err := fs.WalkDir(os.DirFS("../.."), dir, check); err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+// TestReleasedLinksResolve checks the links that released binaries, manifests and charts contain. The links to checks, lint
+// rules and alerts use their IDs, which other tests keep stable.
+func TestReleasedLinksResolve(t *testing.T) {
+	for page, headings := range map[string][]string{
+		"alerts": nil, "architecture": nil, "checks": nil, "lint": nil, "measurements": nil, "monitor": nil, "power": nil,
+		"reference": nil, "releases": nil, "roll": nil,
+		"drills":   {"blockers"},
+		"failover": {"install-the-agent", "reset-stale-connections", "close-connections-to-a-dead-node"},
+		"security": {"redaction"},
+	} {
+		found := anchors(readRepoFile(t, "docs/"+page+".md"))
+		for _, heading := range headings {
+			if !slices.Contains(found, heading) {
+				t.Errorf("docs/%s.md has no heading %s", page, heading)
+			}
 		}
 	}
 }

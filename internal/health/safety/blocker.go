@@ -45,7 +45,7 @@ func (b Blocker) Fix() string { return b.fix }
 // IsPermanent reports whether the cluster is too small, so that waiting does not help.
 func (b Blocker) IsPermanent() bool { return b.isPermanent }
 
-// Blocker IDs, each with the rules that report it. docs/drills.md describes them for users.
+// Blocker IDs, each with the rules that report it. docs/safety.md describes them for users.
 //
 // Any other ID is the ID of a doctor check or the name of an action:
 //

@@ -23,7 +23,7 @@ func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return desc
 }
 
-// The metrics that describe the current state. docs/monitor.md documents each metric.
+// The metrics that describe the current state. docs/monitor-reference.md documents each metric.
 var (
 	vipReachable  = newDesc("vip_answers", "Whether the VIP is reachable from the monitor (1) or not (0).", "vip")
 	vipOwner      = newDesc("vip_owner", "Set to 1 for the node that reports owning the VIP.", "vip", "node")

@@ -56,7 +56,7 @@ var QuorumCheck = diagnosis.Check{
 			"vipctl cannot confirm that enough other members can vote. For example, a member may be unreachable, " +
 			"respond slowly, lose packets, follow a different leader, or have just lost the leadership.",
 		"Without quorum, etcd accepts no writes, and no node can join or leave. Bring back the missing members if you can. " +
-			"If they are lost, `vipctl doctor` prints each step of a restore with the addresses of your cluster.",
+			"If they are lost, `vipctl doctor` prints each step of a [restore](recovery.md) with the addresses of your cluster.",
 		"To restore, first copy the database of the node with the highest RAFT INDEX in `talosctl -n NODE etcd status`. Then wipe " +
 			"each remaining node, and restore the copy on one of them. Keep the lost nodes powered off.",
 		"```\ntalosctl -n NODE cp /var/lib/etcd/member/snap/db .\n" +

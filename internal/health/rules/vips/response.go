@@ -30,7 +30,7 @@ var ResponseCheck = diagnosis.Check{
 		"vipctl requests `/readyz` on the VIP. HTTP 401 and 403 count as responses, but do not [prove " +
 			"readiness](#apiserver-ready). After either, the result is therefore unknown if the VIP owner's etcd " +
 			"member is failing.",
-		"The check is skipped if the API is [not observable](#find-the-vip-owner). It fails if the kube-apiserver port " +
+		"The check is skipped if the API is [not observable](reference.md#sources-of-the-owner). It fails if the kube-apiserver port " +
 			"is blocked on the VIP owner and open on other nodes.",
 	},
 }

@@ -38,7 +38,7 @@ var SourcesCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkFindings},
 	Details: []string{
-		"The check compares the [sources](#find-the-vip-owner) that `vipctl owner -o wide` lists. It is skipped " +
+		"The check compares the [sources](reference.md#sources-of-the-owner) that `vipctl owner -o wide` lists. It is skipped " +
 			"if the nodes' address lists are the only available source.",
 		"An ARP entry goes stale if the previous VIP owner crashed and the new owner's gratuitous ARP was lost. " +
 			"A node with proxy ARP enabled can reply for a VIP that it does not own. Its replies arrive late, but " +
