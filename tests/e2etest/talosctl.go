@@ -70,8 +70,6 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 		return bootstrap(ctx, c, *recoverFrom, *skipsHashCheck)
 	case "cp /var/lib/etcd/member/snap/db":
 		return copyFile(ctx, c, words[1], words[2])
-	case "etcd leave":
-		return c.EtcdLeaveCluster(ctx, &machineapi.EtcdLeaveClusterRequest{})
 	case "reboot":
 		return c.Reboot(ctx)
 	case "rollback":
@@ -98,17 +96,28 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 		return c.ResetGeneric(ctx, req)
 	case "service kubelet":
 		_, err = c.ServiceRestart(ctx, "kubelet")
-	case "etcd alarm":
+		return err
+	}
+	if flags.Arg(0) == "etcd" {
+		return manageEtcd(ctx, c, flags.Arg(1), flags.Arg(2))
+	}
+	return nil // a read-only command
+}
+
+// manageEtcd runs a subcommand of "talosctl etcd". Subcommands that only read do nothing.
+func manageEtcd(ctx context.Context, c *talosclient.Client, subcommand, argument string) (err error) {
+	switch subcommand {
+	case "alarm":
 		_, err = c.EtcdAlarmDisarm(ctx)
-	case "etcd defrag":
+	case "defrag":
 		_, err = c.EtcdDefragment(ctx)
-	case "etcd forfeit-leadership":
+	case "forfeit-leadership":
 		_, err = c.EtcdForfeitLeadership(ctx, &machineapi.EtcdForfeitLeadershipRequest{})
-	case "etcd remove-member":
-		id, _ := strconv.ParseUint(words[2], 16, 64)
-		return c.EtcdRemoveMemberByID(ctx, &machineapi.EtcdRemoveMemberByIDRequest{MemberId: id})
-	default: // a read-only command
-		return nil
+	case "leave":
+		err = c.EtcdLeaveCluster(ctx, &machineapi.EtcdLeaveClusterRequest{})
+	case "remove-member":
+		id, _ := strconv.ParseUint(argument, 16, 64)
+		err = c.EtcdRemoveMemberByID(ctx, &machineapi.EtcdRemoveMemberByIDRequest{MemberId: id})
 	}
 	return err
 }

@@ -171,18 +171,18 @@ func TestOnlyNewFailuresOfOtherNodesAreHazards(t *testing.T) {
 		"failed node loses its scheduler": {existing: snap.EtcdStopped(3), change: podCrashLooping(3, schedulerPod)},
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
-			if err := c.turnAfter(reboot, tt.existing, tt.change).findHazard(nil); (err != nil) != tt.want {
+			if err := c.turnAfter(reboot, tt.existing, tt.change).findHazard(); (err != nil) != tt.want {
 				t.Errorf("hazard = %v; want one: %t", err, tt.want)
 			}
 		})
 	}
 	simulate(t, "a patch has hazards only while it runs", func(t *testing.T, c *simulation) {
 		s := c.turnAfter(patch, nil, portClosed(3))
-		if err := s.findHazard(nil); err != nil {
+		if err := s.findHazard(); err != nil {
 			t.Errorf("hazard after the command = %v; want none", err)
 		}
 		s.phase = acting
-		if s.findHazard(nil) == nil {
+		if s.findHazard() == nil {
 			t.Error("no hazard while the command runs")
 		}
 	})

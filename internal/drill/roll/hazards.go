@@ -1,7 +1,6 @@
 package roll
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -42,14 +41,8 @@ func (t *turn) mayStillDisrupt() bool {
 	return t.isRunning() && t.isUndisrupted(t.latest.find(t.node))
 }
 
-// findHazard returns a split brain or a new failure of another node, or nil.
-func (t *turn) findHazard(queryErr error) error {
-	if errors.Is(queryErr, chaos.ErrSplitBrain) {
-		return queryErr
-	}
-	if queryErr != nil {
-		return nil
-	}
+// findHazard returns a split brain or a new failure of another node in the latest state of the cluster, or nil.
+func (t *turn) findHazard() error {
 	for _, v := range t.latest.vips { // a query fails only for a split brain of the first VIP
 		if v.Ownership == vip.SplitBrain && slices.Contains(t.vips, v.Addr) {
 			return fmt.Errorf("%w %s", chaos.ErrSplitBrain, v.Addr)

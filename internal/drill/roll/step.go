@@ -249,7 +249,7 @@ func (s *step) act(ctx context.Context) (err error) {
 func (s *step) finish() {
 	if s.exited != nil {
 		select {
-		case <-s.exited:
+		case <-s.exited: //nolint:errcheck // the turn has ended, so the command's result cannot change it
 		case <-time.After(terminationTimeout):
 		}
 	}

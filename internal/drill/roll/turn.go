@@ -211,7 +211,13 @@ func (t *turn) observe(queryErr error, fx *effects) {
 // the hazard. A query that lacks the facts neither confirms nor clears a hazard.
 // Talos completes an installation whose client has disconnected (internal/app/lifecycle/container.go).
 func (t *turn) watchOtherNodes(queryErr error, fx *effects) {
-	hazard := t.findHazard(queryErr)
+	var hazard error
+	switch {
+	case queryErr == nil:
+		hazard = t.findHazard()
+	case errors.Is(queryErr, chaos.ErrSplitBrain):
+		hazard = queryErr
+	}
 	if hazard != nil && t.hazard != nil && t.failure == nil {
 		t.failure, fx.terminate = hazard, t.mayStillDisrupt()
 	}

@@ -92,10 +92,10 @@ func (s *Etcd) MissingAfterRestore() (missing []string) {
 		return nil
 	}
 	missing = s.NamesMatching(IsUnreachable)
-	for _, e := range s.Snapshot.Endpoints {
+	for _, e := range s.Endpoints {
 		isNode := func(n *cluster.Node) bool { return slices.Contains(e.Addresses, n.Addr) }
 		isVIP := func(v cluster.VIP) bool { return slices.Contains(e.Addresses, v.Addr) }
-		if e.Error != "" && !s.Any(isNode) && !slices.ContainsFunc(s.Snapshot.VIPs, isVIP) {
+		if e.Error != "" && !s.Any(isNode) && !slices.ContainsFunc(s.VIPs, isVIP) {
 			missing = append(missing, e.Name)
 		}
 	}

@@ -128,7 +128,7 @@ func (e *Member) Bootstrap(req *machineapi.BootstrapRequest) error {
 		if err := errors.Join(labetcd.Restore(e.config(), snapshot, req.GetRecoverSkipHashCheck()), os.RemoveAll(snapshot)); err != nil {
 			reason := "Failed to run pre stage: error recovering from the snapshot: " + err.Error()
 			e.Services.SetState("etcd", machineapi.ServiceStateEvent_FAILED, reason, services.Unknown)
-			return nil
+			return nil //nolint:nilerr // the service reports the error
 		}
 	}
 	e.startSingleMemberCluster()
