@@ -1,103 +1,134 @@
 //go:build linux
 
-// Command picture draws the end of "vipctl lab demo" as a terminal: the hard failover with the agent, and the table
-// that compares the failover times. Run it in the root of the repository:
+// Command picture generates the pictures in docs/images from runs of vipctl in the lab. Run it in the root of the
+// repository:
 //
-//	go run ./hack/picture > docs/images/drill.svg
+//	go run ./hack/picture [NAME...]
+//
+// NAME is drill, election, report, monitor or dashboard. The default is all pictures, which takes about eight minutes.
+// The report and monitor pictures require chromium in PATH.
 package main
 
 import (
-	"bytes"
-	"errors"
+	"context"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
 	"strings"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 )
 
-// columns is the terminal width. All vipctl output fits in this width.
-const columns = 80
+const directory = "docs/images"
 
-const title = "vipctl lab demo"
+// picture is a file in directory.
+type picture struct {
+	file string
+	draw func(context.Context) ([]byte, error)
+	// inLab is true if draw runs on the lab's workstation, after a graceful and a hard failover.
+	inLab bool
+}
+
+// pictures are drawn in this order. The dashboard is last because it leaves a node powered off.
+var pictures = []picture{
+	{file: "drill.svg", draw: drawDrill},
+	{file: "election.svg", draw: drawElection, inLab: true},
+	{file: "report.png", draw: drawReport, inLab: true},
+	{file: "monitor.png", draw: drawMonitor, inLab: true},
+	{file: "dashboard.svg", draw: drawDashboard, inLab: true},
+}
+
+func (p picture) name() string { return strings.TrimSuffix(p.file, filepath.Ext(p.file)) }
 
 func main() {
-	if err := run(os.Stdout); err != nil {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:])
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
 	}
 }
 
-func run(out io.Writer) error {
-	output, err := captureTerminalOutput(exec.Command("go", "run", "./cmd/vipctl", "lab", "demo"))
-	if err != nil {
-		return fmt.Errorf("the demo failed: %w\n%s", err, output)
-	}
-	step, err := extractLastDemoStep(output)
+func run(ctx context.Context, names []string) error {
+	onHost, inLab, err := selectPictures(names)
 	if err != nil {
 		return err
 	}
-	rows, err := emulateTerminal(step)
+	if os.Getenv(envInLab) != "" {
+		return drawAfterFailovers(ctx, inLab)
+	}
+	if err := checkRequirements(inLab); err != nil {
+		return err
+	}
+	scratch, err := os.MkdirTemp("", "picture")
 	if err != nil {
 		return err
 	}
-	_, err = io.WriteString(out, renderSVG(title, rows))
-	return err
+	defer func() { _ = os.RemoveAll(scratch) }()
+	if err := installVipctl(ctx, scratch); err != nil {
+		return err
+	}
+	if err := drawAll(ctx, onHost); err != nil {
+		return err
+	}
+	if len(inLab) == 0 {
+		return nil
+	}
+	return rerunInLab(ctx, filepath.Join(scratch, "state"), names)
 }
 
-// extractLastDemoStep returns the demo's output from the comment above its last command to the end.
-func extractLastDemoStep(output string) (string, error) {
-	i := strings.LastIndex(output, "\n# ")
-	if i < 0 {
-		return "", fmt.Errorf("the demo's output contains no step:\n%s", output)
+// selectPictures returns the named pictures, or all pictures if there are no names.
+func selectPictures(names []string) (onHost, inLab []picture, err error) {
+	var known []string
+	for _, p := range pictures {
+		known = append(known, p.name())
+		if len(names) > 0 && !slices.Contains(names, p.name()) {
+			continue
+		}
+		if p.inLab {
+			inLab = append(inLab, p)
+		} else {
+			onHost = append(onHost, p)
+		}
 	}
-	return output[i+1:], nil
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			return nil, nil, fmt.Errorf("unknown picture %q: choose from %s", name, strings.Join(known, ", "))
+		}
+	}
+	return onHost, inLab, nil
 }
 
-// captureTerminalOutput runs the command in a new pseudoterminal and returns its output.
-func captureTerminalOutput(cmd *exec.Cmd) (string, error) {
-	terminal, end, err := openPTY()
-	if err != nil {
-		return "", err
+// checkRequirements reports the errors that would otherwise occur only after minutes of drills.
+func checkRequirements(selected []picture) error {
+	if _, err := os.Stat(directory); err != nil {
+		return fmt.Errorf("run this command in the root of the repository: %w", err)
 	}
-	defer terminal.Close()
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = end, end, end
-	cmd.Env = append(os.Environ(), "TERM=xterm-256color")
-	err = cmd.Start()
-	_ = end.Close() // the command has its own copy
-	if err != nil {
-		return "", err
+	for _, p := range selected {
+		if filepath.Ext(p.file) != ".png" {
+			continue
+		}
+		if _, err := exec.LookPath(browser); err != nil {
+			return fmt.Errorf("%s requires Chromium: %w", p.file, err)
+		}
 	}
-	var output bytes.Buffer
-	_, readErr := io.Copy(&output, terminal)
-	if errors.Is(readErr, unix.EIO) { // Linux returns EIO after the command's end is closed
-		readErr = nil
-	}
-	return output.String(), errors.Join(cmd.Wait(), readErr)
+	return nil
 }
 
-// openPTY returns both ends of a new pseudoterminal. The second end is for the command.
-func openPTY() (terminal, end *os.File, err error) {
-	terminal, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		return nil, nil, err
+func drawAll(ctx context.Context, selected []picture) error {
+	for _, p := range selected {
+		path := filepath.Join(directory, p.file)
+		fmt.Fprintln(os.Stderr, "Drawing", path)
+		data, err := p.draw(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", p.file, err)
+		}
+		if err := os.WriteFile(path, data, 0o644); err != nil {
+			return err
+		}
 	}
-	fd := int(terminal.Fd())
-	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
-	if err == nil {
-		err = unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0)
-	}
-	if err == nil {
-		err = unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 50, Col: columns})
-	}
-	if err == nil {
-		end, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	}
-	if err != nil {
-		_ = terminal.Close()
-		return nil, nil, err
-	}
-	return terminal, end, nil
+	return nil
 }

@@ -3,71 +3,67 @@
 package main
 
 import (
+	"bytes"
 	"encoding/xml"
 	"errors"
+	"image"
+	"image/color"
 	"io"
 	"os"
-	"os/exec"
-	"strings"
+	"path/filepath"
 	"testing"
 )
 
-func TestEmulateTerminal(t *testing.T) {
-	for _, tt := range []struct{ name, text, want string }{
-		{"rows", "a\r\n\r\nb <c>\r\n", "a||b &lt;c&gt;"},
-		{"a row that is overwritten", "abc\rx", "xbc"},
-		{"a row that is erased", "down ... 1 s\r\x1b[Kup\r\n", "up"},
-		{"a colour", "1 \x1b[32mpass\x1b[0m!", `1 <tspan class="c32">pass</tspan>!`},
-	} {
-		rows, err := emulateTerminal(tt.text)
-		var got []string
-		for _, row := range rows {
-			got = append(got, renderRow(row))
-		}
-		if all := strings.Join(got, "|"); err != nil || all != tt.want {
-			t.Errorf("%s: screen(%q) = %s, %v; want %s", tt.name, tt.text, all, err, tt.want)
-		}
+func TestSelectPictures(t *testing.T) {
+	if onHost, inLab, err := selectPictures(nil); err != nil || len(onHost)+len(inLab) != len(pictures) {
+		t.Errorf("selectPictures(nil) = %v, %v, %v; want all pictures", onHost, inLab, err)
 	}
-	if _, err := emulateTerminal("\x1b[2J"); err == nil {
-		t.Error("an unknown control sequence is not an error")
+	onHost, inLab, err := selectPictures([]string{"dashboard", "monitor"})
+	if err != nil || len(onHost) != 0 || len(inLab) != 2 || inLab[1].name() != "dashboard" {
+		t.Errorf("selectPictures() = %v, %v, %v; want the monitor and then the dashboard", onHost, inLab, err)
+	}
+	if _, _, err := selectPictures([]string{"drill", "dril"}); err == nil {
+		t.Error("an unknown name is not an error")
 	}
 }
 
-func TestLastStep(t *testing.T) {
-	const last = "# Second.\r\n$ vipctl etcd\r\nhealthy\r\n\r\nsummary\r\n"
-	if got, err := extractLastDemoStep("starting\r\n\r\n# First.\r\n$ vipctl owner\r\ncp-1\r\n\r\n" + last); err != nil || got != last {
-		t.Errorf("lastStep() = %q, %v; want %q", got, err, last)
-	}
-	if _, err := extractLastDemoStep("starting\r\n"); err == nil {
-		t.Error("output without a step is not an error")
-	}
-}
-
-func TestRecord(t *testing.T) {
-	said, err := captureTerminalOutput(exec.Command("sh", "-c", "stty size; test -t 2 && echo a terminal"))
-	if err != nil || said != "50 80\r\na terminal\r\n" {
-		t.Errorf("record() = %q, %v", said, err)
-	}
-	if _, err := captureTerminalOutput(exec.Command("false")); err == nil {
-		t.Error("a failing command is not an error")
-	}
-}
-
-// GitHub renders the picture only if it references no external files.
-func TestPictureStandsAlone(t *testing.T) {
-	text, err := os.ReadFile("../../docs/images/drill.svg")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(text) > 60_000 {
-		t.Errorf("it has %d bytes; want at most 60000", len(text))
-	}
-	for _, what := range []string{"href", "url(", "@import", "<script", "<image"} {
-		if strings.Contains(string(text), what) {
-			t.Errorf("it has %s", what)
+func TestTrimBottomKeepsAMargin(t *testing.T) {
+	for lastRow, want := range map[int]int{9: 10 + bottomMargin, 98: 100} {
+		page := image.NewGray(image.Rect(0, 0, 4, 100))
+		page.Set(2, lastRow, color.White)
+		if got := trimBottom(page).Bounds().Dy(); got != want {
+			t.Errorf("content up to row %d: height = %d; want %d", lastRow, got, want)
 		}
 	}
-	for d := xml.NewDecoder(strings.NewReader(string(text))); ; {
+}
+
+func TestCommittedPicturesAreSmallAndSelfContained(t *testing.T) {
+	const maxSize = 150_000
+	for _, p := range pictures {
+		t.Run(p.file, func(t *testing.T) {
+			data, err := os.ReadFile(filepath.Join("../..", directory, p.file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(data) > maxSize {
+				t.Errorf("size = %d bytes; want at most %d", len(data), maxSize)
+			}
+			if filepath.Ext(p.file) == ".svg" {
+				checkSVG(t, data)
+			}
+		})
+	}
+}
+
+// checkSVG checks that GitHub can render the image, which must be well-formed and reference no external files.
+func checkSVG(t *testing.T, data []byte) {
+	t.Helper()
+	for _, reference := range []string{"href", "url(", "@import", "<script", "<image"} {
+		if bytes.Contains(data, []byte(reference)) {
+			t.Errorf("the image contains %s", reference)
+		}
+	}
+	for d := xml.NewDecoder(bytes.NewReader(data)); ; {
 		if _, err := d.Token(); errors.Is(err, io.EOF) {
 			return
 		} else if err != nil {
