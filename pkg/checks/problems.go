@@ -49,7 +49,7 @@ func (a *Assessment) Problems(results []Result) []Problem {
 		outcomes = append(outcomes, diagnosis.Outcome{Check: r.ID, Message: r.Message, Nodes: r.Nodes, IsMissingFact: r.isMissingFact})
 	}
 	problems, suppressedProblems, screen := []Problem{}, []Problem{}, ""
-	for _, cause := range a.diagnosis.RootCauses(outcomes) {
+	for _, cause := range a.diagnosis.Problems(outcomes) {
 		p := newProblem(cause)
 		if why := suppressed[cause.Check]; why != "" {
 			p.Severity, p.What = string(Note), p.What+" (suppressed: "+why+")"

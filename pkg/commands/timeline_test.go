@@ -99,7 +99,7 @@ func TestTimelineOfSnapshots(t *testing.T) {
 }
 
 func TestPastEtcdDisruptionPointsToTimeline(t *testing.T) {
-	const disruption = "No problems found now, but etcd on cp-1 lost contact with other members"
+	const disruption = "NOTE  etcd on cp-1 lost contact with other members"
 	stdout, _, _ := vipctl(t, "doctor --from "+snapshots+"talos-main-after-partition.json")
 	if !strings.Contains(stdout, disruption) || !strings.Contains(stdout, "--since 24h") {
 		t.Errorf("want %q and a hint about --since\n%s", disruption, stdout)

@@ -16,7 +16,17 @@ var missingFact = Type{
 }
 
 // RootCauses returns the root causes behind the outcomes, each with its consequences. The most harmful comes first.
-func (d *Diagnosis) RootCauses(outcomes []Outcome) (roots Symptoms) {
+// It considers only the symptoms that belong to the checks of the outcomes.
+func (d *Diagnosis) RootCauses(outcomes []Outcome) Symptoms {
+	return d.rootCauses(outcomes, func(s *Symptom) []string { return []string{s.Check} })
+}
+
+// Problems is like RootCauses, but also considers the symptoms of other checks that fail one of these checks.
+func (d *Diagnosis) Problems(outcomes []Outcome) Symptoms {
+	return d.rootCauses(outcomes, func(s *Symptom) []string { return []string{s.Check, s.AlsoFails} })
+}
+
+func (d *Diagnosis) rootCauses(outcomes []Outcome, checksOf func(*Symptom) []string) (roots Symptoms) {
 	chosen, isChosen := NewReport(d), map[string]bool{}
 	for _, o := range outcomes {
 		isChosen[o.Check] = true
@@ -27,7 +37,7 @@ func (d *Diagnosis) RootCauses(outcomes []Outcome) (roots Symptoms) {
 	}
 	all := chosen.Symptoms
 	for _, s := range d.Symptoms() {
-		if isChosen[s.Check] || isChosen[s.AlsoFails] {
+		if slices.ContainsFunc(checksOf(s), func(id string) bool { return isChosen[id] }) {
 			all = append(all, new(*s)) // callers choose different checks, so the links go into copies
 		}
 	}

@@ -207,8 +207,11 @@ func (s *Symptom) Affects(node string) bool {
 	return slices.Contains(s.Nodes, node) || slices.Contains(s.Affected, node)
 }
 
-// IsDegradation reports whether the symptom breaks a component or could lead to a failure.
-func (s *Symptom) IsDegradation() bool { return s.Breaks|s.Needs != 0 || s.Severity == Fail }
+// IsDegradation reports whether the symptom breaks a component or could lead to a failure. A talosconfig endpoint that
+// does not respond is not a fault of the cluster.
+func (s *Symptom) IsDegradation() bool {
+	return s.Breaks != 0 || s.Needs&^Endpoints != 0 || s.Severity == Fail
+}
 
 // Prevents reports whether the symptom makes the action unsafe on its BlockedNodes.
 func (s *Symptom) Prevents(action string) bool {
