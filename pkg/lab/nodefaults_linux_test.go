@@ -4,6 +4,7 @@ package lab
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -47,6 +48,7 @@ func TestNodeFaults(t *testing.T) {
 		{fault: "apiserver-hang", on: "other", check: (*watcher).checkAPIServerHangs},
 		{fault: "apiserver-absent", on: "owner", check: (*watcher).checkAPIServerPodRemoved},
 		{fault: "kubelet-stop", on: "owner", check: (*watcher).checkKubeletDown},
+		{fault: "kubelet-slow", on: "other", args: map[string]string{"delay": "2s"}, check: (*watcher).checkCanceledRestart},
 		{fault: "etcd-nospace", on: "other", check: (*watcher).checkNoSpaceAlarm},
 		{
 			fault: "slow-disk",
@@ -198,6 +200,20 @@ func (w *watcher) checkKubeletDown(node string) {
 	}
 	w.awaitFailover(node)
 	eventually(w.t, "the kube-apiserver responds although the kubelet is down", func() bool { return w.apiserverResponds(w.addrs[node]) })
+}
+
+// checkCanceledRestart cancels a restart while the kubelet is stopping. As on Talos, the kubelet then stays stopped.
+func (w *watcher) checkCanceledRestart(node string) {
+	ctx, cancel := context.WithCancel(w.t.Context())
+	defer cancel()
+	go w.api[node].ServiceRestart(ctx, "kubelet")
+	eventually(w.t, "the kubelet is stopping", func() bool { return w.service(node, "kubelet").GetState() == "Stopping" })
+	cancel()
+	eventually(w.t, "the kubelet has stopped", func() bool { return w.service(node, "kubelet").GetState() == "Finished" })
+	if _, err := w.api[node].ServiceStart(w.t.Context(), "kubelet"); err != nil {
+		w.t.Fatalf("ServiceStart(kubelet) = %v", err)
+	}
+	eventually(w.t, "the kubelet is running", func() bool { return w.service(node, "kubelet").GetState() == "Running" })
 }
 
 func (w *watcher) checkNoSpaceAlarm(node string) {
