@@ -95,6 +95,7 @@ func TestWarningsOfASafeAction(t *testing.T) {
 		"own installer":        {policyOf(3, schematic("")), upgradeTo("registry.example/siderolabs/installer:v1.14.0"), ""},
 		"unknown image":        {policyOf(3, schematic(custom)), Upgrade, ""},
 		"downgrade":            {policyOf(3, schematic("")), upgradeTo(plainInstaller + "v1.12.6"), "downgrades cp-2"},
+		"skipped release":      {policyOf(3, schematic("")), upgradeTo("registry.example/installer:v1.15.0"), "skips Talos 1.14"},
 		"slow disk":            {policyOf(3, slowDisk(3)), Reboot, "quorum would depend on cp-3"},
 		"target's slow disk":   {policyOf(3, slowDisk(2)), Reboot, ""},
 		"slow disk of five":    {policyOf(5, slowDisk(3)), Reboot, ""},

@@ -197,6 +197,9 @@ func imageWarnings(n *cluster.Node, reference string) (warnings []string) {
 	if isKnown && target.LT(current) {
 		warnings = append(warnings, fmt.Sprintf("the image downgrades %s from v%s to v%s", n.Name, current, target))
 	}
+	if isKnown && current.Major > 0 && target.Minor > current.Minor+1 {
+		warnings = append(warnings, fmt.Sprintf("the image skips Talos 1.%d, but Talos tests only upgrades between adjacent minor releases", current.Minor+1))
+	}
 	isComplete := strings.Contains(reference, "/") // a roll's placeholder has only the version
 	if isComplete && HasExtensions(n.Schematic.Value) && n.Schematic.Value != image.Schematic {
 		warnings = append(warnings, fmt.Sprintf("the upgrade replaces the schematic %.12s of %s, and removes all system extensions that the new image lacks",
