@@ -27,7 +27,7 @@ func (a *Assessment) bootEntries(n *cluster.Node) (entries []TimelineEntry) {
 		boot.Message = "booted after a crash or power loss"
 	}
 	if n.Drilled {
-		boot.Message = "booted during a vipctl drill or roll"
+		boot.Message = "booted after a vipctl drill or roll"
 	}
 	if _, wasShutDown := a.diagnosis.Nodes.Boots.LastGracefulShutdown(n); wasShutDown {
 		entries = append(entries, a.nodeEntry(EntryShutdown, n, n.StaticPod.Value.Ended.At, "shut down"))

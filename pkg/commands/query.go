@@ -96,14 +96,14 @@ func warnAboutEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
 		case onVIP:
 			streams.Errorf("warning: Talos endpoint %s is the VIP, which is unreachable during a failover or when etcd is down", e.Name)
 		case e.Error != "":
-			streams.Errorf("warning: Talos endpoint %s is not a control plane node: %s", e.Name, e.Error)
+			streams.Errorf("warning: Talos endpoint %s is not a current control plane node: %s", e.Name, e.Error)
 		default:
 			continue
 		}
 		warned = true
 	}
 	if warned {
-		streams.Errorf("hint: use the addresses of the control plane nodes as endpoints:")
+		streams.Errorf("hint: the endpoints should be the control plane nodes. If they are not, run:")
 		streams.Errorf("  $ talosctl --context %s config endpoint ADDRESS...", text.ShellQuote(snap.Context))
 	}
 }

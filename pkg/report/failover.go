@@ -43,9 +43,9 @@ func (r *FailoverReport) Grids(bool) (all []Grid) {
 			failed = "Downtime and reachability were not checked: " + m.NotObservable + "."
 		case m.UpperSeconds == nil:
 		case *m.LowerSeconds == 0:
-			failed = "Downtime was " + formatUpperBound(*m.UpperSeconds) + "."
+			failed = "The move took " + formatUpperBound(*m.UpperSeconds) + "."
 		default:
-			failed = "Downtime was " + formatBounds(*m.LowerSeconds, *m.UpperSeconds) + "."
+			failed = "The move took " + formatBounds(*m.LowerSeconds, *m.UpperSeconds) + "."
 		}
 		all = append(all, Grid{Title: fmt.Sprintf("%s moved from %s to %s. %s", m.VIP, m.From, m.To, failed)})
 	}

@@ -79,13 +79,17 @@ func classifyNodes(witnesses []Witness) (holders, free, silent []string) {
 	return holders, free, silent
 }
 
+var sourceNames = map[Source]string{
+	Certificate: "the certificate", ARP: "the ARP reply", Neighbour: "the neighbor table", Election: "the election",
+}
+
 // describeOtherSources describes which owner each source reports, excluding the nodes' address lists. It is
 // used when no node reports having the VIP.
 func describeOtherSources(witnesses []Witness) string {
 	var words []string
 	for _, w := range witnesses {
 		if w.Source != Address && w.Owner != "" {
-			words = text.AppendUnique(words, fmt.Sprintf("%s: %s", w.Source, w.Owner))
+			words = text.AppendUnique(words, fmt.Sprintf("%s points to %s", sourceNames[w.Source], w.Owner))
 		}
 	}
 	return strings.Join(words, ", ")
