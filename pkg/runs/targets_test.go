@@ -14,7 +14,7 @@ func TestTargets(t *testing.T) {
 	for _, event := range []map[string]any{
 		{"kind": "guarded", "target": "cp-3"}, {"kind": "injecting", "target": "cp-1", "cluster": "home"}, {"kind": "recovered", "target": "cp-1"},
 		{"kind": "injecting", "target": "cp-2", "cluster": "home"}, {"kind": "injecting", "target": "cp-1", "cluster": "home"},
-		{"kind": "injecting", "target": "cp-4", "runSeconds": 300},
+		{"kind": "injecting", "target": "cp-4", "runSeconds": 300}, {"kind": "phase", "phase": "whole", "target": "cp-4", "runSeconds": 360},
 	} {
 		if err := r.Journal(event); err != nil {
 			t.Fatal(err)
@@ -50,6 +50,7 @@ func TestTargets(t *testing.T) {
 			booted:  3 * time.Hour,
 			want:    false,
 		},
+		{name: "node crashed after it had recovered", cluster: "home", node: "cp-4", booted: 400 * time.Second, want: false},
 		{name: "journal records no cluster", cluster: "home", node: "cp-4", booted: 320 * time.Second, want: true},
 		{
 			name:    "node booted before its fault was injected",
