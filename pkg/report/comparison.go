@@ -131,7 +131,7 @@ func (c *Comparison) Grids(wide bool) []Grid {
 		g.addFooter("Downtimes are medians. CHANGE also considers their bounds (-o wide) and ranks.")
 	}
 	for _, mode := range c.Missing {
-		g.addFooter("Mode " + mode + " was measured in only one of the runs.")
+		g.addFooter("Mode " + mode + " was measured in only one of the runs, so its change is unknown.")
 	}
 	return []Grid{g}
 }

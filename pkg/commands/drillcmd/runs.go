@@ -252,6 +252,7 @@ more rounds, compare evaluates the median.`,
 			case maxRegression != "" && c.WorseBy(percent):
 				return cli.Exit(cli.ExitProblemFound)
 			case maxRegression != "" && c.Unclear():
+				f.Streams.Errorf("hint: the comparison is inconclusive. Measure the same modes in both runs, with more rounds.")
 				return cli.Exit(cli.ExitInconclusive)
 			default:
 				return nil
