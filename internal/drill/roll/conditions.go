@@ -195,8 +195,7 @@ func (t *turn) requireCurrentPods(n *cluster.Node) *condition {
 // requireChangesSettled requires that the other nodes have finished the restarts that the command has caused.
 func (t *turn) requireChangesSettled() *condition {
 	for _, change := range t.changesExcept(t.target) {
-		if !t.hasSettled(change) {
-			err := withDoctorHint(errors.New(change.Node + " has not recovered from the command's change"))
+		if err := t.checkChange(change); err != nil {
 			return &condition{stage: "Waiting for " + change.Node + " to settle", limit: chaos.RebootLimit, err: err}
 		}
 	}

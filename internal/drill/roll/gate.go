@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -70,8 +71,8 @@ func (t *turn) findCallObstacle(call heldCall, queryErr error) *condition {
 	}
 	for _, change := range t.changesExcept(t.namesOf(call)...) {
 		// A script calls talosctl again as soon as the change was accepted, so the effects may lag behind the call.
-		if t.now.Sub(call.since) < stablePeriod || !t.hasSettled(change) {
-			err := withDoctorHint(fmt.Errorf("%s has not recovered from the command's change", change.Node))
+		elapsed := min(t.now.Sub(call.since), t.now.Sub(change.From))
+		if err := t.checkSettled(change.Node, elapsed >= t.effectDelayOn(change.Node)); err != nil {
 			return &condition{stage: change.Node + " has settled", limit: t.timeout, err: err}
 		}
 	}
@@ -157,14 +158,31 @@ func (t *turn) changesExcept(names ...string) []checks.Restart {
 	return slices.DeleteFunc(slices.Clone(t.changes), func(change checks.Restart) bool { return slices.Contains(names, change.Node) })
 }
 
-// hasSettled reports whether a changed node has finished any restart, and works at least as well as before the command.
-func (t *turn) hasSettled(change checks.Restart) bool {
-	was := t.before.Snapshot.Node(change.Node)
-	n := t.latest.find(was)
-	if n == nil || t.now.Sub(change.From) < stablePeriod || t.latest.nodes.IsRestarting(n) {
-		return false
+// effectDelayOn returns how long a call waits for the effects of an earlier change to a node. The wait is short, because a
+// script may limit the duration of each call, unless overlapping changes could cost etcd its quorum.
+func (t *turn) effectDelayOn(name string) time.Duration {
+	if analysis.RestartsEtcdOnChange(t.before.Snapshot.Node(name)) {
+		return stablePeriod
 	}
-	return !t.hasNewFailure(was)
+	return effectDelay
+}
+
+// checkSettled returns an error unless a changed node has had the time to begin any restart, has finished that restart, and
+// works at least as well as before the command.
+func (t *turn) checkSettled(name string, hasHadTime bool) error {
+	was := t.before.Snapshot.Node(name)
+	if n := t.latest.find(was); n == nil || t.latest.nodes.IsRestarting(n) || t.hasNewFailure(was) {
+		return withDoctorHint(fmt.Errorf("%s has not recovered from the command's change", name))
+	}
+	if !hasHadTime {
+		return withTimeoutHint(fmt.Errorf("the command's change to %s was not verified within %s", name, text.ExactDuration(t.timeout)))
+	}
+	return nil
+}
+
+// checkChange is checkSettled for a change that must be at least stablePeriod old.
+func (t *turn) checkChange(change checks.Restart) error {
+	return t.checkSettled(change.Node, t.now.Sub(change.From) >= stablePeriod)
 }
 
 func isAboutImage(b checks.Blocker) bool { return b.ID == safety.Upgrade.Name && b.Certain }

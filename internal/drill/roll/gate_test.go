@@ -150,6 +150,18 @@ var gateTests = map[string]struct {
 		run:   func(s *script) { s.changeEtcd(1); s.changeEtcd(2); s.changeEtcd(3) },
 		fault: talos115, noReboot: true, wantRan: "apply-config apply-config apply-config", wantCaveat: "also changed the configuration of cp-1 and cp-3",
 	},
+	"patches that restart nothing, each with a timeout": {
+		run: func(s *script) {
+			for i := range 3 {
+				begun := time.Now()
+				if s.talosctl("patch mc -n " + snap.NodeName(i+1)); time.Since(begun) >= 5*time.Second {
+					return
+				}
+			}
+			s.talosctl("etcd defrag")
+		},
+		noReboot: true, wantRan: "patch patch patch etcd defrag", wantCaveat: "also changed",
+	},
 	"parallel etcd changes": {
 		run: func(s *script) {
 			var calls sync.WaitGroup

@@ -55,7 +55,7 @@ func (t *turn) findHazard() error {
 	if !t.isUndisrupted(n) || (!t.isRunning() && t.noReboot) {
 		return nil // the other nodes may only be electing a new etcd leader, and requireNoNewFailure waits for them
 	}
-	isInProgress := func(change checks.Restart) bool { return t.now.Before(change.To) && !t.hasSettled(change) }
+	isInProgress := func(change checks.Restart) bool { return t.now.Before(change.To) && t.checkChange(change) != nil }
 	if slices.ContainsFunc(t.changesExcept(t.target), isInProgress) {
 		return nil // the gate has allowed this restart, and holds further calls until it has finished
 	}

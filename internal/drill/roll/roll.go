@@ -62,6 +62,8 @@ const (
 	queryMargin = time.Second
 	// stablePeriod is how long a node must meet every condition. It covers a service that Talos has yet to restart.
 	stablePeriod = 5 * time.Second
+	// effectDelay is how long Talos may take to begin the restarts that a configuration change requires.
+	effectDelay = 2 * time.Second
 	// explainAfter is how long the roll waits before it shows the reason.
 	explainAfter = 10 * time.Second
 	// statusDelay is how long the status of a service or pod can lag behind. Talos checks etcd every 20s.

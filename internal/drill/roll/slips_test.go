@@ -11,7 +11,7 @@ import (
 func TestPlanWarnsOfSlips(t *testing.T) {
 	for command, want := range map[string]string{
 		upgradeWithoutImage:                             "without --image",
-		upgradeWithoutImage + " --talos-version 1.15.0": "",
+		upgradeWithoutImage + " --talos-version 1.15.0": "skips Talos 1.14",
 		upgradeWithoutImage + " --talos-version 1.14.1 --schematic-id " + oldSchematic: "",
 		upgradeWithoutImage + " --talos-version 1.14.1 --schematic-id " + newSchematic: "system extensions",
 		upgrade + ":v1.12.6":                                                    "downgrades cp-2",
