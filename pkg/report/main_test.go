@@ -1,6 +1,7 @@
 package report
 
 import (
+	"runtime/debug"
 	"testing"
 	"time"
 )
@@ -9,5 +10,6 @@ import (
 // The zone differs from UTC, so that the golden files show where local time is used.
 func TestMain(m *testing.M) {
 	time.Local = time.FixedZone("", 3600)
+	debug.SetGCPercent(800) // the tests create many short-lived snapshots
 	m.Run()
 }

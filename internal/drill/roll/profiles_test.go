@@ -5,7 +5,6 @@ package roll
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +20,6 @@ import (
 // TestProfiles verifies that a profile alone never blocks a roll, and never hides a fault that the roll causes. Package
 // profile tests the faults that exist before the roll.
 func TestProfiles(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the snapshots are short-lived
 	found := map[profile.Violation]string{}
 	for _, p := range profile.All {
 		for _, command := range []string{"", patch} {

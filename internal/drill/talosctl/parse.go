@@ -66,7 +66,7 @@ func parseFlags(verb Verb, s grammar, args []string) (c Call, stray []string) {
 		if !flags.Changed(name) {
 			return nil
 		}
-		return flags.Lookup(name).Value.(pflag.SliceValue).GetSlice() // see newFlagSet
+		return *flags.Lookup(name).Value.(*flagValues) // see newFlagSet
 	}
 	last := func(name string) (value string) {
 		if values := all(name); len(values) > 0 {
@@ -105,15 +105,25 @@ func (s grammar) newFlagSet() *pflag.FlagSet {
 	flags.ParseErrorsAllowlist.UnknownFlags = true
 	for flag := range strings.FieldsSeq(commonGrammar.switches + " " + s.switches) {
 		name, shorthand, _ := strings.Cut(flag, ",")
-		flags.StringArrayP(name, shorthand, nil, "")
-		flags.Lookup(name).NoOptDefVal = "true"
+		flags.VarPF(&flagValues{}, name, shorthand, "").NoOptDefVal = "true"
 	}
 	for flag := range strings.FieldsSeq(commonGrammar.values + " " + s.values) {
 		name, shorthand, _ := strings.Cut(flag, ",")
-		flags.StringArrayP(name, shorthand, nil, "")
+		flags.VarP(&flagValues{}, name, shorthand, "")
 	}
 	return flags
 }
+
+// flagValues collects the values of a flag. Unlike pflag's string array, it costs almost nothing to declare.
+type flagValues []string
+
+func (v *flagValues) Set(value string) error {
+	*v = append(*v, value)
+	return nil
+}
+
+func (v *flagValues) String() string { return strings.Join(*v, ",") }
+func (v *flagValues) Type() string   { return "strings" }
 
 // splitLists returns the items of comma-separated lists.
 func splitLists(lists []string) (items []string) {

@@ -2,6 +2,7 @@ package rules_test
 
 import (
 	"cmp"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 // Past events are shown in the local time zone.
 func TestMain(m *testing.M) {
 	time.Local = time.UTC
+	debug.SetGCPercent(800) // the tests create many short-lived snapshots
 	m.Run()
 }
 
