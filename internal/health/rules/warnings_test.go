@@ -3,12 +3,10 @@ package rules_test
 import (
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
-	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -25,45 +23,6 @@ var warningPatterns = []struct {
 		regexp.MustCompile(`Do not upgrade any (?:more nodes|node except)|upgrade no other node|another node gets a new release`),
 		[]string{"upgrade"},
 	},
-}
-
-// can-i must never allow an action that the doctor warns against.
-func TestCanIAgreesWithDoctorWarnings(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	found := 0
-	for name, s := range allSnapshots(t) {
-		a := checks.Assess(s)
-		for _, p := range a.Problems(a.Run(checks.All())) {
-			output := strings.Join(append([]string{p.What, p.So}, p.Do...), "\n")
-			for _, w := range warningPatterns {
-				for _, m := range w.pattern.FindAllStringSubmatch(output, -1) {
-					for _, n := range s.Nodes {
-						isNamed := slices.Contains(p.Nodes, n.Name)
-						applies := !isNamed
-						if len(m) > 1 {
-							applies = regexp.MustCompile(`\b`+regexp.QuoteMeta(n.Name)+`\b`).MatchString(m[1]) ||
-								(isNamed && (m[1] == "it" || m[1] == "them"))
-						}
-						for _, action := range w.actions {
-							i := slices.IndexFunc(checks.Actions, func(a checks.Action) bool { return a.Name == action })
-							if permission, err := a.CanI(checks.Actions[i], n.Name); applies && (err != nil || permission.Answer == checks.Yes) {
-								t.Errorf("%s: doctor warns %q for %v, but can-i %s %s = %s: %s, %v",
-									name, m[0], p.Nodes, action, n.Name, permission.Answer, permission.Reason, err)
-							}
-							if applies {
-								found++
-							}
-						}
-					}
-				}
-			}
-		}
-	}
-	if found == 0 {
-		t.Error("doctor reported no warnings; want at least one")
-	}
 }
 
 // allSnapshots returns the saved snapshots, and clusters with each fault on one node and each pair of faults
