@@ -1,4 +1,4 @@
-//go:build linux && slow
+//go:build linux && (integration || slow)
 
 // Package doctor tests the diagnoses and fixes of doctor, and the decisions of can-i.
 package doctor

@@ -36,8 +36,12 @@ func Main(m *testing.M) int {
 	if run := Programs[filepath.Base(os.Args[0])]; run != nil {
 		return run()
 	}
+	isMainRunning = true
 	return m.Run()
 }
+
+// isMainRunning is true if TestMain has called Main. Otherwise, every program would run the tests again, without end.
+var isMainRunning bool
 
 // Result holds the output and exit code of a command.
 type Result struct {
@@ -132,6 +136,9 @@ func WriteTempFile(t *testing.T, name, text string) string {
 // ProgramPath returns this test binary under another name.
 func ProgramPath(t *testing.T, name string) string {
 	t.Helper()
+	if !isMainRunning {
+		t.Fatal("TestMain must call e2etest.Main. Check the build constraint of its file.")
+	}
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
