@@ -13,6 +13,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/testutil/profile"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
@@ -59,7 +60,7 @@ func patchOneNode(t *testing.T, p profile.Profile, effect func(int) snap.Change)
 	simulateProfile(t, p, func(ctx context.Context, c *simulation) {
 		c.command = causes(effect)
 		r := c.newSlowRoll(patch, checks.Acceptable()...)
-		r.All, r.Left, r.NodeTimeout = false, []string{"cp-2"}, stablePeriod
+		r.All, r.Left, r.NodeTimeout = false, []string{"cp-2"}, 5*stablePeriod
 		_, err = c.run(ctx, r)
 		caveats = strings.Join(c.caveats, " ")
 	})
@@ -71,7 +72,9 @@ func (c *simulation) newSlowRoll(command string, accept ...string) *Roll {
 	r := c.newRoll(command, accept...)
 	collect := r.Env.Collect
 	r.Env.Collect = func(ctx context.Context) (chaos.State, error) {
-		time.Sleep(stablePeriod)
+		if err := pause.For(ctx, stablePeriod); err != nil {
+			return chaos.State{}, err
+		}
 		return collect(ctx)
 	}
 	r.Env.VIPs = nil

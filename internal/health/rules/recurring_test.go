@@ -53,12 +53,18 @@ func recurringCases(t *testing.T) []doctorCase {
 		},
 		{name: "one link flaps", snapshot: running(loggedEvery(2, cluster.KernelLog, linkDown, 5, 8*m, 6*m)), problems: "warn nodes-up [cp-2]"},
 		{name: "one link flapped this morning", snapshot: running(loggedEvery(2, cluster.KernelLog, linkDown, 5, 8*m, 5*h)), problems: "note nodes-up [cp-2]"},
-		{name: "one link flapped in one incident", snapshot: running(loggedEvery(2, cluster.KernelLog, linkDown, 5, time.Second, m)), problems: "note nodes-up [cp-2]"},
+		{
+			name: "one link flapped in one incident", problems: "note nodes-up [cp-2]",
+			snapshot: running(loggedEvery(2, cluster.KernelLog, linkDown, 5, time.Second, m)),
+		},
 		{name: "all links flap together", snapshot: running(onAll(cluster.KernelLog, linkDown)), problems: "warn nodes-up [cp-1 cp-2 cp-3]"},
 		{name: "all disks stall together", snapshot: running(onAll("etcd", slowSync)), problems: "warn etcd-one-leader [cp-1 cp-2 cp-3]"},
 		{name: "a disk stalls every hour", snapshot: running(loggedEvery(3, "etcd", slowSync, 12, h, 40*m)), problems: "warn etcd-one-leader [cp-3]"},
 		{name: "a kube-apiserver was killed once", snapshot: snapshot(t, "../causes/apiserver-killed-once"), problems: "note apiserver-ready [cp-2]"},
-		{name: "a disk keeps failing", snapshot: running(loggedEvery(1, cluster.KernelLog, "I/O error, dev sda, sector 8", 4, 9*m, 9*m)), problems: "warn nodes-up [cp-1]"},
+		{
+			name: "a disk keeps failing", problems: "warn nodes-up [cp-1]",
+			snapshot: running(loggedEvery(1, cluster.KernelLog, "I/O error, dev sda, sector 8", 4, 9*m, 9*m)),
+		},
 		{name: "a kubelet keeps exiting", snapshot: running(kubeletExits(3, 35*m, 25*m, 15*m)), problems: "warn kubelet-runs [cp-3]"},
 		{name: "a kubelet exited once", snapshot: running(kubeletExits(3, 15*m)), problems: "note kubelet-runs [cp-3]"},
 	}
