@@ -446,8 +446,7 @@ func (ctl *Controller) handleFormerOwner(s Observation) Decision {
 			p.restartedLease, p.restartedAt = ctl.owner.Lease, s.Now
 			return Decision{Host: n.Name, Restart: true, Fault: StaleNeighbors, Reason: n.Name + " still had the VIP assigned after a network partition"}
 		case n.Status.HasVIP:
-		case hasAnotherInterface, len(next) > 0 && s.isAnyReady(next[:1]):
-			p.unreachableAt = 0
+		case hasAnotherInterface, len(next) > 0 && s.isAnyReady(next[:1]): // repeated until the VIP moves, because a revocation can fail
 			return s.revocationDecision(StaleNeighbors,
 				"the VIP had to be announced again after former owner %s reconnected with the VIP still assigned", n.Name)
 		}

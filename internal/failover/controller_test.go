@@ -349,7 +349,7 @@ func TestDecideOverTime(t *testing.T) {
 			replaced,
 			{after: 5000 * ms, change: reconnect, want: nothing},
 			{after: 5200 * ms, change: releaseVIP, want: reannounce},
-			{after: 5300 * ms, want: nothing},
+			{after: 5300 * ms, change: func(s *Observation) { s.Queue = newQueue("cp-3/c1 cp-2/b2") }, want: nothing},
 		},
 		"former owner reconnects and keeps the VIP": {
 			ownerFails,

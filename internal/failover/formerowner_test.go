@@ -140,3 +140,25 @@ func TestMoveIsAttributedOnlyToARecentEviction(t *testing.T) {
 		}
 	}
 }
+
+// A revocation can fail, for example if it is sent through the former owner's etcd member, which is still catching up.
+func TestRevocationForAnAnnouncementIsRepeatedUntilTheVIPMoves(t *testing.T) {
+	s, ctl := newPartition()
+	probeAllNodes(s, 5*time.Second)
+	ctl.Decide(*s)
+	for i, step := range []struct {
+		queue string
+		want  action
+	}{
+		{queue: "cp-2/b1 cp-3/c1", want: revoke("cp-2", "b1")},
+		{queue: "cp-2/b1 cp-3/c1", want: revoke("cp-2", "b1")},
+		{queue: "cp-3/c1 cp-2/b2", want: nothing},
+	} {
+		probeAllNodes(s, time.Duration(6+i)*time.Second)
+		setStatus(s, 0, longAgo, false)
+		s.Queue = newQueue(step.queue)
+		if got := actionOf(ctl.Decide(*s)); got != step.want {
+			t.Errorf("read %d of the election: %+v; want %+v", i+1, got, step.want)
+		}
+	}
+}
