@@ -1,4 +1,6 @@
-//go:build integration || slow
+// The race detector makes these evaluations ten times slower, and they share no state.
+
+//go:build !race && (integration || slow)
 
 package rules_test
 
