@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,6 +31,8 @@ var (
 // fakeEnv fakes the cluster, the prober and the journal on a fake clock. One type implements all three, so that
 // all calls are recorded in one ordered list. The zero value is a scenario without failures.
 type fakeEnv struct {
+	callsMu sync.Mutex // an interrupt is journaled while the fault is injected
+
 	start time.Time
 
 	collectErr, guardErr, newFaultErr, verifyErr, restorerErr error
@@ -124,7 +127,9 @@ func (w *fakeEnv) observe(ctx context.Context, _ State, _ string) Observation {
 }
 
 func (w *fakeEnv) inject(ctx context.Context) error {
+	w.callsMu.Lock()
 	w.calls = append(w.calls, "inject")
+	w.callsMu.Unlock()
 	w.injectedAt = w.now()
 	if w.injectHangs {
 		<-ctx.Done()
@@ -158,6 +163,8 @@ func (w *fakeEnv) checkRecovered(_ context.Context, _ State, _ string, rebooted 
 }
 
 func (w *fakeEnv) write(e Event) error {
+	w.callsMu.Lock()
+	defer w.callsMu.Unlock()
 	w.appends++
 	if w.journalFailsFrom > 0 && w.appends >= w.journalFailsFrom {
 		return errDisk

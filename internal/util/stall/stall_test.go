@@ -46,6 +46,7 @@ func TestStopwatchExcludesAStall(t *testing.T) {
 		w := NewStopwatch()
 		defer w.Stop()
 		time.Sleep(time.Second)
+		synctest.Wait()            // a tick that is due now would restart the timer
 		w.timer.Reset(time.Minute) // the next tick is late
 		time.Sleep(time.Minute + time.Second)
 		if got := w.Elapsed(); (got - 2*time.Second).Abs() > 2*resolution {
