@@ -31,8 +31,6 @@ var (
 // fakeEnv fakes the cluster, the prober and the journal on a fake clock. One type implements all three, so that
 // all calls are recorded in one ordered list. The zero value is a scenario without failures.
 type fakeEnv struct {
-	callsMu sync.Mutex // an interrupt is journaled while the fault is injected
-
 	start time.Time
 
 	collectErr, guardErr, newFaultErr, verifyErr, restorerErr error
@@ -126,10 +124,14 @@ func (w *fakeEnv) observe(ctx context.Context, _ State, _ string) Observation {
 	}
 }
 
+// callsMu guards fakeEnv.calls, because an interrupt is journaled while the fault is being injected. It is not a field,
+// because tests copy their fakeEnv.
+var callsMu sync.Mutex
+
 func (w *fakeEnv) inject(ctx context.Context) error {
-	w.callsMu.Lock()
+	callsMu.Lock()
 	w.calls = append(w.calls, "inject")
-	w.callsMu.Unlock()
+	callsMu.Unlock()
 	w.injectedAt = w.now()
 	if w.injectHangs {
 		<-ctx.Done()
@@ -163,8 +165,8 @@ func (w *fakeEnv) checkRecovered(_ context.Context, _ State, _ string, rebooted 
 }
 
 func (w *fakeEnv) write(e Event) error {
-	w.callsMu.Lock()
-	defer w.callsMu.Unlock()
+	callsMu.Lock()
+	defer callsMu.Unlock()
 	w.appends++
 	if w.journalFailsFrom > 0 && w.appends >= w.journalFailsFrom {
 		return errDisk
