@@ -1,6 +1,4 @@
-// The race detector makes these evaluations ten times slower, and they share no state.
-
-//go:build !race && (integration || slow)
+//go:build integration || slow
 
 package rules_test
 
