@@ -226,7 +226,9 @@ func (d Drill) explainDowntime() string {
 	if d.Length == chaos.Shorter && hasMoved && !wasReleased { // a monitor leaves no evidence in the cluster
 		return "Downtime was shorter than expected, as with fast failover or a shorter lease."
 	}
-	if mode, _ := chaos.ModeNamed(d.Mode); cause == "" && mode.CutsPower && hasMoved && d.hasWaitedForLease() {
+	mode, _ := chaos.ModeNamed(d.Mode)
+	isCrashFailover := mode.CutsPower && hasMoved && d.Result != chaos.ResultSplitBrain
+	if cause == "" && isCrashFailover && d.hasWaitedForLease() {
 		return `After a crash, Talos moves the VIP only when the owner's etcd lease expires. The agent cuts that to about 1s: see "vipctl agent --help".`
 	}
 	return cause
@@ -234,8 +236,8 @@ func (d Drill) explainDowntime() string {
 
 // hasWaitedForLease reports whether a failover after a crash took as long as was expected without an agent.
 func (d Drill) hasWaitedForLease() bool {
-	const slowestAgentSeconds = 3
-	return d.Outage.isMeasured() && d.Predicted.LowerSeconds > slowestAgentSeconds && *d.Outage.UpperSeconds >= d.Predicted.LowerSeconds
+	expectsAgent := strings.Contains(d.Predicted.Basis, "an agent") // a stored report has no other record of the agents
+	return !expectsAgent && d.Outage.isMeasured() && *d.Outage.UpperSeconds >= d.Predicted.LowerSeconds
 }
 
 // describeSpans returns one sentence about the spans, or nothing if there are none.

@@ -80,6 +80,22 @@ func TestClosingLines(t *testing.T) {
 	}
 }
 
+func TestCrashIsExplainedByTheLeaseUnlessAgentsRun(t *testing.T) {
+	for _, timing := range []vip.Timing{{}, {Lease: 5 * time.Second}, {Agents: true}, {Agents: true, Election: 5 * time.Second}} {
+		for _, role := range []vip.Leadership{vip.LeadershipUnknown, vip.OwnerFollows, vip.OwnerLeads} {
+			o := sampleOutcome()
+			o.Mode, o.Predicted = mode("hard"), timing.Crash(role)
+			r := NewDrillReport("192.0.2.50", "01JNABCDEF", "", false, Anchor{})
+			r.Add(o)
+			d := r.Drills[0]
+			d.Outage.LowerSeconds, d.Outage.UpperSeconds = d.Predicted.LowerSeconds, new(d.Predicted.UpperSeconds)
+			if got, want := d.hasWaitedForLease(), !timing.Agents; got != want {
+				t.Errorf("timing %+v, role %d: hasWaitedForLease() = %t; want %t", timing, role, got, want)
+			}
+		}
+	}
+}
+
 func TestChartDescribesOnlyWhatItDraws(t *testing.T) {
 	for _, limit := range []float64{0, 2} {
 		r := runWithStalls(chaos.WatchStall{}, chaos.WatchStall{})
