@@ -6,10 +6,12 @@ import (
 	"crypto/tls"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/etcd"
@@ -127,9 +129,12 @@ func hostResponded(r outage.Result) bool {
 }
 
 const (
-	// indirectTimeout is the longest wait for indirect probes, and indirectMinWait is the shortest. If no
-	// node can proxy a request to another node, the shortest wait is indirectMinWaitUnproxied.
-	indirectTimeout          = time.Second
+	// indirectTimeout limits the first round of indirect probes. Slow nodes cannot confirm a failure in that time, so
+	// the limit grows with the outage, up to maxIndirectTimeout.
+	indirectTimeout    = time.Second
+	maxIndirectTimeout = 10 * time.Second
+	// indirectMinWait is the shortest wait for the owner's response. If no node can proxy a request to another node,
+	// the shortest wait is indirectMinWaitUnproxied.
 	indirectMinWait          = 150 * time.Millisecond
 	indirectMinWaitUnproxied = 500 * time.Millisecond
 )
@@ -153,7 +158,8 @@ func (w *Watchdog) probeOwnerOverOtherPaths(ctx context.Context, v *vip) {
 	}
 	owner.isProbingIndirectly = true
 	c, addr, began := w.cluster, owner.Addr, w.clock.Now()
-	ctx, cancel := context.WithTimeout(ctx, indirectTimeout)
+	limit := min(max(indirectTimeout, began-owner.observed.TCP.FailingSince), maxIndirectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	reached, timeouts := make(chan bool, len(w.nodes)), make(chan time.Duration, 2*len(w.nodes))
 	go func() {
 		result, _ := probe.TCP{Addr: apiServerAddr(c, addr)}.Probe(ctx)
@@ -218,20 +224,20 @@ func (w *Watchdog) probeOwnerEtcdPort(ctx context.Context, v *vip) {
 	}()
 }
 
-// awaitIndirectProbes waits until an indirect probe succeeds or the shortest timeout received from timeouts
-// expires. If ctx is canceled first, the result is unknown.
+// awaitIndirectProbes waits until an indirect probe succeeds or any timeout received from timeouts expires. A pause
+// of this process does not count toward those timeouts. If ctx is canceled first, the result is unknown.
 func awaitIndirectProbes(ctx context.Context, reached <-chan bool, timeouts <-chan time.Duration) (isReached, isKnown bool) {
-	var expired <-chan time.Time
-	for shortest := indirectTimeout; ; {
+	expired := make(chan struct{})
+	expire := sync.OnceFunc(func() { close(expired) })
+	for {
 		select {
 		case isReached := <-reached:
 			if isReached {
 				return true, true
 			}
-		case p := <-timeouts:
-			if p < shortest {
-				shortest, expired = p, time.After(p)
-			}
+		case wait := <-timeouts:
+			stop := stall.AfterFunc(wait, expire)
+			context.AfterFunc(ctx, stop)
 		case <-expired:
 			return false, true
 		case <-ctx.Done():

@@ -31,6 +31,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/etcd"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -344,6 +345,21 @@ func TestOwnerFailsWithoutTalosProxying(t *testing.T) {
 	for _, n := range c.nodes {
 		n.RejectForwardedRequests()
 	}
+	c.disconnectOwner(t)
+	waitFor(t, "the VIP is moved", func() bool { return len(actions) > 0 })
+}
+
+// The other nodes are so busy that the first rounds of indirect probes end without a result.
+func TestOwnerFailsWhileOtherNodesAreSlow(t *testing.T) {
+	runInParallelUnlessShort(t)
+	c := newFakeCluster(t)
+	c.onNewOwner = func() { c.vip.acceptConnections(t) }
+	w, actions := c.watch(t, 0)
+	c.waitUntilHealthy(t, w)
+	for _, n := range c.nodes {
+		n.SetResponseHook(func(ctx context.Context, _ string) error { return pause.For(ctx, 350*time.Millisecond) })
+	}
+	c.nodes["cp-1"].SetResponseHook(talostest.Hang)
 	c.disconnectOwner(t)
 	waitFor(t, "the VIP is moved", func() bool { return len(actions) > 0 })
 }
