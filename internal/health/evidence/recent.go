@@ -33,11 +33,13 @@ var (
 // isCritical reports whether a single occurrence of the message matters. The level does not identify a kernel fault,
 // because the kernel also logs harmless firmware bugs as errors.
 func (g Group) isCritical() bool {
-	endsProcess := controlPlaneOOMKill().MatchString(g.Line) || runtimeCrash().MatchString(g.Line)
-	if g.Log == cluster.KernelLog && (endsProcess || logline.IsDiskError(g.Line)) {
+	if (g.Level == cluster.LogFatal && !g.Secondary) || SlowDisk.rank(g) >= 0 {
 		return true
 	}
-	return (g.Level == cluster.LogFatal && !g.Secondary) || SlowDisk.rank(g) >= 0
+	if g.Log != cluster.KernelLog {
+		return false
+	}
+	return controlPlaneOOMKill().MatchString(g.Line) || runtimeCrash().MatchString(g.Line) || logline.IsDiskError(g.Line)
 }
 
 // isRoutine reports whether the message says nothing about the control plane: a brief delay, a repetition of a service

@@ -19,7 +19,7 @@ func (l *Logs) Select(source *Source, nodes []string) *Group {
 	isBackground := map[identity]bool{}
 	for _, g := range l.groups {
 		switch {
-		case source.rank(g) < 0, !g.isCurrent, l.isWarningOfStoppedService(g):
+		case !g.isCurrent, source.rank(g) < 0, l.isWarningOfStoppedService(g):
 		case len(nodes) == 0 || slices.Contains(nodes, g.Nodes[0]):
 			current = append(current, g)
 		case !g.isCritical() && !source.isAlwaysRelevant:
@@ -35,10 +35,15 @@ func (l *Logs) Select(source *Source, nodes []string) *Group {
 	// Of equal candidates, the first to occur wins. The count is ignored, because the consequences of a fault are
 	// usually logged more often than the fault.
 	return new(slices.MinFunc(candidates, func(a, b Group) int {
-		return cmp.Or(
+		byRelevance := cmp.Or(
 			compareTrueFirst(a.isCritical(), b.isCritical()),
 			compareTrueFirst(!a.Secondary, !b.Secondary),
 			cmp.Compare(source.rank(a), source.rank(b)),
+		)
+		if byRelevance != 0 { // CauseInError is expensive
+			return byRelevance
+		}
+		return cmp.Or(
 			compareTrueFirst(analysis.CauseInError(a.Line) != "", analysis.CauseInError(b.Line) != ""),
 			cmp.Compare(severity(b.Level), severity(a.Level)),
 			compareTrueFirst(!isTruncated(a.Line), !isTruncated(b.Line)),
@@ -73,8 +78,11 @@ func isTruncated(line string) bool { return strings.HasSuffix(line, "...") }
 
 // isWarningOfStoppedService reports whether an unmerged group is too mild to explain why its service is not running.
 func (l *Logs) isWarningOfStoppedService(g Group) bool {
+	if g.Level != cluster.LogWarning || !analysis.HasExitedUnexpectedly(analysis.Service(l.snapshot.Node(g.Nodes[0]), g.Log)) {
+		return false
+	}
 	namesCause := g.isCritical() || (!g.Secondary && analysis.CauseInError(g.Line) != "")
-	return g.Level == cluster.LogWarning && !namesCause && analysis.HasExitedUnexpectedly(analysis.Service(l.snapshot.Node(g.Nodes[0]), g.Log))
+	return !namesCause
 }
 
 // IsQuotedIn reports whether a text has the end of the message. Other text can shorten the start of a line and change

@@ -140,7 +140,7 @@ func KernelFaultBeforeRelease(log string, at time.Time) string {
 	}
 	var worst logparse.Entry
 	for _, e := range entries {
-		if e.Severity < logparse.Warning || IsFromTalos(e.Message) || harmless().MatchString(e.Message) {
+		if e.Severity < logparse.Warning || IsFromTalos(e.Message) || isHarmless(e.Message) {
 			continue
 		}
 		if IsDiskError(e.Message) {

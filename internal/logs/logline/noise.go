@@ -2,6 +2,7 @@ package logline
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -24,8 +25,8 @@ const (
 // CoreServices are the Talos services whose restart moves the VIP.
 var CoreServices = []string{"etcd", "kubelet"}
 
-// harmless matches the warnings and errors that healthy nodes log.
-var harmless = text.LazyRegexp(strings.Join([]string{
+// isHarmless reports whether healthy nodes also log a warning or an error.
+var isHarmless = matchAny(
 	`TPM device is not available`,
 	`Running http and grpc server on single port`,
 	`(^|[^r] )ID mismatch`, // etcd, about a former learner
@@ -41,12 +42,30 @@ var harmless = text.LazyRegexp(strings.Join([]string{
 	`processRPC failed to write status`, // a client of etcd exits
 	`^Terminating all watchers`,
 	`missing content for (CA bundle|serving cert)`, // Talos rewrites the certificates
-	`a mirror pod|Failed to get (status for pod|system container stats)`,
-	`initializing dynamic plugin prober|Failed to set rlimit|checkpoint is not found|no imagefs label`, // at every start
-	`rejecting promote learner|can only promote a learner`,                                             // Talos retries until a joining member has caught up
+	`a mirror pod`,
+	`Failed to get (status for pod|system container stats)`,
+	`initializing dynamic plugin prober`, `Failed to set rlimit`, `checkpoint is not found`, `no imagefs label`, // at every start
+	`rejecting promote learner`, `can only promote a learner`, // Talos retries until a joining member has caught up
 	`may not have completed yet`,
 	`cleaning up after shim disconnected`,
-}, "|"))
+)
+
+// matchAny returns a function that reports whether a line matches any of the regular expressions. That is much faster
+// than one alternation, because package regexp can search for the literal prefix of each expression.
+func matchAny(expressions ...string) func(line string) bool {
+	var patterns []func() *regexp.Regexp
+	for _, expression := range expressions {
+		patterns = append(patterns, text.LazyRegexp(expression))
+	}
+	return func(line string) bool {
+		for _, pattern := range patterns {
+			if pattern().MatchString(line) {
+				return true
+			}
+		}
+		return false
+	}
+}
 
 // period is a closed time interval on the nodes' clocks.
 type period struct{ from, to time.Time }
@@ -123,7 +142,7 @@ func (f *NoiseFilter) Groups(n *cluster.Node, d cluster.LogDigest) (groups []clu
 		isFromKernel := d.Log == cluster.KernelLog && !IsFromTalos(g.Line)
 		isWorking := isHealthy(n) || (d.Log == "etcd" && n.APIServer.Value.Status == 200) // /readyz checks etcd
 		switch {
-		case harmless().MatchString(g.Line):
+		case isHarmless(g.Line):
 			continue
 		case isFromKernel && (IsDiskError(g.Line) || IsResetReason(g.Line)), slowDisk().MatchString(g.Line):
 			noisy = nil
