@@ -39,7 +39,9 @@ func (d decision) lastInvocation() invocation { return d.invocations[len(d.invoc
 
 var (
 	blockerPattern = regexp.MustCompile(`([a-z-]+) \((?:not )?overridable\): `)
-	warningPattern = regexp.MustCompile(`warning: ([a-z-]+): `)
+	// lateBlockerPattern matches a blocker that a roll finds after its plan was confirmed.
+	lateBlockerPattern = regexp.MustCompile(`blocker ([a-z-]+): `)
+	warningPattern     = regexp.MustCompile(`warning: ([a-z-]+): `)
 )
 
 // predictedTiming provides the documented downtime for the commands that print no prediction.
@@ -94,8 +96,10 @@ func findAll(pattern *regexp.Regexp, text string) []string {
 
 // refusalReasons returns the blocker IDs of a refusal, or a placeholder if the refusal lists no blockers.
 func refusalReasons(run invocation) []string {
-	if ids := findAll(blockerPattern, run.Stderr+run.Stdout); len(ids) > 0 {
-		return ids
+	for _, pattern := range []*regexp.Regexp{blockerPattern, lateBlockerPattern} {
+		if ids := findAll(pattern, run.Stderr+run.Stdout); len(ids) > 0 {
+			return ids
+		}
 	}
 	return []string{"(no blocker)"}
 }
