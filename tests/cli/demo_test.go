@@ -97,7 +97,6 @@ func checkDemoOutput(t *testing.T, r e2etest.Result, lease time.Duration) {
 
 func TestDemoComparesThreeFailovers(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	const lease = 10 * time.Second
 	d := newDemo(t, "--lease-ttl", lease.String())
 	checkDemoOutput(t, e2etest.RunCommand(t, d.Cmd), lease)
@@ -107,7 +106,6 @@ func TestDemoComparesThreeFailovers(t *testing.T) {
 // The interrupt arrives while a node is powered off, when the drill and its power restorer hold lock files on the host.
 func TestInterruptedDemoLeavesNothing(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	d := newDemo(t)
 	var stderr bytes.Buffer
 	d.Stderr = &stderr

@@ -14,7 +14,6 @@ import (
 
 // testGracefulAndHardDrills compares the report of both drills, and the owner during the drills, with the lab's event log.
 func testGracefulAndHardDrills(t *testing.T, lab *e2etest.Lab) {
-	e2etest.ReserveDrillSlot(t)
 	_, before := lab.Owner()
 	drill := lab.Start("", append(e2etest.QuickFlags, "--mode", "graceful,hard")...)
 	samples := pollOwner(lab, drill.StderrClosed)

@@ -36,7 +36,6 @@ func TestGuides(t *testing.T) {
 		}
 		t.Run(path.Base(page), func(t *testing.T) {
 			t.Parallel()
-			e2etest.ReserveDrillSlot(t)
 			flags := []string{"--lease-ttl", "5s", "--boot-time", "500ms"}
 			if m := labFlagsComment.FindStringSubmatch(text); m != nil {
 				flags = append(flags, strings.Fields(m[1])...)

@@ -83,7 +83,6 @@ func TestDoctorGuidesARestore(t *testing.T) {
 	for _, release := range []string{"v1.12.12", "v1.14.5", "v1.15.0"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			e2etest.ReserveDrillSlot(t)
 			o := newOperator(t, "--talos-version", release)
 			o.WaitForNoProblems()
 			configMap := e2etest.ProgramPath(t, "configmap")

@@ -10,7 +10,6 @@ import (
 
 func TestDrillsInRounds(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	lab := e2etest.NewLab(t, "--lease-ttl", "5s")
 	doc := lab.RunDrills(0, "--mode", "graceful", "--rounds", "3", "--max-outage", "1s")
 	if len(doc.Drills) != 3 {
@@ -31,7 +30,6 @@ func TestDrillsInRounds(t *testing.T) {
 // A kubelet restart moves the VIP without a reboot. A forced reboot may take effect late.
 func TestSoftAndForcedDrills(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	lab := e2etest.NewLab(t, "--lease-ttl", "5s", "--boot-time", "3s")
 	doc := lab.RunDrills(0, "--mode", "soft,force", "--settle", "3s")
 	if len(doc.Drills) != 2 || doc.Drills[0].Mode != "soft" || doc.Drills[1].Mode != "force" || doc.Result != "pass" {

@@ -19,7 +19,6 @@ import (
 // TestInterrupt covers signals. TestDrillsInRounds verifies the measurements of an interrupted drill.
 func TestInterrupt(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	lab := e2etest.NewLab(t, "--lease-ttl", "5s")
 	for _, tt := range []struct {
 		name string

@@ -18,7 +18,6 @@ import (
 // TestDefaultConfigurationFiles runs vipctl like a user who has only run talosctl and kubectl with their defaults.
 func TestDefaultConfigurationFiles(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	lab, home := e2etest.NewLab(t, "--lease-ttl", "5s", "--talos-version", e2etest.WithoutAnonymousAuth), t.TempDir()
 	asUser := func(args ...string) e2etest.Result {
 		return lab.Run(slices.Concat([]string{"env", "-u", "TALOSCONFIG", "-u", "KUBECONFIG", "HOME=" + home, "vipctl"}, args)...)
@@ -68,7 +67,6 @@ func TestDefaultConfigurationFiles(t *testing.T) {
 // three round trips, takes longer than --probe-timeout.
 func TestSlowResponsesAreNotOutages(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	lab := e2etest.NewLab(t, "--lease-ttl", "5s")
 	lab.WaitForExitCode(0, "doctor")
 	for _, node := range []string{"cp-1", "cp-2", "cp-3"} {

@@ -95,7 +95,6 @@ func (d *manualDrill) wait(wantCode int) (doc report.DrillReport) {
 
 func TestManualHardDrill(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	const ctrlC = "\x03"
 	l := e2etest.NewLab(t, "--lease-ttl", "5s")
 	t.Run("power cut", func(t *testing.T) {

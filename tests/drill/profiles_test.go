@@ -48,7 +48,6 @@ func TestAccessProfiles(t *testing.T) {
 	for _, access := range accessCombinations {
 		t.Run(strings.Join(access.profiles, ","), func(t *testing.T) {
 			t.Parallel()
-			e2etest.ReserveDrillSlot(t)
 			w := newRestrictedWorkstation(t, access.profiles)
 			for _, args := range [][]string{{"can-i", "reboot", "cp-1", "--wait", "2m"}, {"owner"}, {"etcd"}, {"doctor"}} {
 				if r := w.vipctl(args...); r.Code != 0 {
@@ -181,7 +180,6 @@ func (w *restrictedWorkstation) checkDrill(t *testing.T) {
 
 func TestDrillCoversTheOtherVIPs(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	const tested, other = "10.5.0.50", "10.5.0.51"
 	lab := e2etest.NewLab(t, "--lease-ttl", "5s", "--vip", tested+","+other)
 	lab.WaitForExitCode(0, "doctor")

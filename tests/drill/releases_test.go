@@ -18,7 +18,6 @@ func TestLeastRolesOnCurrentReleases(t *testing.T) {
 	for release, apiPort := range map[string]string{"v1.13.12": "6443", "v1.14.5": "6443", "v1.15.0": "7443"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			e2etest.ReserveDrillSlot(t)
 			lab := e2etest.NewLab(t, "--talos-version", release, "--apiserver-port", apiPort, "--lease-ttl", "5s")
 			waitForReader(lab, "owner")
 			waitForReader(lab, "etcd")

@@ -44,7 +44,6 @@ func TestAgentClosesOnlyConnectionsToADeadPeer(t *testing.T) {
 
 func testDeadPeer(t *testing.T) {
 	const observationPeriod = 10 * time.Second // ten times the agent's threshold
-	e2etest.ReserveDrillSlot(t)
 	l := e2etest.NewLab(t, "--agent", "--agent-reset-connections", "--kubelet-delay", "3s", "--vip", "10.5.0.50,fd10:5::50")
 	l.WaitForExitCode(0, "doctor")
 	status, statusErr := l.Status(t.Context())
@@ -90,7 +89,6 @@ func testDeadPeer(t *testing.T) {
 
 func TestHardDrillNamesTheLeaderWithoutAnAgent(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	l := e2etest.NewLab(t, "--agent", "--lease-ttl", "12s")
 	l.WaitForExitCode(0, "doctor")
 	owner, _, _ := l.Roles()

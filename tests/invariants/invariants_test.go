@@ -79,7 +79,6 @@ func TestSafetyInvariants(t *testing.T) {
 
 // runHistory runs a history in a new lab, prints one line, and fails the test for each violation.
 func runHistory(t *testing.T, h history, mustAct bool, replay string) historyResult {
-	e2etest.ReserveDrillSlot(t)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("history: %s\nreplay: %s", h, replay)

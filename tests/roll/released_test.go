@@ -100,7 +100,6 @@ func TestScriptsOfEarlierReleases(t *testing.T) {
 	for _, tt := range releasedScripts {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			e2etest.ReserveDrillSlot(t)
 			l := newRollLab(t, lab.Spec{TalosVersion: tt.talosVersion, BootTime: tt.bootTime})
 			for _, program := range []string{"kubectl", "with-proxy"} {
 				l.prependPath(filepath.Dir(e2etest.ProgramPath(t, program)))

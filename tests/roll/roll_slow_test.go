@@ -186,7 +186,6 @@ func TestRollOfFiveNodes(t *testing.T) {
 
 func TestRollWithoutVIP(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	l := e2etest.NewLab(t, "--workers", "1", "--vip-nodes", "worker-1", "--endpoint", "10.5.0.2")
 	l.Shell("VIPCTL_CONFIG= vipctl roll --all --yes").AssertOutput(t, 0, "not measured")
 	if order, _ := rebootOrder(l, 0); len(order) != 3 {

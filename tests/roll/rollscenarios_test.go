@@ -51,7 +51,6 @@ func TestRollScenarios(t *testing.T) {
 	for _, s := range rollScenarios {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			e2etest.ReserveDrillSlot(t)
 			l := newRollLab(t, s.spec)
 			r := s.run(l)
 			defer func() {

@@ -18,7 +18,6 @@ import (
 // newShimLab returns a lab that uses the real talosctl if it is in PATH. The file NAME.address holds a node's address.
 func newShimLab(t *testing.T, spec lab.Spec) *rollLab {
 	t.Helper()
-	e2etest.ReserveDrillSlot(t)
 	l := newRollLab(t, spec)
 	l.prependPath(e2etest.BestTalosctlDir(t))
 	l.shell(`for node in $A $B $OWNER; do address $node >$node.address; done`).AssertOutput(t, 0, "")
@@ -114,7 +113,6 @@ func TestRollRunsSafeCalls(t *testing.T) {
 // talhelper prints one apply-config call for each node, unless the user passes --node.
 func TestRollAppliesAnEtcdChangeToOneNodeAtATime(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	l := newRollLab(t, lab.Spec{TalosVersion: "v1.15.0"})
 	l.shell(`for node in $A $B $OWNER; do
 		talosctl -n $(address $node) get machineconfig | sed `+addEtcdFlag+` >$node.yaml

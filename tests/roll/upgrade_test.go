@@ -13,7 +13,6 @@ import (
 
 func TestRollStopsAfterARollback(t *testing.T) {
 	t.Parallel()
-	e2etest.ReserveDrillSlot(t)
 	const before, after = lab.DefaultTalosVersion, "v1.14.6"
 	l := e2etest.NewLab(t, "--lease-ttl", "5s")
 	// The VIP owner goes last, so it is the second node of the roll.

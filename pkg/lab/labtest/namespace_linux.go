@@ -54,7 +54,8 @@ func InNamespace(t *testing.T, f func(*testing.T)) {
 	}
 }
 
-// RequireLab skips the test if labs cannot run on this machine, as SkipUnavailable does, or with -short.
+// RequireLab skips the test if labs cannot run on this machine, as SkipUnavailable does, or with -short. Otherwise it
+// waits until the lab tests of other packages have finished.
 func RequireLab(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -62,6 +63,9 @@ func RequireLab(t testing.TB) {
 	}
 	if err := isolatedCommand("/bin/true").Run(); err != nil {
 		SkipUnavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
+	}
+	if _, err := acquireLabLock(); err != nil {
+		t.Fatal(err)
 	}
 }
 
