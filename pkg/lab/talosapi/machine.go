@@ -58,8 +58,11 @@ func (s *machineService) Hostname(context.Context, *emptypb.Empty) (*machine.Hos
 	return &machine.HostnameResponse{Messages: []*machine.Hostname{{Hostname: name}}}, nil
 }
 
+// etcdData is the node's etcd data directory, which is the only content of /var on a lab node.
+const etcdData = "/var/lib/etcd"
+
 // Read streams a file. The only supported files are the boot ID, which clients use to detect reboots, the
-// Talos controller log, and the network files in /proc.
+// Talos controller log, the network files in /proc, and etcd's data.
 func (s *machineService) Read(req *machine.ReadRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	path := filepath.Clean(req.GetPath())
 	switch {
@@ -67,6 +70,8 @@ func (s *machineService) Read(req *machine.ReadRequest, stream grpc.ServerStream
 		return sendInChunks([]byte(s.cfg.BootID+"\n"), stream)
 	case path == "/var/log/controller-runtime.log" && s.cfg.Logs.File != "":
 		path = s.cfg.Logs.File
+	case strings.HasPrefix(path, etcdData+"/"):
+		path = filepath.Join(s.cfg.Dir, "etcd", strings.TrimPrefix(path, etcdData))
 	case !strings.HasPrefix(path, "/proc/net/") && !strings.HasPrefix(path, "/proc/sys/net/"):
 		return status.Errorf(codes.NotFound, "stat %s: no such file or directory", path)
 	}

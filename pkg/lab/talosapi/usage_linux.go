@@ -23,9 +23,6 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// etcdData is the node's etcd data directory, which is the only content of /var on a lab node.
-const etcdData = "/var/lib/etcd"
-
 // Memory returns constant values in KiB, so that the host's load does not affect the health of a lab node.
 func (s *machineService) Memory(context.Context, *emptypb.Empty) (*machine.MemoryResponse, error) {
 	return &machine.MemoryResponse{Messages: []*machine.Memory{{Meminfo: &machine.MemInfo{
@@ -103,6 +100,30 @@ func (s *machineService) listEntries(root string) (list []diskEntry, err error) 
 		err = status.Errorf(codes.NotFound, "stat %s: no such file or directory (lab nodes provide only %s)", root, etcdData)
 	}
 	return list, err
+}
+
+// List streams a file, or a directory and its entries.
+func (s *machineService) List(req *machine.ListRequest, stream grpc.ServerStreamingServer[machine.FileInfo]) error {
+	list, err := s.listEntries(req.GetRoot())
+	if err != nil {
+		return status.Error(codes.Unknown, status.Convert(err).Message()) // Talos returns the error of lstat without a code
+	}
+	for _, f := range list {
+		name := strings.TrimPrefix(strings.TrimPrefix(f.path, path.Clean(req.GetRoot())), "/")
+		if strings.Contains(name, "/") && !req.GetRecurse() {
+			continue
+		}
+		if name == "" && !f.IsDir() {
+			name = f.Name()
+		}
+		info := &machine.FileInfo{
+			Name: f.path, RelativeName: cmp.Or(name, "."), Size: f.Size(), Mode: uint32(f.Mode()), Modified: f.ModTime().Unix(), IsDir: f.IsDir(),
+		}
+		if err := stream.Send(info); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // DiskUsage streams the size of each directory under the requested paths. It includes files if the request
