@@ -287,6 +287,8 @@ type Node struct {
 	Apid      Fact[Certificate] `json:"apid"` // the certificate on port 50000 of Addr; collected if APIServer has no certificate
 	// EtcdMembership requires Talos 1.15 or later, which lists no etcd service until the node has etcd data or joins a cluster.
 	EtcdMembership Fact[EtcdMembership] `json:"etcdMembership,omitzero"`
+	// EtcdDatabase is whether etcd's database file exists. It is also false while the volume of that file is not mounted.
+	EtcdDatabase Fact[bool] `json:"etcdDatabase,omitzero"`
 	// Machine is the hardware identity that the node's firmware reports.
 	Machine Fact[Machine] `json:"machine"`
 	// Diagnostics lists the problems that Talos has detected. It requires Talos 1.8 or later.

@@ -219,6 +219,7 @@ func electionQueries(n *cluster.Node) []query {
 	return []query{
 		factQuery(Described, &n.EtcdConfig, readEtcdConfig),
 		factQuery(Described, &n.EtcdMembership, readEtcdMembership),
+		factQuery(Complete, &n.EtcdDatabase, readEtcdDatabaseExists),
 		factQuery(Complete, &n.Peers, readPeerConnections),
 		factQuery(Described, &n.KubernetesReady,
 			newNodeStatusFlagReader(func(r *k8s.NodeStatus) bool { return r.TypedSpec().NodeReady })),

@@ -301,6 +301,7 @@ func TestReadEverything(t *testing.T) {
 			Campaigns: cluster.Got([]string{"eth0", "eth1"}),
 			Clock:     cluster.Got(cluster.Clock{Ahead: -89, Error: 1}), // the response took 2s
 
+			EtcdDatabase:   cluster.Got(false),
 			EtcdMembership: cluster.Fact[cluster.EtcdMembership]{Reason: cluster.Absent, Detail: "the Talos resource does not exist on the node yet"},
 			TimeSync:       cluster.Got(cluster.TimeSync{Servers: []string{"192.0.2.1"}}),
 			EtcdTook:       cluster.Got(1.5),

@@ -3,7 +3,9 @@ package talostest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -133,6 +135,25 @@ func (n *Node) Read(req *machineapi.ReadRequest, stream grpc.ServerStreamingServ
 	return n.send("Read", req.GetPath(), stream)
 }
 
+// List describes the file that was set with SetLog for the path.
+func (n *Node) List(req *machineapi.ListRequest, stream grpc.ServerStreamingServer[machineapi.FileInfo]) error {
+	if err := n.runResponseHook(stream.Context(), "List"); err != nil {
+		return err
+	}
+	n.mu.Lock()
+	content, exists := n.logs[req.GetRoot()]
+	n.mu.Unlock()
+	if !exists {
+		return fmt.Errorf("lstat %s: no such file or directory", req.GetRoot())
+	}
+	return stream.Send(&machineapi.FileInfo{Name: req.GetRoot(), Size: int64(len(content))})
+}
+
+// EtcdSnapshot streams the data that was set with SetLog for "snapshot".
+func (n *Node) EtcdSnapshot(_ *machineapi.EtcdSnapshotRequest, stream grpc.ServerStreamingServer[common.Data]) error {
+	return n.send("EtcdSnapshot", "snapshot", stream)
+}
+
 // PacketCapture streams the data that was set with SetLog for the interface.
 func (n *Node) PacketCapture(req *machineapi.PacketCaptureRequest, stream grpc.ServerStreamingServer[common.Data]) error {
 	return n.send("PacketCapture", req.GetInterface(), stream)
@@ -158,7 +179,11 @@ func (n *Node) sendTail(call, id string, tail int, stream grpc.ServerStreamingSe
 	}
 	const piece = 100 // the chunk size in bytes; a chunk can end in the middle of a line
 	for part := range slices.Chunk([]byte(text), piece) {
-		if err := n.runResponseHook(stream.Context(), call); err != nil {
+		err := n.runResponseHook(stream.Context(), call)
+		if errors.Is(err, io.EOF) { // Talos ends a stream without an error if it cannot read the source
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 		if err := stream.Send(&common.Data{Bytes: part}); err != nil {
