@@ -20,7 +20,8 @@ var (
 	// correctedCommands have no flag with a secret value, which a correction would print.
 	correctedCommands = []string{"owner", "etcd", "doctor", "status", "failover-test", "runs"}
 	queryVerbs        = []string{"status", "members", "alarm", "health", "get", "list", "ls", "show"}
-	talosctlEtcdVerbs = []string{"defrag", "forfeit-leadership", "leave", "remove-member", "snapshot"}
+	talosctlEtcdVerbs = []string{"defrag", "forfeit-leadership", "leave", "remove-member"}
+	backupVerbs       = []string{"backup", "snapshot", "restore"}
 )
 
 // addCorrections makes commands suggest the intended command line when they reject an argument.
@@ -57,6 +58,8 @@ func correctArgs(cmd *cobra.Command, args []string) (corrected []string, ok bool
 		missing = "--category"
 	case name == "runs" && (word == runs.Last || slices.Contains(runs.All(), word)):
 		missing = "show"
+	case name == "etcd" && typo.Closest(word, backupVerbs) != "":
+		return []string{"backup"}, true
 	case cmd.Flag(word) != nil:
 		return append([]string{"--" + word}, args[1:]...), true
 	default:
@@ -68,18 +71,20 @@ func correctArgs(cmd *cobra.Command, args []string) (corrected []string, ok bool
 // formatCommandLine keeps the user's flags, because a correction must not drop --dry-run or --context.
 func formatCommandLine(cmd *cobra.Command, args []string) string {
 	words := append(strings.Fields(cmd.CommandPath()), args...)
-	cmd.Flags().Visit(func(flag *pflag.Flag) {
-		value := flag.Value.String()
-		if list, ok := flag.Value.(pflag.SliceValue); ok {
-			value = strings.Join(list.GetSlice(), ",")
-		}
-		word := "--" + flag.Name
-		if value == "" || value != flag.NoOptDefVal {
-			word += "=" + value
-		}
-		words = append(words, word)
-	})
+	cmd.Flags().Visit(func(flag *pflag.Flag) { words = append(words, formatFlag(flag)) })
 	return text.ShellJoin(words)
+}
+
+// formatFlag returns a flag and its value as one argument.
+func formatFlag(flag *pflag.Flag) string {
+	value := flag.Value.String()
+	if list, ok := flag.Value.(pflag.SliceValue); ok {
+		value = strings.Join(list.GetSlice(), ",")
+	}
+	if value != "" && value == flag.NoOptDefVal {
+		return "--" + flag.Name
+	}
+	return "--" + flag.Name + "=" + value
 }
 
 // suggestExplanation adds a hint to the error of "doctor explain" for a part of a check ID or for a blocker ID.

@@ -72,10 +72,10 @@ func withoutCodeBlocks(markdown string) string {
 
 func TestExplainPrintsCommandsThatPaste(t *testing.T) {
 	var narrow strings.Builder
-	if err := writeMarkdownAsText(&narrow, 60, docs.CheckSection("etcd-quorum")); err != nil {
+	if err := writeMarkdownAsText(&narrow, 60, docs.CheckSection("etcd-members-agree")); err != nil {
 		t.Fatal(err)
 	}
-	if want := "\n  $ talosctl -n NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false\n  $ "; !strings.Contains(narrow.String(), want) {
+	if want := " $ talosctl -n NODE -e NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false\n"; !strings.Contains(narrow.String(), want) {
 		t.Errorf("want the line %q in\n%s", want, &narrow)
 	}
 }

@@ -102,6 +102,7 @@ func allCommands(f *factory.Factory) []*cobra.Command {
 		newVersionCommand(f),
 		newExitCodesTopic(),
 		labcmd.NewProcess(),
+		newVerifyDatabaseCommand(f),
 	})
 	const proxyNote = " (with a proxy such as Omni, list all control plane nodes)"
 	for _, cmd := range all {

@@ -528,6 +528,9 @@ func TestExitCodesTopic(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
+	if os.Args[0] == "vipctl" { // a command has started a child process
+		os.Exit(Main())
+	}
 	// The tests run thousands of commands. At the default setting, garbage collection takes a third of their CPU time.
 	debug.SetGCPercent(400)
 	factorytest.Main(m)

@@ -17,6 +17,7 @@ const (
 	KindOwnership  = "Ownership"
 	KindEvent      = "OwnershipEvent"
 	KindEtcd       = "EtcdReport"
+	KindEtcdBackup = "EtcdBackup"
 	KindDoctor     = "DoctorReport"
 	KindDrill      = "DrillReport"
 	KindPermission = "Permission"

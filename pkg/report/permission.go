@@ -164,7 +164,7 @@ func (p *Permissions) multiNodeAdvice() (lines []string) {
 	if p.Items[0].Action == "shutdown" {
 		names := p.Names()
 		lines = append(lines, "To shut down the whole cluster, back up etcd and shut down all nodes together:",
-			"  $ talosctl -n "+text.ShellQuote(names[len(names)-1])+" etcd snapshot etcd.db",
+			"  $ vipctl etcd backup",
 			"  $ talosctl -n "+text.ShellQuote(strings.Join(names, ","))+" shutdown --force",
 			"Later, power on all nodes together. etcd will resume with its existing data.")
 	}

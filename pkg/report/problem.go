@@ -17,13 +17,7 @@ func problemGrids(list []checks.Problem) (grids []Grid) {
 
 // problemGrid renders the summary and check ID of a problem, then its evidence, log lines, impact and fix.
 func problemGrid(p checks.Problem) Grid {
-	var steps []string
-	for _, step := range p.Do {
-		if slices.Contains(p.Commands, step) {
-			step = prompt + step
-		}
-		steps = append(steps, step)
-	}
+	steps := markCommands(p.Do, p.Commands, prompt)
 	return Grid{
 		Title: problemHeadline(p),
 		Footer: slices.Concat(
@@ -31,6 +25,17 @@ func problemGrid(p checks.Problem) Grid {
 			renderSection("Impact", p.So), renderSection("Fix", steps...),
 		),
 	}
+}
+
+// markCommands returns the steps, with a prefix before each command.
+func markCommands(steps, commands []string, prefix string) (lines []string) {
+	for _, step := range steps {
+		if slices.Contains(commands, step) {
+			step = prefix + step
+		}
+		lines = append(lines, step)
+	}
+	return lines
 }
 
 // quoteLogLines returns the source of each log line, followed by the indented quotation.

@@ -31,6 +31,7 @@ var kinds = map[string]struct {
 	"ownership":            {Ownership{}, KindOwnership},
 	"ownershipevent":       {OwnershipEvent{}, KindEvent},
 	"etcdreport":           {EtcdReport{}, KindEtcd},
+	"etcdbackup":           {EtcdBackup{}, KindEtcdBackup},
 	"doctorreport":         {DoctorReport{}, KindDoctor},
 	"drillreport":          {DrillReport{}, KindDrill},
 	"permission":           {Permission{}, KindPermission},

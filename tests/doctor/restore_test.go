@@ -65,11 +65,11 @@ func (o operator) paste(command string) string {
 
 var printedCommand = regexp.MustCompile(`(?m)^ +\$ (talosctl .*)$`)
 
-// awaitCommands waits until doctor prints the text, and returns the talosctl commands of that output.
-func (o operator) awaitCommands(text string) (commands []string) {
+// awaitCommands waits until "vipctl args..." prints the text, and returns the talosctl commands of that output.
+func (o operator) awaitCommands(text string, args ...string) (commands []string) {
 	o.T.Helper()
-	r := e2etest.Eventually(o.T, "doctor prints "+text, func() (e2etest.Result, bool) {
-		r := o.RunVipctl("doctor", "--timeout", "2s")
+	r := e2etest.Eventually(o.T, "vipctl prints "+text, func() (e2etest.Result, bool) {
+		r := o.RunVipctl(append(args, "--timeout", "2s")...)
 		return r, strings.Contains(r.Stdout, text)
 	})
 	for _, match := range printedCommand.FindAllStringSubmatch(r.Stdout, -1) {
@@ -90,11 +90,20 @@ func TestDoctorGuidesARestore(t *testing.T) {
 			o.Fault("inject", "power-off", "cp-2", "--wipe")
 			o.Fault("inject", "power-off", "cp-3", "--wipe")
 
-			for _, command := range o.awaitCommands("Restore etcd on cp-1 alone") {
-				o.paste(command)
+			if commands := o.awaitCommands("$ vipctl etcd backup", "doctor"); len(commands) > 0 {
+				t.Fatalf("doctor prints %q without quorum; want only the backup", commands)
 			}
-			o.paste(o.awaitCommands("--recover-from")[0])
-			o.awaitCommands("etcd runs only on cp-1")
+			o.paste("echo left from a rehearsal >db")
+			const fillDisk = "unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=4k none %[1]s && exec vipctl etcd backup %[1]s --timeout 2s'"
+			if r := o.Shell(fmt.Sprintf(fillDisk, t.TempDir())); r.Code != 1 || r.Stdout != "" || !strings.Contains(r.Stderr, "no space left") {
+				t.Errorf("want only the error of a full directory\n%s", r)
+			}
+			commands := o.awaitCommands("--recover-from", "etcd", "backup", o.directory)
+			wipe, restore := commands[0], commands[1]
+			o.paste(wipe)
+			o.awaitCommands("--recover-from=FILE", "doctor")
+			o.paste(restore)
+			o.awaitCommands("etcd runs only on cp-1", "doctor")
 			o.Fault("undo", "--all")
 
 			o.WaitForNoProblems()
@@ -110,7 +119,7 @@ func TestNodeRejoinsAfterEtcdLeave(t *testing.T) {
 	o.WaitForNoProblems()
 	_, _, node := o.Roles()
 	o.paste("talosctl -n " + o.Address(node) + " etcd leave")
-	for _, command := range o.awaitCommands("left the etcd cluster") {
+	for _, command := range o.awaitCommands("left the etcd cluster", "doctor") {
 		o.paste(command)
 	}
 	o.WaitForNoProblems()

@@ -68,8 +68,6 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	switch words := flags.Args(); strings.Join(words[:min(2, len(words))], " ") {
 	case "bootstrap":
 		return bootstrap(ctx, c, *recoverFrom, *skipsHashCheck)
-	case "cp /var/lib/etcd/member/snap/db":
-		return copyFile(ctx, c, words[1], words[2])
 	case "reboot":
 		return c.Reboot(ctx)
 	case "rollback":
@@ -133,17 +131,6 @@ func bootstrap(ctx context.Context, c *talosclient.Client, snapshotPath string, 
 		}
 	}
 	return c.Bootstrap(ctx, &machineapi.BootstrapRequest{RecoverEtcd: snapshotPath != "", RecoverSkipHashCheck: skipsHashCheck})
-}
-
-// copyFile copies a file from the node into a local directory.
-func copyFile(ctx context.Context, c *talosclient.Client, source, directory string) error {
-	archive, err := c.Copy(ctx, source)
-	if err != nil {
-		return err
-	}
-	extract := exec.CommandContext(ctx, "tar", "-xz", "-C", directory)
-	extract.Stdin, extract.Stderr = archive, os.Stderr
-	return extract.Run()
 }
 
 // printMachineConfig prints the active configuration without decoding it, so that it can have the documents of any release.

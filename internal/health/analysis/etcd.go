@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/vipctl/vipctl/internal/health/quorum"
@@ -44,4 +45,15 @@ func Analyze(s *cluster.Snapshot) *Etcd {
 	state.Peers.findPartitions()
 	state.Quorum.Voters = state.Quorum.buildVoters(quorum.Lost)
 	return state
+}
+
+// ConsolidatedAlarms returns etcd's alarms. If a quorum of members is reported as corrupt, any member
+// could be the corrupt one, so those alarms become a single alarm without a member.
+func (s *Etcd) ConsolidatedAlarms() []cluster.Alarm {
+	alarms := s.Alarms()
+	others := slices.DeleteFunc(slices.Clone(alarms), IsCorruptAlarm)
+	if corrupt := len(alarms) - len(others); corrupt < max(2, s.Quorum.Voters.QuorumSize()) {
+		return alarms
+	}
+	return append(others, cluster.Alarm{Alarm: cluster.AlarmCorrupt})
 }

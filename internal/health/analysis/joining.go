@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -23,23 +24,75 @@ func (s *Etcd) MustRejoin(n *cluster.Node) bool {
 	return s.LacksData(n) || EtcdFailureCause(n) == RemovedMemberData
 }
 
-// LacksData reports whether the node's etcd has no data, and is therefore waiting to join the cluster.
-func (s *Etcd) LacksData(n *cluster.Node) bool {
-	if membership, isKnown := n.EtcdMembership.Get(); isKnown {
-		return membership.LacksData()
+// LacksData reports whether the node's etcd has no data, and must therefore join a cluster, or be bootstrapped or restored.
+func (s *Nodes) LacksData(n *cluster.Node) bool {
+	if !MayAwaitEtcdCluster(n) {
+		return false
 	}
-	service := Service(n, "etcd")
-	hasWaited := service.State == cluster.ServicePreparing && !service.Since.IsZero() && s.Clocks.Since(n, service.Since) > PreparingLimit
-	foundNone := strings.Contains(service.Why, "failed to build initial etcd cluster") // argsForControlPlane in system/services/etcd.go
-	return foundNone || (hasWaited && !s.IsPullingImages(n))
+	if IsEtcdDataReported(n) {
+		return true
+	}
+	since := Service(n, "etcd").Since
+	hasWaited := !since.IsZero() && s.Clocks.Since(n, since) > PreparingLimit
+	return hasWaited && !s.IsPullingImages(n) && !s.IsEtcdPullFailing(n)
 }
 
-// MayAwaitEtcdCluster reports whether the node may be waiting to join an etcd cluster or to be bootstrapped. Before Talos 1.15,
-// such a node cannot be distinguished from a node that has data and is pulling the etcd image.
-func MayAwaitEtcdCluster(n *cluster.Node) bool {
-	membership, isKnown := n.EtcdMembership.Get()
-	return Service(n, "etcd").State == cluster.ServicePreparing && (!isKnown || membership.LacksData())
+// IsEtcdDataReported reports whether the snapshot states if the node has etcd data, so that no inference is needed.
+func IsEtcdDataReported(n *cluster.Node) bool {
+	return n.EtcdDatabase.Known() || n.EtcdMembership.Known() || HasJoinTimedOut(n)
 }
+
+// HasJoinTimedOut reports whether Talos has stopped waiting for an etcd cluster, which it does after 30 minutes through
+// Talos 1.14 (argsForControlPlane in system/services/etcd.go). The node still accepts a bootstrap.
+func HasJoinTimedOut(n *cluster.Node) bool {
+	return strings.Contains(Service(n, "etcd").Why, "failed to build initial etcd cluster")
+}
+
+var restoreFailure = text.LazyRegexp(`recover(ing| etcd) from the snapshot|error verifying snapshot`)
+
+// RestoreError returns the error of a failed "talosctl bootstrap --recover-from", or "". That command returns before the restore.
+func RestoreError(n *cluster.Node) string {
+	for _, message := range []string{n.EtcdMembership.Value.Error, Service(n, "etcd").Why} {
+		if restoreFailure().MatchString(message) {
+			return ShortenError(message)
+		}
+	}
+	return ""
+}
+
+// IsEtcdPullFailing reports whether Talos is preparing etcd, and has just logged that it cannot pull an image.
+func (s *Nodes) IsEtcdPullFailing(n *cluster.Node) bool {
+	return Service(n, "etcd").State == cluster.ServicePreparing && s.HasJustLogged(n, "failed to pull image")
+}
+
+// MayAwaitEtcdCluster reports whether the node may be waiting to join an etcd cluster or to be bootstrapped. Unless
+// IsEtcdDataReported is true, the node may instead have data and be pulling the etcd image.
+func MayAwaitEtcdCluster(n *cluster.Node) bool {
+	if membership, isKnown := n.EtcdMembership.Get(); n.EtcdDatabase.Value || (isKnown && !membership.LacksData()) {
+		return false
+	}
+	return Service(n, "etcd").State == cluster.ServicePreparing || HasJoinTimedOut(n) || RestoreError(n) != ""
+}
+
+// HasUnusableData reports whether etcd cannot start with the node's data.
+func HasUnusableData(n *cluster.Node) bool {
+	cause := EtcdFailureCause(n)
+	return cause == DataCorrupt || cause == RemovedMemberData || RestoreError(n) != ""
+}
+
+// MayHaveForeignData reports whether a reachable node may have the data of another etcd cluster than the one in Members.
+func (s *Etcd) MayHaveForeignData(n *cluster.Node) bool {
+	if !TalosAPIResponds(n) || n.LatestEtcd().Reason == cluster.Unsupported { // only a worker rejects the request
+		return false
+	}
+	isUnidentified := func(o NonMember) bool { return o.Node == n && (o.State == OwnCluster || o.State == Outside) }
+	// A node that is bootstrapped again gets the same member ID, so the former cluster still seems to list it.
+	leadsItself := len(n.Members.Value) == 1 && len(s.Members) > 1
+	return slices.ContainsFunc(s.NonMembers, isUnidentified) || leadsItself || EtcdFailureCause(n) == ForeignClusterData
+}
+
+// IsInMaintenanceMode reports whether the node is waiting for a machine configuration.
+func IsInMaintenanceMode(n *cluster.Node) bool { return n.Reachable.Reason == cluster.Maintenance }
 
 // IsComplete reports whether etcd needs no further member: it has an odd number of members that tolerates a failure,
 // and all of them are healthy voters. A node outside such a cluster has probably been replaced.
@@ -50,7 +103,7 @@ func (s *Etcd) IsComplete() bool {
 
 // HasOverdueJoin reports whether a node should have joined etcd long ago.
 func (s *Etcd) HasOverdueJoin() bool {
-	return slices.ContainsFunc(s.NonMembers, func(o NonMember) bool { return s.JoinWaitTime(o) > JoiningLimit })
+	return slices.ContainsFunc(s.NonMembers, func(o NonMember) bool { return s.JoinWaitTime(o) > JoiningLimit || HasJoinTimedOut(o.Node) })
 }
 
 // JoinWaitTime returns how long a node has been waiting to join etcd, or 0 if it is not waiting or the time is unknown.
@@ -64,26 +117,6 @@ func (s *Nodes) JoinWaitTime(o NonMember) time.Duration {
 // IsEtcdVolumeUnavailable reports whether etcd on the node is waiting for its volume. The data exists, but
 // Talos cannot unlock or mount the volume.
 func IsEtcdVolumeUnavailable(n *cluster.Node) bool { return EtcdFailureCause(n) == NoVolume }
-
-// BestRecoverySource returns the node with the most etcd data, or nil if no node is known to have any. It prefers the
-// longest Raft log, then a node whose etcd starts, then any node with data.
-func (s *Etcd) BestRecoverySource() (best *cluster.Node) {
-	var most uint64
-	for _, n := range s.nodes {
-		worth := uint64(0)
-		switch {
-		case IsEtcdVolumeUnavailable(n), s.LacksData(n):
-		case s.hasStartedEtcd(n):
-			worth = n.LatestEtcd().Value.Index + 2
-		case n.Services.Known() && !MayAwaitEtcdCluster(n):
-			worth = 1
-		}
-		if worth > most {
-			best, most = n, worth
-		}
-	}
-	return best
-}
 
 // MissingAfterRestore returns the unreachable nodes and talosconfig endpoints of a cluster that looks as it does after a
 // restore: etcd has one member, and at least two other nodes are expected. It returns nil for any other cluster.
@@ -103,4 +136,17 @@ func (s *Etcd) MissingAfterRestore() (missing []string) {
 		return nil
 	}
 	return missing
+}
+
+// AddressesInMaintenanceMode returns the addresses of the nodes and talosconfig endpoints that have no machine configuration.
+func (s *Nodes) AddressesInMaintenanceMode() (addresses []string) {
+	for _, n := range s.filter(IsInMaintenanceMode) {
+		addresses = append(addresses, n.At())
+	}
+	for _, e := range s.Endpoints {
+		if strings.HasPrefix(e.Error, "the node is in maintenance mode") { // snapshots store no reason for an endpoint
+			addresses = text.AppendUnique(addresses, e.Name)
+		}
+	}
+	return addresses
 }

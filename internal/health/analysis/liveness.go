@@ -48,6 +48,14 @@ func (l *Liveness) IsRunningButUnreachable(n *cluster.Node) bool {
 	}
 }
 
+// MayRunEtcd reports whether an unreachable node responds in some way, so that its etcd member may be running or about to start.
+func (l *Liveness) MayRunEtcd(n *cluster.Node) bool {
+	if !IsUnreachable(n) || IsInMaintenanceMode(n) {
+		return false
+	}
+	return l.IsRunningButUnreachable(n) || TalosAPILayerReached(n) > NoResponse
+}
+
 // MayHaveJustFailed reports whether the only sign that a node is running is its open connections with the etcd leader.
 // A second snapshot shows whether those connections are stale.
 func (l *Liveness) MayHaveJustFailed(n *cluster.Node) bool {

@@ -144,7 +144,11 @@ func (s *Etcd) findNonMembers() {
 			o.State = OwnCluster
 		case CauseInError(n.EtcdError.Value) == RemovedMemberData && state != cluster.ServiceFinished: // Talos deletes the data when a node leaves
 			o.State = Removed
-		case state == cluster.ServicePreparing, n.LatestEtcd().Value.Learner, isStoppedDuringBoot:
+		case n.LatestEtcd().Value.Learner, MayAwaitEtcdCluster(n):
+			o.State = Joining
+		case n.EtcdDatabase.Value && !s.Boots.IsInTransition(n): // a node with data never joins
+			o.State = Outside
+		case state == cluster.ServicePreparing, isStoppedDuringBoot:
 			o.State = Joining
 		case state == cluster.ServiceFinished:
 			o.State = Left

@@ -59,6 +59,7 @@ func (q *Quorum) RecoveryOptions() (nodes []string, needed int) {
 		case m.Node == nil, m.State == Replaced:
 		case m.State != Leaving && q.etcd.hasStartedEtcd(m.Node):
 			running++
+		case m.Node.Stage.Value.Stage == cluster.StageResetting, IsInMaintenanceMode(m.Node), HasUnusableData(m.Node):
 		case !q.etcd.MustRejoin(m.Node):
 			nodes = append(nodes, m.Node.Name)
 		}

@@ -50,15 +50,30 @@ func (s *Symptom) AddRebootIfItHelps() bool {
 }
 
 // AddRejoin adds the steps that make the node rejoin etcd with an empty data directory, and reports whether it did. The
-// other members must have quorum, and therefore the data.
+// other members must have quorum, and therefore the data, and no second cluster may exist.
 func (s *Symptom) AddRejoin(proof remedy.Proof) bool {
 	n := s.FirstNode()
 	if !n.Services.Known() || analysis.IsRequestFailure(n.Stage) { // the node may still be starting
 		return false
 	}
-	steps := remedy.GuardDisruptiveSteps(proof, s.d.Etcd.Quorum.SurvivesWithout(n.Name), s.ExpandSteps(wipeEtcdSteps(n)...)...)
+	if s.d.Nodes.Any(s.d.Etcd.MayHaveForeignData) {
+		s.AddDataComparison()
+		return false
+	}
+	steps, isWipe := s.d.WipeSteps(n)
+	if isWipe {
+		steps = append(steps, remedy.Instruction("The node then rejoins etcd."))
+	} else {
+		steps = append(steps, s.ExpandSteps("Then get the next step:", "$ vipctl doctor")...)
+	}
+	steps = remedy.GuardDisruptiveSteps(proof, s.d.Etcd.Quorum.SurvivesWithout(n.Name), steps...)
 	s.Steps, s.isFixWithheld = append(s.Steps, steps...), len(steps) == 0
 	return len(steps) > 0
+}
+
+// AddDataComparison adds the next step for nodes that may have the data of different etcd clusters.
+func (s *Symptom) AddDataComparison() {
+	s.Steps = append(s.Steps, s.ExpandSteps("Do not wipe any node yet. Save and compare the etcd data of all nodes, and get the next steps:", BackUpEtcd)...)
 }
 
 // AddMemberRemoval adds the step that permanently removes an etcd member, unless the member may still be running.

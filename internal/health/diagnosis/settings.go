@@ -8,7 +8,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// This file and etcdchange.go hold all advice that depends on the Talos version.
+// This file, etcdchange.go and wipe.go hold all advice that depends on the Talos version.
 
 // The first minor releases of Talos 1 that have a feature.
 const (
@@ -61,6 +61,9 @@ func (s setting) location(d *Diagnosis) string {
 	return s.path
 }
 
+// EtcdSubnetsSetting returns the name of the setting that selects etcd's peer address.
+func (d *Diagnosis) EtcdSubnetsSetting() string { return settings["etcdSubnetsSetting"].location(d) }
+
 // namesEtcdSetting reports whether a template has the placeholder of a setting in the etcd configuration.
 func namesEtcdSetting(template string) bool {
 	for _, name := range placeholder.FindAllString(template, -1) {
@@ -90,21 +93,6 @@ func ForcedRebootSteps(n *cluster.Node) []string {
 		return []string{"$ talosctl -n {address} reboot --mode force"}
 	}
 	return []string{"Power-cycle {node}."}
-}
-
-// wipeEtcdSteps returns the step templates that delete the etcd data of a node. Talos refuses to wipe ETCD unless it is a
-// separate partition (Reset in internal/app/machined/internal/server/v1alpha1/v1alpha1_server.go).
-func wipeEtcdSteps(n *cluster.Node) []string {
-	const reset = "$ talosctl -n {address} reset --system-labels-to-wipe %s --reboot --graceful=false"
-	explanation := "Wipe the EPHEMERAL partition of {node} so that the node rejoins etcd. Pod data on that partition will be lost"
-	usage, isUsageKnown := n.DiskUsage.Get()
-	if usage.Etcd.Total > 0 {
-		return []string{"Wipe the ETCD partition of {node} so that the node rejoins etcd:", fmt.Sprintf(reset, cluster.EtcdVolume)}
-	}
-	if !isUsageKnown && analysis.RunsTalosMinorAtLeast(n, documentsSince) {
-		explanation += ". If etcd has its own partition, wipe ETCD instead"
-	}
-	return []string{explanation + ":", fmt.Sprintf(reset, cluster.EphemeralVolume)}
 }
 
 // replaceImageSteps returns the step templates that make a node pull an image again.

@@ -107,12 +107,12 @@ func TestAdviceFollowsTheEvidence(t *testing.T) {
 		{
 			name:     "one member is corrupt",
 			snapshot: snap.Healthy(3, snap.RaiseAlarm("a1", "CORRUPT")),
-			want:     `member/snap/db.*reset`,
+			want:     `etcd backup.*reset`,
 			reject:   "all nodes from one",
 		},
 		{
 			name: "the corrupt member is unknown", snapshot: snap.Healthy(3, snap.RaiseAlarm("", "CORRUPT")),
-			want: `Do not wipe.*member/snap/db.*Only if a quorum.*restore all nodes.*alarm disarm`, reject: "Replace the corrupt data",
+			want: `Do not wipe.*etcd backup.*Restore all nodes.*alarm disarm`, reject: "Replace the corrupt data",
 		},
 		{
 			name:     "an upgrade has renamed most nodes",
@@ -129,7 +129,7 @@ func TestAdviceFollowsTheEvidence(t *testing.T) {
 		{
 			name:     "the only node's disk fails",
 			snapshot: snap.Healthy(1, storageError(1)),
-			want:     `Keep the old disk.*member/snap/db`,
+			want:     `Keep the old disk.*etcd backup`,
 			reject:   "then rejoins etcd",
 		},
 		{

@@ -684,7 +684,7 @@ func TestWipeIsAdvisedOnlyForStaleData(t *testing.T) {
 			snapshot: snap.Healthy(3, snap.NonMember(3, "Waiting"), booting, snap.EtcdError(3, snap.WasRemoved)),
 			want:     "only if",
 		},
-		{name: "a node is not a member for an unknown reason", snapshot: snap.Healthy(3, snap.NonMember(3, "Waiting")), want: "only if"},
+		{name: "a node is not a member for an unknown reason", snapshot: snap.Healthy(3, snap.NonMember(3, "Waiting")), want: "keep"},
 		{
 			name: "a node's disk was cloned",
 			snapshot: snap.Healthy(3,
@@ -693,7 +693,7 @@ func TestWipeIsAdvisedOnlyForStaleData(t *testing.T) {
 			),
 			want: "only if",
 		},
-		{name: "two nodes form separate clusters", snapshot: snap.Healthy(2, separateClusters), want: "only if"},
+		{name: "two nodes form separate clusters", snapshot: snap.Healthy(2, separateClusters), want: "keep"},
 	} {
 		output, _ := doctorOutput(tt.snapshot)
 		got := "keep"

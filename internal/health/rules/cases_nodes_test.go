@@ -561,7 +561,7 @@ func TestNodeFaultDiagnoses(t *testing.T) {
 				snap.Down(2, cluster.Maintenance),
 				snap.Down(3, cluster.Maintenance),
 			), // siderolabs/talos#9128
-			problems: "fail nodes-answer [cp-2 cp-3]; fail etcd-voters-healthy [cp-1]",
+			problems: "fail nodes-answer [cp-2 cp-3]; fail etcd-bootstrapped [cp-1]",
 		},
 		{
 			name: "no kubelet image can be pulled after a power outage",

@@ -41,8 +41,8 @@ func TestMemberListComesFromClusterWithLeader(t *testing.T) {
 			if len(problems) == 0 || formatProblems(problems[:1]) != "fail "+etcd.MemberListsID+" [cp-3]" {
 				t.Fatalf("want the member list of cp-3 as the first problem:\n%s", output)
 			}
-			if strings.Count(output, " reset ") != 1 || !strings.Contains(output, "talosctl -n 192.0.2.3 reset ") {
-				t.Errorf("want a reset of cp-3 only:\n%s", output)
+			if strings.Contains(output, " reset ") || !strings.Contains(output, "vipctl etcd backup") {
+				t.Errorf("want a backup, and no reset:\n%s", output)
 			}
 			for _, p := range problems[1:] {
 				if p.Severity == string(checks.Fail) {

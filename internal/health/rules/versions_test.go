@@ -19,12 +19,14 @@ func TestAdviceFitsTalosVersion(t *testing.T) {
 		snap.NonMember(3, "Waiting")(s)
 		snap.EtcdError(3, snap.WasRemoved)(s)
 	}
-	usageUnknown := snap.EditNode(3, func(n *cluster.Node) { n.DiskUsage = snap.Missing[cluster.DiskUsage](cluster.Silent) })
+	usageUnknown := snap.EditNode(3, func(n *cluster.Node) {
+		n.DiskUsage, n.Volumes = snap.Missing[cluster.DiskUsage](cluster.Silent), snap.Missing[[]cluster.Volume](cluster.Silent)
+	})
 	const (
 		forcedReboot  = "talosctl -n 192.0.2.3 reboot --mode force"
 		powerCycle    = "Power-cycle cp-3"
-		wipeEphemeral = "talosctl -n 192.0.2.3 reset --system-labels-to-wipe EPHEMERAL "
-		wipeEtcd      = "talosctl -n 192.0.2.3 reset --system-labels-to-wipe ETCD "
+		wipeEphemeral = "talosctl -n 192.0.2.3 -e 192.0.2.3 reset --system-labels-to-wipe EPHEMERAL "
+		wipeEtcd      = "talosctl -n 192.0.2.3 -e 192.0.2.3 reset --system-labels-to-wipe ETCD "
 	)
 	for _, tt := range []struct {
 		name, release string

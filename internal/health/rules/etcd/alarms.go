@@ -1,8 +1,6 @@
 package etcd
 
 import (
-	"slices"
-
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
@@ -65,7 +63,6 @@ const (
 	rebootToApplySettings = `Then reboot the nodes one at a time, in the order that "vipctl can-i reboot" shows.`
 	defragmentInTurn      = "Defragment the members one at a time, because a member serves no requests until it has finished:"
 	disarmAlarm           = "$ talosctl -n {other} etcd alarm disarm"
-	databasePath          = "/var/lib/etcd/member/snap/db"
 )
 
 func requireAlarms(d *diagnosis.Diagnosis) diagnosis.Outcome {
@@ -82,7 +79,7 @@ func requireAlarms(d *diagnosis.Diagnosis) diagnosis.Outcome {
 }
 
 func checkAlarms(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	alarms := consolidatedAlarms(d)
+	alarms := d.Etcd.ConsolidatedAlarms()
 	for _, alarm := range alarms {
 		source, m := "etcd", d.Etcd.Member(alarm.MemberID)
 		if m != nil {
@@ -103,29 +100,16 @@ func checkAlarms(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 }
 
-// consolidatedAlarms returns etcd's alarms. If a quorum of members is reported as corrupt, any member
-// could be the corrupt one, so those alarms become a single alarm without a member.
-func consolidatedAlarms(d *diagnosis.Diagnosis) []cluster.Alarm {
-	alarms := d.Snapshot.Alarms()
-	others := slices.DeleteFunc(slices.Clone(alarms), analysis.IsCorruptAlarm)
-	if corrupt := len(alarms) - len(others); corrupt < max(2, d.Etcd.Quorum.Voters.QuorumSize()) {
-		return alarms
-	}
-	return append(others, cluster.Alarm{Alarm: cluster.AlarmCorrupt})
-}
-
 // adviseOnCorruption adds the steps that replace the divergent data and then disarm the alarm, which never clears
-// automatically. They start with copies of the database files, because "talosctl etcd snapshot" can fail on a corrupt cluster.
+// automatically.
 func adviseOnCorruption(s *diagnosis.Symptom, alarm cluster.Alarm, m *analysis.Member) {
 	// etcd also refuses to revoke leases (v3.6.12 server/etcdserver/apply/corrupt.go).
 	s.Loss, s.Impact = "Kubernetes rejects reads and writes.", "The VIP can no longer fail over."
-	s.AddFix("Do not wipe any node before you have copied the database of every member:", "$ talosctl -n {every} cp "+databasePath+" etcd-{every}")
+	s.AddFix("Do not wipe any node before you have saved the data of every member:", diagnosis.BackUpEtcd)
 	switch {
 	case alarm.MemberID == "": // no quorum of members has the same data (checkPeerHashes in v3.7.4 server/etcdserver/corrupt.go)
-		s.AddFix("etcd cannot determine which member is corrupt. The leader's log groups the members by the hash of their data.",
-			"Only if a quorum of members has the same hash, replace the data of the other members. "+
-				"Otherwise, a wiped member can receive corrupt data, so restore all nodes from one copy:",
-			"$ vipctl doctor explain "+QuorumID)
+		s.AddFix("etcd cannot determine which member is corrupt, so a wiped member could receive corrupt data. " +
+			"Restore all nodes from one copy, with the steps that the backup prints.")
 	case m != nil && m.Node != nil:
 		s.Nodes = []string{m.Node.Name}
 		if !s.AddRejoin(remedy.ConfirmedBySnapshot()) {

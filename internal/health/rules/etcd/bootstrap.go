@@ -59,7 +59,7 @@ func requireEtcdState(d *diagnosis.Diagnosis) diagnosis.Outcome {
 
 // checkBootstrapped reports a control plane on which every etcd service is waiting to be bootstrapped or to join a cluster.
 func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	if len(d.Snapshot.Nodes) == 0 {
+	if len(d.Snapshot.Nodes) == 0 || reportFailedRestore(d, found) {
 		return
 	}
 	booting := d.Nodes.Count(isBootingWithoutEtcd)
@@ -105,7 +105,7 @@ func isPreparing(d *diagnosis.Diagnosis, n *cluster.Node) bool {
 }
 
 func hasJustBegunPreparing(d *diagnosis.Diagnosis, n *cluster.Node) bool {
-	if !isPreparing(d, n) || n.EtcdMembership.Known() {
+	if !isPreparing(d, n) || analysis.IsEtcdDataReported(n) {
 		return false
 	}
 	since := analysis.Service(n, "etcd").Since

@@ -29,8 +29,8 @@ var MemberListsCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkNonMembers, checkMemberLists},
 	Details: []string{
-		"Reset a node only if doctor recommends it and the other members have quorum. If etcd has its own " +
-			"partition (Talos v1.14), wipe `ETCD` instead of `EPHEMERAL`. *Source:* " +
+		"Reset a node only if doctor recommends it and the other members have quorum. If the nodes may have the data of different " +
+			"clusters, [compare their data](recovery.md#choose-between-two-clusters) first. *Source:* " +
 			"[siderolabs/talos#9789](https://github.com/siderolabs/talos/issues/9789).",
 	},
 }
@@ -103,8 +103,7 @@ func isNonMember(d *diagnosis.Diagnosis, name string) bool {
 	return slices.ContainsFunc(d.Etcd.NonMembers, func(o analysis.NonMember) bool { return o.Node.Name == name })
 }
 
-// diagnoseNonMember advises wiping a node only if its data is proven to be obsolete, and otherwise states the condition to
-// verify first.
+// diagnoseNonMember advises wiping a node only if its data is proven to be obsolete.
 func diagnoseNonMember(d *diagnosis.Diagnosis, found *diagnosis.Report, o analysis.NonMember) {
 	n := o.Node
 	shouldRejoin := remedy.OnlyIf("%s should be an etcd member again (if the node was retired, power it off instead)", n.Name)
@@ -118,12 +117,7 @@ func diagnoseNonMember(d *diagnosis.Diagnosis, found *diagnosis.Report, o analys
 		for _, m := range d.Etcd.Members {
 			members = append(members, m.Label())
 		}
-		// After a cluster ID mismatch, the smaller cluster may be the one with the right data.
-		proof := remedy.OnlyIf("the etcd cluster of %s has the data that you want to keep", text.List(members))
-		if len(n.Members.Value) < len(members) && analysis.EtcdFailureCause(n) != analysis.ForeignClusterData {
-			proof = remedy.ConfirmedBySnapshot()
-		}
-		found.Add(&inOtherCluster, n.Name).With("members", members).AddRejoin(proof)
+		found.Add(&inOtherCluster, n.Name).With("members", members).AddDataComparison()
 	case analysis.Copied:
 		s := found.Add(&notMember, n.Name).With("original", d.Etcd.Member(o.Detail).Name())
 		s.Evidence = "etcd on {nodes} uses the member ID of {original}."
@@ -141,7 +135,10 @@ func diagnoseNonMember(d *diagnosis.Diagnosis, found *diagnosis.Report, o analys
 	default:
 		s := found.Add(&notMember, n.Name)
 		s.Error = lastError(n)
-		s.AddRejoin(remedy.OnlyIf("the node's member was removed from etcd, and the node should rejoin"))
+		if analysis.IsEtcdStopped(n) {
+			s.Steps = d.WipePreparation(n)
+		}
+		s.AddDataComparison()
 	}
 }
 
@@ -150,7 +147,8 @@ func diagnoseJoiningNode(d *diagnosis.Diagnosis, found *diagnosis.Report, o anal
 	cause := analysis.EtcdFailureCause(n)
 	hasBadCertificate := cause == analysis.BadCertificate || cause == analysis.UnknownAuthority
 	hasKnownCause := hasBadCertificate || (waited > analysis.StartingLimit && diagnosis.HasFix(cause))
-	if waited <= analysis.JoiningLimit && !hasKnownCause {
+	hasStoppedTrying := analysis.Service(n, "etcd").State == cluster.ServiceFailed && analysis.MayAwaitEtcdCluster(n)
+	if waited <= analysis.JoiningLimit && !hasKnownCause && !hasStoppedTrying {
 		if s := found.Add(&joining, n.Name); n.Stage.Value.Stage == cluster.StageBooting {
 			s.Breaks = diagnosis.AllOfNode // the node's other services do not run until it has booted
 		}
@@ -158,9 +156,13 @@ func diagnoseJoiningNode(d *diagnosis.Diagnosis, found *diagnosis.Report, o anal
 	}
 	s := found.Add(&joinOverdue, n.Name).With("waited", waited)
 	s.Error, s.Cause = analysis.ShortenError(n.EtcdError.Value), cause
-	if hasBadCertificate {
+	switch {
+	case hasBadCertificate:
 		s.AddFix(useSameSecrets)
-	} else if hasKnownCause {
+	case hasStoppedTrying:
+		s.Evidence = "{node} has no etcd data, and Talos has stopped trying to join."
+		s.AddReboot(remedy.ConfirmedBySnapshot(), "Reboot the node, so that Talos tries again:")
+	case hasKnownCause:
 		addRepair(d, s, n)
 	}
 }
@@ -177,7 +179,10 @@ func checkMemberLists(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			resurrected = append(resurrected, difference)
 			continue
 		}
-		found.Add(&memberListsDiffer, difference.MissingFrom...).With("difference", DescribeMemberListDifference(difference))
+		s := found.Add(&memberListsDiffer, difference.MissingFrom...).With("difference", DescribeMemberListDifference(difference))
+		if d.Nodes.Any(d.Etcd.MayHaveForeignData) {
+			s.AddDataComparison()
+		}
 	}
 	if len(resurrected) > 0 {
 		reportResurrectedMembers(d, found, resurrected)
@@ -189,8 +194,7 @@ func reportResurrectedMembers(d *diagnosis.Diagnosis, found *diagnosis.Report, d
 	s := found.Add(&memberListsDiffer)
 	s.BlockReason = "etcd on {nodes} lists members that no node runs, so quorum may need more votes than are available"
 	s.Breaks, s.Needs, s.Blocks, s.BlockedNodes = diagnosis.Votes, 0, diagnosis.AllActions, d.Nodes.Names()
-	s.AddFix("Do not reboot or upgrade any node until all nodes list the same members. Take an etcd snapshot first:",
-		"$ talosctl -n {address} etcd snapshot etcd.db")
+	s.AddFix("Do not reboot or upgrade any node until all nodes list the same members. Back up etcd first:", diagnosis.BackUpEtcd)
 	var descriptions []string
 	var remove []remedy.Step
 	for _, difference := range differences {

@@ -70,6 +70,13 @@ var (
 		Impact:   "A member that dials this address connects to itself.",
 		Fix:      []string{"Set {etcdSubnetsSetting} to the nodes' subnet:", diagnosis.EditAllConfigs},
 	}
+	cniPeerAddress = diagnosis.Type{
+		Check: PeerAddressesID, Severity: diagnosis.Warn, IsLatent: true,
+		Summary:  "etcd on {nodes} advertises an address of the CNI plugin",
+		Evidence: "etcd on {node} uses {peerAddress} on {link}.",
+		Impact:   "The CNI plugin needs the Kubernetes API to create that interface, so etcd cannot regain quorum after a power cut.",
+		Fix:      []string{"Set {etcdSubnetsSetting} to the nodes' subnet:", diagnosis.EditAllConfigs},
+	}
 	dhcpPeerAddress = diagnosis.Type{
 		Check: PeerAddressesID, Severity: diagnosis.Note,
 		Summary:  "etcd on {nodes} advertises a DHCP address",
@@ -119,6 +126,9 @@ func nodesUnableToDial(d *diagnosis.Diagnosis, peer netip.AddrPort) []string {
 	})
 }
 
+// cniInterfaces are the interfaces on which Kube-OVN, Cilium, Flannel and Calico give a node an address.
+var cniInterfaces = []string{"ovn0", "cilium_host", "flannel.1", "cni0", "vxlan.calico"}
+
 // checkPeerAddresses reports members whose peer address is wrong or unreliable.
 func checkPeerAddresses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	var misaddressed, entries []string
@@ -136,6 +146,9 @@ func checkPeerAddresses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		addr := analysis.PeerAddr(m)
 		if d.Nodes.ClientEndpoints.IsAnycast(addr) {
 			found.Add(&sharedPeerAddress, m.Name()).With("peerAddress", addr)
+		}
+		if link, _ := m.Node.Holds(addr); len(d.Etcd.Members) > 1 && slices.Contains(cniInterfaces, link) {
+			found.Add(&cniPeerAddress, m.Name()).With("peerAddress", addr).With("link", link).AddFixIfEtcdNeedsReboot(rebootToApplySettings)
 		}
 		if analysis.IsExtraDHCPAddress(m.Node, addr) {
 			found.Add(&dhcpPeerAddress, m.Name()).With("peerAddress", addr)

@@ -77,7 +77,10 @@ var (
 		Summary:  "etcd is dialing peer addresses that no node has",
 		Evidence: "etcd dials {outdated}.",
 		Impact:   "The etcd members cannot reach each other.",
-		Fix:      []string{"Restore these addresses. If a VPN provides them, repair the VPN. If DHCP assigns them, reserve them."},
+		Fix: []string{
+			"Restore these addresses. If a VPN provides them, repair the VPN. If DHCP assigns them, reserve them.",
+			"If the addresses cannot return, set {etcdSubnetsSetting} to the nodes' subnet, and restore etcd.",
+		},
 	}
 )
 

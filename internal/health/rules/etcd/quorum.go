@@ -56,14 +56,7 @@ var QuorumCheck = diagnosis.Check{
 			"vipctl cannot confirm that enough other members can vote. For example, a member may be unreachable, " +
 			"respond slowly, lose packets, follow a different leader, or have just lost the leadership.",
 		"Without quorum, etcd accepts no writes, and no node can join or leave. Bring back the missing members if you can. " +
-			"If they are lost, `vipctl doctor` prints each step of a [restore](recovery.md) with the addresses of your cluster.",
-		"To restore, first copy the database of the node with the highest RAFT INDEX in `talosctl -n NODE etcd status`. Then wipe " +
-			"each remaining node, and restore the copy on one of them. Keep the lost nodes powered off.",
-		"```\ntalosctl -n NODE cp /var/lib/etcd/member/snap/db .\n" +
-			"talosctl -n NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false\n" +
-			"talosctl -n NODE bootstrap --recover-from=./db --recover-skip-hash-check\n```",
-		"If etcd has its own partition (Talos v1.14 and later), wipe `ETCD,EPHEMERAL`. *Source:* the Talos documentation on [disaster " +
-			"recovery](https://docs.siderolabs.com/talos/v1.13/build-and-extend-talos/cluster-operations-and-maintenance/disaster-recovery).",
+			"If they are lost, `vipctl etcd backup` saves the remaining data, and prints the steps of a [restore](recovery.md).",
 	},
 }
 
@@ -219,11 +212,14 @@ func reportLostQuorum(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	s := found.Add(&quorumLost, missing...).With("evidence", QuorumLossEvidence(d)).With("recoverable", recoverable)
 	if d.Nodes.HasEtcdNeverRun() {
 		s.Summary, s.Loss = notStarted.Summary, "Kubernetes is unavailable until etcd starts."
+		if d.Nodes.Any(func(n *cluster.Node) bool { return n.EtcdDatabase.Value }) {
+			s.Fallback = lastResort(d, s)
+		}
 		return
 	}
 	if empty := d.Nodes.NamesMatching(d.Etcd.LacksData); len(empty) > 0 {
 		s.With("empty", empty).Evidence += ". There is no etcd data on {empty}, and no node can join without quorum."
-		s.Logs, s.Fix = nil, []string{"Do not bootstrap {empty} without a backup. That would create an empty cluster."}
+		s.Logs, s.Fix = nil, []string{"Do not bootstrap {empty}. That would create a second cluster."}
 	}
 	stillVotes := func(m *analysis.Member) bool { return m.State == analysis.Leaving && m.Status().Leader != "" }
 	if slices.ContainsFunc(d.Etcd.Members, stillVotes) {
@@ -242,7 +238,7 @@ func reportLostQuorum(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	case len(missing) == 0:
 		s.FixIfUnexplained = []string{"Check again in a minute, in case the members have just started.", checkPeerNetwork}
 	}
-	s.Fallback = slices.Concat(recoveryOptions(d), restoreSteps(d, s))
+	s.Fallback = slices.Concat(recoveryOptions(d), lastResort(d, s))
 }
 
 // recoveryOptions returns a step that states how many members restore quorum, unless all that are down are needed.

@@ -2,8 +2,9 @@ package etcd
 
 // A restore passes through these states. doctor recognizes each state, and names the next step:
 //
-//	members are lost                   restoreSteps: copy the database, and wipe the remaining nodes
+//	members are lost                   lastResort: "vipctl etcd backup", which prints the wipe (see package restore)
 //	the nodes are wiped                bootstrapSteps: restore the copy
+//	the restore failed                 restoreFailed: remove what the attempt left, and repeat it
 //	etcd runs on one node              membersMissing: add the other nodes
 //
 // The steps follow the Talos guide "Disaster Recovery". That guide restores once all nodes are back, but Talos requires only
@@ -14,7 +15,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
-	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -26,6 +26,11 @@ var (
 		Supersedes: []*diagnosis.Type{&memberInTransition, &memberStopped},
 		Summary:    "etcd has not started on {nodes}",
 		Evidence:   "etcd on a node without data waits to join a cluster, or to be restored. No reachable node runs etcd.",
+	}
+	restoreFailed = diagnosis.Type{
+		Check: BootstrappedID, Severity: diagnosis.Fail, Breaks: diagnosis.LocalEtcd | diagnosis.EtcdData,
+		Supersedes: []*diagnosis.Type{&memberInTransition, &memberStopped},
+		Summary:    "the etcd restore on {nodes} failed",
 	}
 	membersMissing = diagnosis.Type{
 		Check: QuorumID, Severity: diagnosis.Warn, IsLatent: true, Breaks: diagnosis.Endpoints,
@@ -42,121 +47,92 @@ var (
 	}
 )
 
-// restoreSteps returns the steps for an etcd cluster that cannot regain quorum. They start with a backup of the remaining data.
-func restoreSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
-	if mayRegainQuorum(d) {
-		return nil
-	}
-	if locked := d.Nodes.NamesMatching(analysis.IsEtcdVolumeUnavailable); len(locked) >= d.Etcd.Quorum.Shortfall() {
+// lastResort returns the steps for the case that etcd cannot regain quorum.
+func lastResort(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
+	if locked := d.Nodes.NamesMatching(analysis.IsEtcdVolumeUnavailable); len(locked) >= max(1, d.Etcd.Quorum.Shortfall()) {
 		return s.With("locked", locked).ExpandSteps(
-			"Do not reset any node or restore etcd. The etcd data is still on {locked}, where Talos cannot unlock the disk yet.")
+			"Do not reset any node. The etcd data is still on {locked}, where Talos cannot unlock the disk yet.", backUpForRestore, diagnosis.BackUpEtcd)
 	}
-	source := d.Etcd.BestRecoverySource()
-	if source == nil {
+	isAboutToChange := func(n *cluster.Node) bool { return analysis.IsShuttingDown(n) || d.Nodes.Boots.IsStarting(n) }
+	mayHaveStableData := func(n *cluster.Node) bool {
+		return analysis.TalosAPIResponds(n) && !isAboutToChange(n) && !d.Nodes.LacksData(n)
+	}
+	if !d.Nodes.Any(mayHaveStableData) {
 		return nil
 	}
-	proof := remedy.OnlyIf("the missing etcd members cannot be recovered, or their data is corrupt and not just locked")
-	s.With("source", source.Name)
-	copyDatabase := talosctlOn(d, source, "cp", databasePath, ".")
-	if mayRepairEnoughMembers(d) { // the wipe must not be one paste away
-		steps := s.ExpandSteps("Copy the etcd database from {source}, then follow the restore procedure. Writes that never reached {source} will be lost:")
-		steps = append(steps, copyDatabase, remedy.Command("vipctl doctor explain "+QuorumID))
-		return remedy.GuardDisruptiveSteps(proof, quorum.Won, steps...)
-	}
-	plan := "Restore etcd on {source} alone, and add the other nodes later. Writes that {source} missed are lost."
-	if members := d.Etcd.Quorum.VoterCount(); members-d.Nodes.Count(d.Etcd.MustRejoin) < quorum.Size(members) {
-		proof = remedy.ConfirmedBySnapshot()
-		plan = "Only {source} still has the etcd data, and no other member can restore quorum. Restore etcd from that data."
-	}
-	if lost := d.Nodes.NamesMatching(analysis.IsUnreachable); len(lost) > 0 {
-		s.With("lost", lost)
-		plan += " Keep {lost} off."
-	}
-	steps := append(s.ExpandSteps(plan, "1. In an empty directory, copy the database to the file db:"), copyDatabase)
-	steps = append(steps, wipeSteps(d)...)
-	steps = append(steps, s.ExpandSteps("3. Get the command that restores the copy:", "$ vipctl doctor")...)
-	return remedy.GuardDisruptiveSteps(proof, quorum.Won, steps...)
+	return s.ExpandSteps(backUpForRestore, diagnosis.BackUpEtcd)
 }
 
-// mayRepairEnoughMembers reports whether the reachable nodes that still have their etcd data can form a quorum.
-func mayRepairEnoughMembers(d *diagnosis.Diagnosis) bool {
-	missing := d.Nodes.FilterByNames(d.Etcd.Quorum.MissingNodes())
-	repairable := slices.DeleteFunc(slices.Clone(missing), func(n *cluster.Node) bool {
-		return !analysis.TalosAPIResponds(n) || d.Etcd.MustRejoin(n) || analysis.EtcdFailureCause(n) == analysis.DataCorrupt
-	})
-	return len(missing) == 0 || len(repairable) >= d.Etcd.Quorum.Shortfall()
+const backUpForRestore = "If etcd cannot regain quorum, save the remaining data. This changes nothing, and prints the next steps:"
+
+// restoreSteps returns the steps that restore a backup on a node without data.
+func restoreSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
+	return []remedy.Step{
+		remedy.Instruction(`If the cluster ran before, restore it on one node. FILE is the copy that "vipctl etcd backup" selected, ` +
+			"or else your latest snapshot:"),
+		d.Talosctl(n, "bootstrap", "--recover-from=FILE"),
+		remedy.Instruction("A database file that you copied without vipctl also requires --recover-skip-hash-check."),
+	}
 }
 
-// wipeSteps returns the steps that wipe every reachable node that may have etcd data.
-func wipeSteps(d *diagnosis.Diagnosis) []remedy.Step {
-	var names []string
-	var commands []remedy.Step
-	for _, n := range d.Nodes.Each() {
-		if !n.Services.Known() || d.Etcd.LacksData(n) || analysis.IsEtcdVolumeUnavailable(n) || analysis.IsWorker(n) {
-			continue
-		}
-		labels := cluster.EphemeralVolume
-		if n.DiskUsage.Value.Etcd.Total > 0 {
-			labels = cluster.EtcdVolume + "," + labels
-		}
-		names = append(names, n.Name)
-		commands = append(commands, talosctlOn(d, n, "reset", "--system-labels-to-wipe", labels, "--reboot", "--graceful=false"))
-	}
-	warning := "2. Only if that succeeded, wipe " + text.List(names) + ", including local pod data:"
-	return append([]remedy.Step{remedy.Instruction(warning)}, commands...)
+var awaitBootstrap = []remedy.Step{
+	remedy.Instruction("The other nodes join automatically. A restored VIP returns after about a minute. Then check again:"),
+	remedy.Command("vipctl doctor"),
 }
 
 // bootstrapSteps returns the steps for nodes that wait for a cluster. vipctl cannot tell a new cluster from a wiped one, so
 // each command has its condition. The restore comes first, because Talos refuses a bootstrap after it.
 func bootstrapSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
-	return []remedy.Step{
-		remedy.Instruction("If the cluster ran before and you have copied its database, restore the copy on one node:"),
-		talosctlOn(d, n, "bootstrap", "--recover-from=./db", "--recover-skip-hash-check"),
-		remedy.Instruction("To restore an etcd snapshot instead, pass its file and omit the last flag."),
-		remedy.Instruction("Only for a new cluster, bootstrap an empty etcd instead:"),
-		talosctlOn(d, n, "bootstrap"),
-		remedy.Instruction("The other nodes join automatically. A restored VIP returns after about a minute. Then check again:"),
-		remedy.Command("vipctl doctor"),
-	}
+	create := []remedy.Step{remedy.Instruction("Only for a new cluster, bootstrap an empty etcd instead:"), d.Talosctl(n, "bootstrap")}
+	return slices.Concat(restoreSteps(d, n), create, awaitBootstrap)
 }
 
-// talosctlOn returns a talosctl command for one node. It names the endpoint too, because those of the talosconfig may be down.
-func talosctlOn(d *diagnosis.Diagnosis, n *cluster.Node, args ...string) remedy.Step {
-	command := remedy.Command("talosctl -n %s", n.At())
-	if n.Via == "" && !analysis.IsTunneled(d.Snapshot) {
-		command = command.WithArgs([]string{"-e", n.At()})
+// reportFailedRestore reports the node on which a restore has failed, and returns whether there is one.
+func reportFailedRestore(d *diagnosis.Diagnosis, found *diagnosis.Report) bool {
+	n := analysis.FindFirst(d.Nodes.Each(), func(n *cluster.Node) bool { return analysis.RestoreError(n) != "" })
+	if n == nil || len(d.Etcd.Members) > 0 { // a later restore on another node has succeeded
+		return false
 	}
-	return command.WithArgs(args)
+	s := found.Add(&restoreFailed, n.Name)
+	s.Error = analysis.RestoreError(n)
+	switch {
+	case n.EtcdDatabase.Value:
+		s.AddFix("The attempt left data on {node}, so Talos refuses another restore. Keep your backup, and get the steps that remove that data:",
+			diagnosis.BackUpEtcd)
+	case d.Nodes.Any(func(other *cluster.Node) bool { return other.EtcdDatabase.Value }):
+		s.AddDataComparison()
+	default:
+		s.Steps = slices.Concat(restoreSteps(d, n), awaitBootstrap)
+	}
+	return true
 }
 
 // reportAwaitingData reports the reachable nodes if all of them may lack etcd data, while other nodes are unreachable.
 func reportAwaitingData(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	waiting := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return isPreparing(d, n) })
 	lost := d.Nodes.NamesMatching(analysis.IsUnreachable)
-	if len(waiting) == 0 || len(waiting)+len(lost) < len(d.Snapshot.Nodes) || d.Nodes.Any(mayRunUnreachableEtcd(d)) {
+	if len(waiting) == 0 || len(waiting)+len(lost) < len(d.Snapshot.Nodes) || d.Nodes.Any(d.Etcd.Liveness.MayRunEtcd) {
 		return
 	}
-	s := found.Add(&awaitingData, waiting...).With("lost", lost)
-	s.AddFix("If {lost} can come back with the etcd data, wait for that. A bootstrap would create a second cluster.")
+	s := found.Add(&awaitingData, waiting...)
+	if lost = text.Without(lost, d.Nodes.NamesMatching(analysis.IsInMaintenanceMode)...); len(lost) > 0 {
+		s.With("lost", lost).AddFix("If {lost} can come back with the etcd data, wait for that. A bootstrap would create a second cluster.")
+	}
 	s.Steps = bootstrapSteps(d, s.FirstNode())
 }
 
 // checkMissingAfterRestore reports an etcd cluster with one member, if several other nodes of the cluster are unreachable.
 func checkMissingAfterRestore(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	if missing := d.Etcd.MissingAfterRestore(); len(missing) > 0 {
-		found.Add(&membersMissing, d.Etcd.Members[0].Name()).With("missing", missing)
+	missing := d.Etcd.MissingAfterRestore()
+	if len(missing) == 0 {
+		return
 	}
-}
-
-// mayRegainQuorum reports whether etcd may regain quorum without a restore.
-func mayRegainQuorum(d *diagnosis.Diagnosis) bool {
-	missing := d.Nodes.FilterByNames(d.Etcd.Quorum.MissingNodes())
-	return d.Etcd.Quorum.Shortfall() == 0 || d.Nodes.Any(mayRunUnreachableEtcd(d)) || slices.ContainsFunc(missing, d.Nodes.Boots.IsInTransition)
-}
-
-// mayRunUnreachableEtcd matches the nodes that are unreachable from here, but may have quorum among themselves.
-func mayRunUnreachableEtcd(d *diagnosis.Diagnosis) func(*cluster.Node) bool {
-	return func(n *cluster.Node) bool {
-		return d.Etcd.Liveness.IsRunningButUnreachable(n) || (analysis.IsUnreachable(n) && analysis.TalosAPILayerReached(n) > analysis.NoResponse)
+	s := found.Add(&membersMissing, d.Etcd.Members[0].Name()).With("missing", missing)
+	if unconfigured := d.Nodes.AddressesInMaintenanceMode(); len(unconfigured) > 0 {
+		s.With("unconfigured", unconfigured).Evidence = "{missing} are not etcd members. Talos is in maintenance mode on {unconfigured}."
+		s.Fix = []string{"Apply a machine configuration of type controlplane with this cluster's secrets. Each node then joins etcd automatically:"}
+		for _, address := range unconfigured {
+			s.Steps = append(s.Steps, remedy.Command("talosctl apply-config --insecure -n %s -f FILE", address))
+		}
 	}
 }

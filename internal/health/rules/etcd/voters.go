@@ -38,8 +38,7 @@ var VotersCheck = diagnosis.Check{
 		"If etcd has exited, doctor quotes the error from etcd or Talos. If doctor recognizes the error, it also " +
 			"suggests a specific fix.",
 		"If etcd keeps exiting on a node, keep the other nodes up until that etcd member has run for ten " +
-			"minutes. While etcd has no quorum, do not wipe any node except as part of the recovery procedure under " +
-			"[etcd-quorum](#etcd-quorum).",
+			"minutes. While etcd has no quorum, do not wipe any node except as part of a [restore](recovery.md).",
 	},
 }
 
@@ -220,6 +219,12 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	if analysis.Service(n, "etcd").State == cluster.ServicePreparing {
 		s.Evidence = describePreparing(n)
 	}
+	if d.Nodes.IsEtcdPullFailing(n) {
+		s.Evidence = "Talos cannot pull an image."
+	}
+	if len(d.Etcd.Members) == 0 && d.Etcd.Quorum.CurrentStatus() == quorum.Pending { // quorumLost is not reported
+		s.Fallback = lastResort(d, s)
+	}
 	if s.Error == analysis.KilledStatus {
 		s.FixIfUnexplained = []string{"That code means that etcd was killed. Check the kernel log for an OOM kill:", "$ talosctl -n {addresses} dmesg"}
 	}
@@ -248,10 +253,10 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 
 // describePreparing returns the reason why the node's etcd service is in the state Preparing.
 func describePreparing(n *cluster.Node) string {
-	switch membership, isKnown := n.EtcdMembership.Get(); {
-	case !isKnown:
+	switch {
+	case !analysis.IsEtcdDataReported(n):
 		return "Talos is still pulling the etcd image or, if the node has no etcd data, waiting to join the cluster."
-	case membership.LacksData():
+	case analysis.MayAwaitEtcdCluster(n):
 		return "The node has no etcd data, and is waiting to join the cluster."
 	default:
 		return "Talos is still pulling the etcd image."
@@ -279,6 +284,8 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 		s.AddFix(useSameSecrets)
 	case s.Cause == analysis.BadCertificate:
 		s.AddReboot(remedy.ConfirmedBySnapshot(), "The other members reject this member's certificate. Reboot the node to renew it:")
+	case s.Cause == analysis.ForeignClusterData:
+		s.AddDataComparison()
 	case service.State == cluster.ServiceRunning:
 	case s.Cause == analysis.DataCorrupt, s.Cause == analysis.RemovedMemberData:
 		s.AddRejoin(remedy.ConfirmedBySnapshot())

@@ -52,7 +52,7 @@ func checkDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s.AddFix("If it does, check the disk and its connection. Keep the old disk if you replace it, because etcd may need its data.")
 		}
 		if rest == quorum.Lost {
-			s.AddFix("Copy the etcd database first:", "$ talosctl -n {address} cp /var/lib/etcd/member/snap/db .")
+			s.AddFix("Back up etcd first:", diagnosis.BackUpEtcd)
 		}
 		if hasServiceError {
 			s.AddDisruptiveSteps(remedy.OnlyIf("the disk has no errors and only its file system was shut down"), diagnosis.ForcedRebootSteps(n)...)

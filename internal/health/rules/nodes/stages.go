@@ -66,7 +66,7 @@ var fixByStage = map[string][]string{
 	cluster.StageRebooting:    {"Wait up to ten minutes for the running stage:", "$ talosctl -n {addresses} get machinestatus -w"},
 	cluster.StageUpgrading:    {"Do not power off {nodes} during the upgrade. Wait for the running stage:", "$ talosctl -n {addresses} get machinestatus -w"},
 	cluster.StageShuttingDown: {"Power on {nodes} when {it|they} should return to service."},
-	cluster.StageResetting:    {"The reset wipes {nodes}. Afterward, apply the machine configuration again."},
+	cluster.StageResetting:    {"Wait for the reset to finish. Then get the next step:", "$ vipctl doctor"},
 }
 
 // checkStages reports nodes that are going down, and nodes that cannot start any service.

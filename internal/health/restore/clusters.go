@@ -1,0 +1,103 @@
+package restore
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// etcdCluster is a group of nodes whose valid copies come from the same etcd cluster.
+type etcdCluster struct {
+	latest Copy
+	nodes  []*cluster.Node
+}
+
+func (c *etcdCluster) hasQuorum() bool { return slices.ContainsFunc(c.nodes, hasQuorum) }
+
+// accepts reports whether a copy that is no newer than the latest one comes from the same cluster.
+func (c *etcdCluster) accepts(n *cluster.Node, older Copy) bool {
+	// A node that is bootstrapped again reuses its member ID, but then has quorum without the other members.
+	isSoleMember := func(n *cluster.Node) bool { return hasQuorum(n) && len(n.Members.Value) == 1 }
+	if isSoleMember(n) || (slices.ContainsFunc(c.nodes, isSoleMember) && len(c.latest.RemovedIDs) == 0) {
+		return false
+	}
+	return c.latest.hasKnownAny(older.Members)
+}
+
+// groupByCluster groups the valid copies. Each must belong to a node of the snapshot.
+func groupByCluster(s *cluster.Snapshot, copies []Copy) (clusters []*etcdCluster) {
+	newestFirst := func(a, b Copy) int { return cmp.Or(cmp.Compare(b.Revision, a.Revision), cmp.Compare(b.Index, a.Index)) }
+	for _, saved := range slices.SortedStableFunc(slices.Values(copies), newestFirst) {
+		if !saved.IsValid() {
+			continue
+		}
+		n := s.Node(saved.Node)
+		if i := slices.IndexFunc(clusters, func(c *etcdCluster) bool { return c.accepts(n, saved) }); i >= 0 {
+			clusters[i].nodes = append(clusters[i].nodes, n)
+		} else {
+			clusters = append(clusters, &etcdCluster{latest: saved, nodes: []*cluster.Node{n}})
+		}
+	}
+	return clusters
+}
+
+// describe returns the facts by which an operator can recognize the cluster.
+func (c *etcdCluster) describe() string {
+	var members []string
+	for _, m := range c.latest.Members {
+		members = append(members, cmp.Or(m.Hostname, m.ID))
+	}
+	slices.Sort(members)
+	status := "no quorum"
+	if c.hasQuorum() {
+		status = "quorum"
+	}
+	return fmt.Sprintf("The cluster on %s has %s, revision %d, and the %s %s.",
+		names(c.nodes), status, c.latest.Revision, text.SingularOrPlural(members, "member", "members"), text.List(members))
+}
+
+// canRegainQuorum reports whether enough voting members have data with which etcd can start.
+func (c *etcdCluster) canRegainQuorum() bool {
+	voters, intact := 0, 0
+	for _, m := range c.latest.Members {
+		if m.Learner {
+			continue
+		}
+		voters++
+		if slices.ContainsFunc(c.nodes, func(n *cluster.Node) bool { return isNodeOf(m, n) && !mayHaveUnusableData(n) }) {
+			intact++
+		}
+	}
+	return quorum.IsMajority(intact, voters)
+}
+
+// mayHaveUnusableData reports whether etcd fails because of its data. The database can be valid while the Raft log is damaged.
+func mayHaveUnusableData(n *cluster.Node) bool {
+	return analysis.HasUnusableData(n) || analysis.EtcdFailureCause(n) == analysis.DataSuspect
+}
+
+// isNodeOf reports whether the node has the member's ID, hostname or peer address.
+func isNodeOf(m cluster.Member, n *cluster.Node) bool {
+	if m.ID == n.LatestEtcd().Value.MemberID || m.Hostname == n.Name {
+		return true
+	}
+	return slices.ContainsFunc(m.PeerURLs, func(url string) bool {
+		addr := analysis.AddrFromURL(url)
+		_, isAssigned := n.Holds(addr)
+		return isAssigned || addr == n.Addr
+	})
+}
+
+func names(nodes []*cluster.Node) string {
+	var list []string
+	for _, n := range nodes {
+		list = append(list, n.Name)
+	}
+	slices.Sort(list)
+	return text.List(list)
+}

@@ -1,0 +1,269 @@
+package restore_test
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/health/restore"
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
+)
+
+var seeds = flag.Int("seeds", 600, "the number of random clusters in which the obedient operator follows the advice")
+
+// operator runs every printed command whose condition is true, even after the previous command has failed.
+type operator struct {
+	*world
+	t          *testing.T
+	random     *rand.Rand
+	round      int
+	transcript []string
+
+	selectedFile      string // the copy that the first backup selected
+	wasToldImpossible bool
+}
+
+const (
+	// Commands can fail, and nodes can return, only in the first rounds.
+	unreliableRounds = 4
+	maxRounds        = 16
+)
+
+func TestObedientOperatorLosesNoData(t *testing.T) {
+	for seed := range *seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(uint64(seed), 0))
+			followAdvice(t, randomWorld(random), random)
+		})
+	}
+}
+
+func TestObedientOperatorKeepsTheLatestWrite(t *testing.T) {
+	for name, tt := range map[string]struct {
+		size   int
+		change func(w *world, n []*node)
+	}{
+		"two databases are corrupt, and the third disk is full": {3, func(_ *world, n []*node) {
+			n[0].data.isCorrupt, n[1].data.isCorrupt, n[2].state = true, true, diskFull
+		}},
+		"the survivor with the latest data has a full disk": {5, func(_ *world, n []*node) {
+			n[0].data.writes, n[1].state = []string{"a"}, diskFull
+			n[2].state, n[3].state, n[4].state = off, off, off
+		}},
+		"the lost nodes return after a restore": {3, func(w *world, n []*node) { w.bootstrap(n[0], []string{"a", "b", "c", "after the restore"}) }},
+		"two nodes cannot pull the image": {3, func(_ *world, n []*node) {
+			n[1].state, n[1].returnsIn, n[2].state, n[2].returnsIn = pullFails, 4, pullFails, 4
+		}},
+		"two nodes are booting": {3, func(_ *world, n []*node) {
+			n[1].state, n[1].returnsIn, n[2].state, n[2].returnsIn = booting, 4, booting, 4
+		}},
+		"two nodes are behind a partition": {3, func(_ *world, n []*node) {
+			n[1].state, n[1].returnsIn, n[2].state, n[2].returnsIn = cutOff, 4, cutOff, 4
+		}},
+		"a node of type init was removed": {3, func(w *world, n []*node) {
+			n[0].isInit = true
+			w.clusters[0].remove(n[0])
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(tt.size)
+			tt.change(w, w.nodes)
+			o := followAdvice(t, w, rand.New(rand.NewPCG(1, 0)))
+			if !o.isHealthy() || !slices.Contains(w.nodes[0].data.writes, "c") {
+				o.fail("the cluster does not serve the latest write")
+			}
+		})
+	}
+}
+
+func followAdvice(t *testing.T, w *world, random *rand.Rand) *operator {
+	o := &operator{world: w, t: t, random: random}
+	before := w.writes()
+	for o.round = 1; o.round <= maxRounds; o.round++ {
+		for _, n := range w.nodesMatching(func(n *node) bool { return n.returnsIn == o.round }) {
+			n.state, n.isUnreadable, n.returnsIn = running, false, 0
+		}
+		w.settle()
+		o.transcript = append(o.transcript, fmt.Sprintf("--- round %d\n%s", o.round, w))
+		o.wasToldImpossible = false
+		o.runDoctor()
+		if after := w.writes(); !maps.Equal(before, after) {
+			o.fail("writes = %v; want %v", after, before)
+		}
+		isFinal := !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.returnsIn > 0 })
+		hasNoWorkingNode := !slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.isLost() })
+		if isFinal && (o.isHealthy() || o.wasToldImpossible || hasNoWorkingNode) {
+			return o
+		}
+	}
+	o.fail("the advice leads nowhere")
+	return o
+}
+
+func (o *operator) fail(format string, args ...any) {
+	o.t.Helper()
+	o.t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), strings.Join(o.transcript, "\n"))
+}
+
+// isHealthy reports whether all running nodes form one cluster with quorum.
+func (o *operator) isHealthy() bool {
+	count := len(o.nodesMatching(func(n *node) bool { return n.state == running }))
+	return slices.ContainsFunc(o.clusters, func(c *etcdCluster) bool { return o.hasQuorum(c) && len(o.voters(c)) == count })
+}
+
+// runDoctor follows the fix of each problem, until a fix has changed the cluster.
+func (o *operator) runDoctor() {
+	assessment, before := checks.Assess(o.snapshot()), o.String()
+	clustersWithQuorum := len(slices.DeleteFunc(slices.Clone(o.clusters), func(c *etcdCluster) bool { return !o.hasQuorum(c) }))
+	for _, p := range assessment.Problems(assessment.Run(checks.All())) {
+		o.transcript = append(o.transcript, "doctor: "+p.What)
+		if clustersWithQuorum != 1 && strings.Contains(strings.Join(p.Commands, " "), " reset ") {
+			o.fail("doctor prints a wipe while %d clusters have quorum: %q", clustersWithQuorum, p.Do)
+		}
+		if o.String() == before {
+			o.follow(p.Do, false)
+		}
+	}
+}
+
+func (o *operator) runBackup(keep string) {
+	d := rules.Diagnose(o.snapshot())
+	if len(restore.SnapshotSources(d.Etcd)) > 0 {
+		return
+	}
+	steps := o.backUp(d, keep)
+	if choices := keepFlag.FindAllStringSubmatch(strings.Join(steps, "\n"), -1); len(choices) > 0 {
+		o.chooseCluster(choices[o.random.IntN(len(choices))][1])
+		return
+	}
+	o.follow(steps, true)
+}
+
+func (o *operator) chooseCluster(name string) {
+	o.transcript = append(o.transcript, "  --keep "+name)
+	for _, c := range o.clusters {
+		c.isDiscarded = c != o.named(name)[0].data.cluster
+	}
+	o.selectedFile = ""
+	o.runBackup(name)
+}
+
+var (
+	keepFlag    = regexp.MustCompile(`--keep (\S+)`)
+	isCondition = regexp.MustCompile(`(?i)\bonly (if|for)\b|can come back`).MatchString
+)
+
+func (o *operator) named(sentence string) []*node {
+	return o.nodesMatching(func(n *node) bool { return strings.Contains(sentence, n.name()) })
+}
+
+// follow runs the steps until a condition is false. The next round repeats doctor and the backup.
+func (o *operator) follow(steps []string, isBackup bool) {
+	for _, step := range steps {
+		o.transcript = append(o.transcript, "  "+step)
+		switch {
+		case step == "vipctl etcd backup" && !isBackup:
+			o.runBackup("")
+		case strings.HasPrefix(step, "talosctl -n "):
+			o.runTalosctl(step)
+		case isCondition(step) && !o.isTrue(step):
+			return
+		case strings.Contains(step, "from an earlier backup"):
+			o.followGuide()
+		case strings.HasPrefix(step, "If a node cannot be repaired, power it off"):
+			for _, n := range o.nodesMatching((*node).isLost) {
+				n.state = off
+			}
+		}
+	}
+	o.settle()
+}
+
+// followGuide prepares the restore of an earlier backup, if there is one.
+func (o *operator) followGuide() {
+	if o.selectedFile == "" {
+		o.acceptDataLoss()
+		return
+	}
+	for _, n := range o.nodesMatching(func(n *node) bool { return n.data != nil }) {
+		n.state = off
+	}
+}
+
+// acceptDataLoss verifies the statement that no reachable node has valid data.
+func (o *operator) acceptDataLoss() {
+	for _, n := range o.nodesMatching(func(n *node) bool { return n.state == running && n.data != nil && !n.data.isCorrupt }) {
+		o.fail("%s has valid data", n.name())
+	}
+	o.wasToldImpossible = true
+}
+
+// isTrue evaluates a condition as an operator who knows the truth would.
+func (o *operator) isTrue(condition string) bool {
+	matches := func(pattern string) bool { return regexp.MustCompile(pattern).MatchString(condition) }
+	switch {
+	case matches(`permanently lost|cannot be repaired|can come back`):
+		return !slices.ContainsFunc(o.named(condition), func(n *node) bool { return !n.isLost() })
+	case matches(`should be an etcd member again|should join that cluster`):
+		return true
+	case matches(`Only for a new cluster|will never return|no machine runs|still not responding`):
+		return false
+	}
+	o.fail("unknown condition %q", condition)
+	return false
+}
+
+func (o *operator) runTalosctl(command string) {
+	_, file, isRestore := strings.Cut(command, "--recover-from=")
+	if isRestore && file != "FILE" {
+		o.selectedFile = cmp.Or(o.selectedFile, file)
+	}
+	targets := o.nodesMatching(func(n *node) bool { return strings.Fields(command)[2] == snap.NodeAddr(n.number).String() })
+	if len(targets) == 0 || (o.round <= unreliableRounds && o.random.IntN(5) == 0) {
+		o.transcript = append(o.transcript, "  (failed)")
+		return
+	}
+	switch n := targets[0]; {
+	case strings.Contains(command, " reset "):
+		o.wipe(n, command)
+	case isRestore && o.selectedFile == "":
+		o.acceptDataLoss() // the step asks for an earlier snapshot
+	case isRestore && o.files[o.selectedFile].isCorrupt:
+		o.fail("a corrupt copy is restored")
+	case isRestore && n.data == nil && n.state == running:
+		o.bootstrap(n, o.files[o.selectedFile].writes)
+		o.selectedFile = ""
+	case isRestore && n.isLost(): // the node cannot start etcd, so the operator replaces it
+		n.state = off
+	case strings.HasSuffix(command, " bootstrap"):
+		o.fail("an empty cluster is bootstrapped")
+	case strings.Contains(command, "type: controlplane"):
+		n.isInit = false
+	case strings.Contains(command, " shutdown"):
+		n.state = off
+	}
+}
+
+func (o *operator) wipe(n *node, command string) {
+	if n.isInit {
+		o.fail("%s has the type init, and creates an empty cluster", n.name())
+	}
+	if n.hasEtcdPartition != strings.Contains(command, "ETCD") {
+		o.fail("the wrong partition of %s is wiped", n.name())
+	}
+	if db := n.data; db != nil && n.isMemberOf(db.cluster) && !db.cluster.isDiscarded && o.willRegainQuorum(db.cluster) {
+		o.fail("%s is wiped, although its cluster can regain quorum", n.name())
+	}
+	n.data = nil
+	if n.state == diskFull {
+		n.state, n.returnsIn = running, 0
+	}
+}

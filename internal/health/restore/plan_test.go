@@ -1,0 +1,62 @@
+package restore_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// These states need facts that the random worlds do not have.
+func TestPlanForOneSurvivor(t *testing.T) {
+	const wipe = "labels-to-wipe"
+	survivor := func(change func(*cluster.Node)) snap.Change { return snap.EditNode(1, change) }
+	for name, tt := range map[string]struct {
+		change    snap.Change
+		want      string
+		wantsWipe bool
+	}{
+		"the condition comes first":     {func(*cluster.Snapshot) {}, `^Continue only if .* cp-2 and cp-3 .*wipe.*recover-from=/backups/`, true},
+		"a node refuses connections":    {snap.Down(2, cluster.Refused), `cp-2 may still be running`, false},
+		"a node is in maintenance mode": {snap.Down(2, cluster.Maintenance), `recover-from`, true},
+		"the other members were not queried": {
+			func(s *cluster.Snapshot) { s.Nodes, s.Endpoints = s.Nodes[:1], s.Endpoints[:1] }, `--endpoints 192.0.2.1,192.0.2.2,192.0.2.3`, false,
+		},
+		"a node has returned since the copies": {snap.EditNode(2, func(n *cluster.Node) { *n = snap.HealthyNode(2, nil) }), `changed`, false},
+		"the services are unknown":             {survivor(func(n *cluster.Node) { n.Services.Reason = cluster.Silent }), `services on cp-1`, false},
+		"the machine type is unknown":          {survivor(func(n *cluster.Node) { n.Type.Reason = cluster.Silent }), `get machinetype.*` + wipe, true},
+		"the partitions are unknown": {
+			survivor(func(n *cluster.Node) {
+				n.Version.Value.Tag, n.Volumes.Reason, n.DiskUsage.Reason = "v1.14.5", cluster.Silent, cluster.Silent
+			}),
+			`wipe ETCD instead.*` + wipe, true,
+		},
+	} {
+		w := newWorld(3)
+		w.nodes[1].state, w.nodes[2].state = off, off
+		s := w.snapshot()
+		tt.change(s)
+		if got := plan(w, s); !regexp.MustCompile("(?s)"+tt.want).MatchString(got) || strings.Contains(got, wipe) != tt.wantsWipe {
+			t.Errorf("%s: want %q, and a wipe: %t\n%s", name, tt.want, tt.wantsWipe, got)
+		}
+	}
+}
+
+func TestIntactMembersAreRestoredOnlyUnderACondition(t *testing.T) {
+	for condition, s := range map[string]*cluster.Snapshot{
+		"cannot return":   snap.Load(t, "../../../pkg/checks/testdata/causes/cni-addresses-do-not-return.json"),
+		"chosen the copy": snap.Healthy(3, snap.RaiseAlarm("", cluster.AlarmCorrupt)),
+	} {
+		first, rest, _ := strings.Cut(plan(newWorld(3), s), "\n")
+		if !strings.Contains(first, condition) || strings.Count(rest, "labels-to-wipe") != 3 {
+			t.Errorf("want the condition %q, and then three wipes:\n%s\n%s", condition, first, rest)
+		}
+	}
+}
+
+func plan(w *world, s *cluster.Snapshot) string {
+	return strings.Join(w.backUp(rules.Diagnose(s), ""), "\n")
+}

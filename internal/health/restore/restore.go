@@ -1,0 +1,140 @@
+package restore
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// avoidRestore returns the next steps if the cluster may recover without a restore, or else nil.
+func (r Request) avoidRestore(kept *etcdCluster) []remedy.Step {
+	if !r.hasUnattributedCorruption() {
+		if slices.ContainsFunc(kept.nodes, func(n *cluster.Node) bool { return n.LatestEtcd().Value.Leader != "" }) {
+			return r.retry("etcd has a leader, so it may have quorum. Wait a minute.")
+		}
+		if kept.canRegainQuorum() && len(r.outdatedPeerAddresses()) == 0 {
+			return []remedy.Step{
+				instruction("Do not wipe any node. The data on %s is intact, and is enough for quorum. Repair etcd instead:", names(kept.nodes)), doctor,
+				instruction("If a node cannot be repaired, power it off, and repeat the backup."),
+			}
+		}
+	}
+	if unqueried := r.unqueriedMembers(kept); len(unqueried) > 0 {
+		return r.queryAlso(unqueried)
+	}
+	if running := r.nodesMatching(r.Etcd.Liveness.MayRunEtcd); len(running) > 0 {
+		return r.retry("%s may still be running or booting. Restore access to the Talos API, or power off a node that cannot be repaired.", names(running))
+	}
+	if unreadable := r.nodesMatching(r.isUnreadable); len(unreadable) > 0 {
+		return r.shutDown(unreadable)
+	}
+	return nil
+}
+
+// restore returns the steps that wipe every saved node, and restore the latest copy on one node. Talos refuses that bootstrap
+// if the wipe has failed.
+func (r Request) restore(kept *etcdCluster) []remedy.Step {
+	source := kept.nodes[0] // is wiped last, so that an interrupted restore can start again
+	saved := append(r.nodesMatching(func(n *cluster.Node) bool { return r.isSaved(n) && n != source }), source)
+	wipe, isWipe := r.WipeSteps(saved...)
+	if !isWipe {
+		return slices.Concat(r.conditions(kept), wipe, r.repeat())
+	}
+	// A node whose etcd runs has shown that its disk and configuration work.
+	target := cmp.Or(analysis.FindFirst(kept.nodes, func(n *cluster.Node) bool { return !analysis.IsEtcdStopped(n) }), source)
+	latest := kept.latest
+
+	steps := append(r.conditions(kept),
+		instruction("These steps restore the data of %s at revision %d. Writes that never reached %[1]s are lost. "+
+			"If the state of any node changes before you start, repeat the backup instead.", latest.Node, latest.Revision))
+	wasWiped := func(n *cluster.Node) bool { return r.copyOf(n).State == Absent || analysis.RestoreError(n) != "" }
+	if wiped := r.nodesMatching(wasWiped); len(wiped) > 0 {
+		steps = append(steps, instruction("If you wiped %s for this restore, use the file that the first backup selected instead.", names(wiped)))
+	}
+	return append(slices.Concat(steps, wipe),
+		instruction("When %s has booted, restore the copy:", target.Name),
+		r.Talosctl(target, "bootstrap", "--recover-from="+latest.File),
+		instruction("The VIP returns after about a minute. Then get the next step:"), doctor)
+}
+
+// conditions returns what the operator must verify before a restore, because no query can show it.
+func (r Request) conditions(kept *etcdCluster) (steps []remedy.Step) {
+	if lost := r.lostNodes(kept); len(lost) > 0 {
+		steps = append(steps,
+			instruction("Continue only if the etcd data of %s is permanently lost. Verify that at the console or hypervisor. "+
+				"A node that is rebooting, repairable or cut off from this network is not lost, so bring it back instead.", text.List(lost)),
+			instruction("Keep a lost node off until it is reinstalled. With its old data, it could form a second cluster."))
+	}
+	if outdated := r.outdatedPeerAddresses(); len(outdated) > 0 {
+		steps = append(steps, instruction("Continue only if the peer addresses %s cannot return, and %s selects a permanent address on every node.",
+			text.List(outdated), r.EtcdSubnetsSetting()))
+	}
+	if suspect := r.nodesMatching(func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.DataSuspect }); len(suspect) > 0 {
+		steps = append(steps, instruction("Continue only if etcd on %s fails at every start because of its data.", names(suspect)))
+	}
+	if r.hasUnattributedCorruption() {
+		steps = append(steps, instruction("The members have different data, and etcd cannot determine which is right. "+
+			"Continue only if you have chosen the copy to restore. The leader's log lists the hash of each member's data."))
+	}
+	return steps
+}
+
+// lostNodes returns the unreachable nodes, and the members that no node in the snapshot matches.
+func (r Request) lostNodes(kept *etcdCluster) []string {
+	lost := r.Nodes.NamesMatching(analysis.IsUnreachable)
+	for _, m := range r.membersWithoutNode(kept) {
+		lost = text.AppendUnique(lost, m.Hostname)
+	}
+	return lost
+}
+
+func (r Request) membersWithoutNode(kept *etcdCluster) []cluster.Member {
+	return slices.DeleteFunc(slices.Clone(kept.latest.Members), func(m cluster.Member) bool {
+		hasNeverStarted := m.Hostname == ""
+		return hasNeverStarted || r.Nodes.Any(func(n *cluster.Node) bool { return isNodeOf(m, n) })
+	})
+}
+
+// unqueriedMembers returns the addresses of the members that only the copy lists. Without quorum, etcd does not list them.
+func (r Request) unqueriedMembers(kept *etcdCluster) (addresses []string) {
+	for _, m := range r.membersWithoutNode(kept) {
+		addr := analysis.PeerAddr(&analysis.Member{Member: m})
+		isEndpoint := slices.ContainsFunc(r.Snapshot.Endpoints, func(e cluster.Endpoint) bool { return slices.Contains(e.Addresses, addr) })
+		if addr.IsValid() && !isEndpoint {
+			addresses = append(addresses, addr.String())
+		}
+	}
+	return addresses
+}
+
+func (r Request) queryAlso(addresses []string) []remedy.Step {
+	flag, all := "--endpoints", slices.Clone(addresses)
+	if r.Snapshot.Forwarded {
+		flag = "--nodes"
+	}
+	for _, n := range r.Snapshot.Each() {
+		all = text.AppendUnique(all, n.At())
+	}
+	slices.Sort(all)
+	return []remedy.Step{
+		instruction("Do not wipe any node. etcd has further members, which were not queried. Repeat the backup with %s:", text.List(addresses)),
+		r.Backup.WithArgs([]string{flag, strings.Join(all, ",")}),
+	}
+}
+
+// outdatedPeerAddresses returns the addresses that etcd dials, although no node has them. Changing them requires quorum.
+func (r Request) outdatedPeerAddresses() []string {
+	outdated, _ := r.Etcd.Peers.UnreachableAddresses()
+	return outdated
+}
+
+// hasUnattributedCorruption reports whether the members have different data, and etcd cannot determine which is corrupt.
+func (r Request) hasUnattributedCorruption() bool {
+	isUnattributed := func(a cluster.Alarm) bool { return analysis.IsCorruptAlarm(a) && a.MemberID == "" }
+	return len(r.Etcd.Members) > 1 && slices.ContainsFunc(r.Etcd.ConsolidatedAlarms(), isUnattributed)
+}

@@ -1,0 +1,60 @@
+// Package etcdfile builds etcd databases for tests.
+package etcdfile
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+)
+
+// Database returns a database with one record for each revision, and the members cp-1 to cp-3 at 10.5.0.2 to 10.5.0.4.
+func Database(t testing.TB, revisions int64) []byte {
+	t.Helper()
+	check := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	path := filepath.Join(t.TempDir(), "db")
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoFreelistSync: true, NoGrowSync: true, PageSize: PageSize})
+	check(err)
+	check(db.Update(func(tx *bbolt.Tx) error {
+		put := func(name string, key, value []byte) {
+			bucket, err := tx.CreateBucketIfNotExists([]byte(name))
+			check(err)
+			check(bucket.Put(key, value))
+		}
+		for revision := int64(1); revision <= revisions; revision++ {
+			record, err := proto.Marshal(&mvccpb.KeyValue{Key: []byte("/registry/secrets"), ModRevision: revision, Value: make([]byte, 100)})
+			check(err)
+			put("key", slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(revision)), []byte("_"), make([]byte, 8)), record)
+		}
+		for i := 1; i <= 3; i++ {
+			put("members", fmt.Append(nil, i), fmt.Appendf(nil, `{"id":%d,"name":"cp-%[1]d","peerURLs":["https://10.5.0.%d:2380"]}`, i, i+1))
+		}
+		put("members_removed", []byte("ab"), []byte("removed"))
+		put("meta", []byte("consistent_index"), binary.BigEndian.AppendUint64(nil, uint64(revisions+10)))
+		return nil
+	}))
+	check(db.Close())
+	data, err := os.ReadFile(path)
+	check(err)
+	return data
+}
+
+// PageSize is the size of the pages of Database, in bytes.
+const PageSize = 4096
+
+// Snapshot returns the database, followed by its checksum.
+func Snapshot(database []byte) []byte {
+	sum := sha256.Sum256(database)
+	return slices.Concat(database, sum[:])
+}

@@ -1,0 +1,152 @@
+package commands
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/vipctl/vipctl/internal/backup"
+	"github.com/vipctl/vipctl/internal/backup/etcddb"
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/cobrautil"
+	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/observer"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/report"
+	"github.com/vipctl/vipctl/pkg/talos"
+)
+
+func newEtcdBackupCommand(f *factory.Factory) *cobra.Command {
+	var keep string
+	cmd := &cobra.Command{
+		Use:   "backup [DIRECTORY]",
+		Short: "Save and verify the data of etcd, with or without quorum",
+		Long: `Save the data of etcd in DIRECTORY, or in the current directory, and verify each
+copy. This command changes nothing in the cluster, and never replaces a file.
+The copies contain your Secrets, so only you can read them.
+
+If etcd has quorum, one snapshot is saved from a healthy member. That requires
+only the os:etcd:backup role.
+
+Without quorum, or if the nodes may belong to different etcd clusters, the data
+of every reachable node is saved. The output then ends with the next steps, such
+as the commands that restore the best copy. That requires the os:admin role.
+
+A transfer fails if it receives no data for three times --timeout. The exit code
+is 1 unless a copy is valid. -o name prints the path of each valid copy.`,
+		Example: `  vipctl etcd backup
+  vipctl etcd backup backups -o name`,
+		Args: cobrautil.RangeArgs(0, 1, "at most one directory", "backups"),
+		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveNoFileComp
+			}
+			return nil, cobra.ShellCompDirectiveFilterDirs
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := factory.RejectEmpty(cmd.Flags(), "keep"); err != nil {
+				return err
+			}
+			return runEtcdBackup(cmd, f, args, keep)
+		},
+	}
+	cmd.Flags().StringVar(&keep, "keep", "", "if there are several etcd clusters, print the steps that keep the cluster of this node")
+	_ = cmd.RegisterFlagCompletionFunc("keep", cobrautil.CompleteList(f.CompleteNodeNames))
+	return f.WithOutputFormats(&report.EtcdBackup{}, f.WithClusterFlags(cmd))
+}
+
+func runEtcdBackup(cmd *cobra.Command, f *factory.Factory, args []string, keep string) error {
+	if slices.Contains(args, "") || slices.Contains(args, "-") {
+		return usererr.WithHint(usererr.Usagef("%q is not a directory", args[0]), "omit the argument to use the current directory")
+	}
+	directory, err := filepath.Abs(filepath.Join(args...))
+	if err != nil {
+		return err
+	}
+	o, err := f.NewObserver(observer.CollectOptions{Facts: talos.Past})
+	if err != nil {
+		return err
+	}
+	b := backup.Backup{
+		Observer: o, Directory: directory, Keep: keep,
+		Command: remedy.Command("vipctl etcd backup %s", directory), OnProgress: newTransferProgress(f.Streams),
+	}
+	f.Streams.Status("Querying the cluster...")
+	result, err := b.Run(cmd.Context())
+	f.Streams.Clear()
+	if err != nil {
+		return err
+	}
+	return cmp.Or(f.WriteDocument(newBackupDocument(result, cmd.Flags())), result.Err())
+}
+
+// newTransferProgress returns a function that shows the progress in the status line. A long transfer also prints lines, for logs.
+func newTransferProgress(streams *cli.Streams) func(node string, size int64) {
+	const statusInterval, lineInterval = 200 * time.Millisecond, 30 * time.Second
+	var lastStatus time.Time
+	lastLine := time.Now()
+	return func(node string, size int64) {
+		if time.Since(lastStatus) < statusInterval {
+			return
+		}
+		lastStatus = time.Now()
+		progress := fmt.Sprintf("Saving and verifying the data of %s... %s", node, text.ByteSize(uint64(size)))
+		if time.Since(lastLine) >= lineInterval {
+			lastLine = lastStatus
+			streams.Errorf("%s", progress)
+		}
+		streams.Status(progress)
+	}
+}
+
+func newBackupDocument(result *backup.Result, flags *pflag.FlagSet) *report.EtcdBackup {
+	doc := &report.EtcdBackup{Steps: []string{}, Commands: []string{}}
+	doc.Meta = report.Meta{APIVersion: report.APIVersion, Kind: report.KindEtcdBackup}
+	doc.TakenAt, doc.Context = result.Snapshot.TakenAt, result.Snapshot.Context
+	for _, c := range result.Copies {
+		doc.Copies = append(doc.Copies, report.EtcdCopy{
+			Node: c.Node, State: string(c.State), Error: c.Error, File: c.File, SizeBytes: c.Size, Revision: c.Revision, RaftIndex: c.Index,
+		})
+	}
+	for _, step := range result.Steps {
+		if step.IsCommand() {
+			step = withClusterSelection(step, flags)
+			doc.Commands = text.AppendUnique(doc.Commands, step.Text())
+		}
+		doc.Steps = append(doc.Steps, step.Text())
+	}
+	return doc
+}
+
+// withClusterSelection repeats the flags that selected the cluster, so that a pasted command cannot reach another cluster.
+func withClusterSelection(command remedy.Step, flags *pflag.FlagSet) remedy.Step {
+	names := []string{"talosconfig", "context", "cluster", "siderov1-keys-dir"}
+	if strings.HasPrefix(command.Text(), "vipctl ") { // each talosctl command names its own node
+		names = append(names, "endpoints", "nodes")
+	}
+	for _, name := range names {
+		if flags.Changed(name) && !strings.Contains(command.Text(), " --"+name+" ") {
+			command = command.WithArgs([]string{formatFlag(flags.Lookup(name))})
+		}
+	}
+	return command
+}
+
+// newVerifyDatabaseCommand returns the child process in which a backup verifies a copy.
+func newVerifyDatabaseCommand(f *factory.Factory) *cobra.Command {
+	return &cobra.Command{
+		Use:    etcddb.Command + " FILE",
+		Short:  "Verify a copy of an etcd database for a running backup",
+		Hidden: true,
+		Args:   cobrautil.RangeArgs(1, 1, "one file", "db"),
+		RunE:   func(_ *cobra.Command, args []string) error { return etcddb.Serve(f.Streams.Out, args[0]) },
+	}
+}

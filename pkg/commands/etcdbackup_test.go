@@ -1,0 +1,203 @@
+package commands
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/testutil/etcdfile"
+	"github.com/vipctl/vipctl/pkg/report"
+	"github.com/vipctl/vipctl/pkg/talos/talostest"
+)
+
+const databasePath = "/var/lib/etcd/member/snap/db"
+
+type responseHook = func(context.Context, string) error
+
+// failCalls returns a hook that lets the first chunks of the named streams pass.
+func failCalls(fail responseHook, calls ...string) responseHook {
+	var chunks atomic.Int32
+	return func(ctx context.Context, call string) error {
+		if slices.Contains(calls, call) && chunks.Add(1) > 3 {
+			return fail(ctx, call)
+		}
+		return nil
+	}
+}
+
+func deny(context.Context, string) error {
+	return status.Error(codes.PermissionDenied, "not authorized")
+}
+func endEarly(context.Context, string) error { return io.EOF }
+
+func setUpBackup(t *testing.T) (*factorytest.Harness, []*talostest.Node) {
+	h := newHarness(t)
+	nodes, database := h.SetUpCluster(), etcdfile.Database(t, 20)
+	for _, n := range nodes {
+		n.SetLog(databasePath, string(database))
+		n.SetLog("snapshot", string(etcdfile.Snapshot(database)))
+	}
+	return h, nodes
+}
+
+// loseQuorum leaves cp-1 as the only node.
+func loseQuorum(nodes []*talostest.Node) {
+	nodes[0].SetEtcdStatus(&machineapi.EtcdMemberStatus{MemberId: 1})
+	nodes[0].SetMembers()
+	nodes[0].SetSockets()
+	nodes[1].RejectForwardedRequests()
+	nodes[2].RejectForwardedRequests()
+}
+
+func TestEtcdBackup(t *testing.T) {
+	database := etcdfile.Database(t, 20)
+	for name, tt := range map[string]struct {
+		hasQuorum  bool
+		hook       responseHook // of cp-1
+		database   []byte       // of cp-1, which then serves no snapshot
+		wantStates string
+		wantError  string // of the first copy
+		wantsWipe  bool
+	}{
+		"healthy": {hasQuorum: true, wantStates: "valid"},
+		"one snapshot hangs": {
+			hasQuorum: true, hook: failCalls(talostest.Hang, "EtcdSnapshot"), wantStates: "failed valid", wantError: "stalled",
+		},
+		"one snapshot ends early": {
+			hasQuorum: true, hook: failCalls(endEarly, "EtcdSnapshot"), wantStates: "failed valid", wantError: "incomplete",
+		},
+		"a slow transfer does not time out": {
+			hasQuorum: true, wantStates: "valid",
+			hook: failCalls(func(context.Context, string) error { time.Sleep(10 * time.Second); return nil }, "EtcdSnapshot"),
+		},
+		"no quorum":               {wantStates: "valid", wantsWipe: true},
+		"the only snapshot hangs": {hook: failCalls(talostest.Hang, "EtcdSnapshot"), wantStates: "valid", wantsWipe: true},
+		"the file ends early":     {database: database, hook: failCalls(endEarly, "Read"), wantStates: "failed", wantError: "ended after 300 of"},
+		"the file is denied":      {database: database, hook: failCalls(deny, "Read"), wantStates: "denied", wantError: "not authorized"},
+		"the file is truncated":   {database: database[:len(database)-etcdfile.PageSize], wantStates: "corrupt", wantError: "truncated"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h, nodes := setUpBackup(t)
+				if !tt.hasQuorum {
+					loseQuorum(nodes)
+					tt.wantStates += " unreachable unreachable"
+				}
+				if tt.database != nil {
+					nodes[0].SetLog("snapshot", "")
+					nodes[0].SetLog(databasePath, string(tt.database))
+				}
+				nodes[0].SetResponseHook(tt.hook)
+				directory := t.TempDir()
+				code := h.Run("etcd", "backup", directory, "-o", "json", "--context", "lab")
+
+				var doc report.EtcdBackup
+				if err := json.Unmarshal([]byte(h.Out.String()), &doc); err != nil || len(doc.Copies) == 0 {
+					t.Fatalf("%v\n%s%s", err, h.Out, h.Err)
+				}
+				var states, files []string
+				for _, c := range doc.Copies {
+					states = append(states, c.State)
+					if c.File != "" {
+						files = append(files, c.File)
+					}
+				}
+				if strings.Join(states, " ") != tt.wantStates || !strings.Contains(doc.Copies[0].Error, tt.wantError) {
+					t.Errorf("copies = %+v; want %s, and the error %q", doc.Copies, tt.wantStates, tt.wantError)
+				}
+				if (code == cli.ExitOK) != slices.Contains(states, "valid") {
+					t.Errorf("exit code = %d for %q", code, states)
+				}
+				if found, _ := filepath.Glob(directory + "/*"); !slices.Equal(found, files) {
+					t.Errorf("files = %q; want %q", found, files)
+				}
+				for _, path := range files {
+					data, _ := os.ReadFile(path)
+					if bytes.Equal(data, etcdfile.Snapshot(database)) != strings.HasSuffix(path, "-rev20.snapshot") {
+						t.Errorf("the name %s does not match the content", path)
+					}
+					if info, _ := os.Stat(path); runtime.GOOS != "windows" && info.Mode() != 0o600 {
+						t.Errorf("mode = %s; want 0600", info.Mode())
+					}
+				}
+				const wipe = "talosctl -n 10.5.0.2 reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false --context=lab"
+				if slices.Contains(doc.Commands, wipe) != tt.wantsWipe {
+					t.Errorf("steps = %q; want a wipe: %t", doc.Steps, tt.wantsWipe)
+				}
+			})
+		})
+	}
+}
+
+func TestEtcdBackupNeedsOnlyItsRoleAndReplacesNoFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, nodes := setUpBackup(t)
+		for _, n := range nodes {
+			n.SetResponseHook(func(ctx context.Context, call string) error {
+				if slices.Contains([]string{"EtcdSnapshot", "EtcdStatus", "EtcdMemberList", "EtcdAlarmList"}, call) {
+					return nil
+				}
+				return deny(ctx, call)
+			})
+		}
+		nodes[0].RejectForwardedRequests()
+		directory := t.TempDir()
+		for range 2 { // the clock does not advance
+			h.Run("etcd", "backup", directory, "-o", "name")
+		}
+		if files, _ := filepath.Glob(directory + "/*cp-2*.snapshot"); len(files) != 2 || strings.Count(h.Out.String(), "\n") != 2 {
+			t.Errorf("files = %q; want two snapshots of cp-2\n%s%s", files, h.Out, h.Err)
+		}
+	})
+}
+
+func TestInterruptedEtcdBackupLeavesNoFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, nodes := setUpBackup(t)
+		loseQuorum(nodes)
+		directory := t.TempDir()
+		ctx, interrupt := context.WithCancel(t.Context())
+		nodes[0].SetResponseHook(failCalls(func(ctx context.Context, call string) error {
+			if files, _ := filepath.Glob(directory + "/*"); len(files) != 1 || filepath.Ext(files[0]) != ".part" {
+				t.Errorf("SIGKILL would leave %q; want one file that is marked as partial", files)
+			}
+			interrupt()
+			return talostest.Hang(ctx, call)
+		}, "EtcdSnapshot"))
+		code := h.RunContext(ctx, "etcd", "backup", directory)
+		if files, _ := os.ReadDir(directory); code != cli.ExitInterrupted || len(files) > 0 || h.Out.String() != "" {
+			t.Errorf("exit code %d, files %v, output %q; want 130 and nothing else", code, files, h.Out)
+		}
+	})
+}
+
+func TestEtcdBackupPrintsNoWipeIfQuorumReturnsDuringTheTransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, nodes := setUpBackup(t)
+		loseQuorum(nodes)
+		nodes[0].SetResponseHook(failCalls(func(context.Context, string) error {
+			nodes[0].SetMembers(nodes...)
+			nodes[0].SetEtcdStatus(&machineapi.EtcdMemberStatus{MemberId: 1, Leader: 1})
+			return nil
+		}, "EtcdSnapshot"))
+		if code := h.Run("etcd", "backup", t.TempDir()); code != cli.ExitOK || strings.Contains(h.Out.String(), "talosctl") {
+			t.Errorf("exit code %d; want 0 and no talosctl command\n%s%s", code, h.Out, h.Err)
+		}
+	})
+}
