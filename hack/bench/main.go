@@ -25,6 +25,7 @@ import (
 // benches maps subcommand names to their implementations.
 var benches = map[string]func(ctx context.Context, args []string, out io.Writer) error{
 	"accuracy":    benchAccuracy,
+	"backup":      benchBackup,
 	"drills":      benchDrills,
 	"probers":     benchProbers,
 	"owner":       benchOwner,
