@@ -3,16 +3,17 @@ package main
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // TestPackages counts the third-party packages in the agent. docs/security.md states the number for security
 // reviewers.
 func TestPackages(t *testing.T) {
-	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-tags", "grpcnotrace", "-f", "{{with .Module}}{{.Path}}{{end}}", ".")
-	list.Env, list.Stderr = append(os.Environ(), "GOOS=linux"), os.Stderr
+	list := testenv.Go(t, "list", "-deps", "-tags", "grpcnotrace", "-f", "{{with .Module}}{{.Path}}{{end}}", ".")
+	list.Env, list.Stderr = append(list.Env, "GOOS=linux"), os.Stderr
 	out, err := list.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -36,3 +37,5 @@ func TestPackages(t *testing.T) {
 		t.Errorf("docs/security.md must say: %s", want)
 	}
 }
+
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m.Run)) }

@@ -1,12 +1,12 @@
 package monitor
 
 import (
+	"os"
 	"testing"
-	"time"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
-// TestMain sets the time zone before any goroutine can read it.
 func TestMain(m *testing.M) {
-	time.Local = time.UTC
-	m.Run()
+	os.Exit(testenv.Run(m.Run))
 }

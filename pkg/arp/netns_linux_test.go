@@ -14,6 +14,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // TestMain runs the tests again in new user and network namespaces, so that
@@ -21,7 +23,7 @@ import (
 func TestMain(m *testing.M) {
 	const inside = "VIPCTL_TEST_INSIDE"
 	if os.Getenv(inside) != "" {
-		os.Exit(m.Run())
+		os.Exit(testenv.Run(m.Run))
 	}
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Env = append(os.Environ(), inside+"=yes")
@@ -33,7 +35,7 @@ func TestMain(m *testing.M) {
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getegid(), Size: 1}}
 	}
 	if err := cmd.Start(); err != nil {
-		os.Exit(m.Run()) // newHost explains the failure
+		os.Exit(testenv.Run(m.Run)) // newHost explains the failure
 	}
 	err := cmd.Wait()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -19,6 +19,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/monitor/web"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
@@ -533,7 +534,7 @@ func TestMain(m *testing.M) {
 	}
 	// The tests run thousands of commands. At the default setting, garbage collection takes a third of their CPU time.
 	debug.SetGCPercent(400)
-	factorytest.Main(m)
+	os.Exit(testenv.Run(m.Run))
 }
 
 func newHarness(t *testing.T) *factorytest.Harness {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stmcginnis/gofish"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/pkg/lab/process"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
@@ -48,7 +49,7 @@ func TestMain(m *testing.M) {
 			os.Exit(runProber(os.Args[2], os.Args[3]))
 		}
 	}
-	code := m.Run()
+	code := testenv.Run(m.Run)
 	if sharedLab.lab != nil {
 		_ = sharedLab.lab.Down(context.Background())
 	}

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // Coverage counters measure the work as executed statements, which do not depend on the host or its load. One
@@ -25,7 +27,9 @@ func TestWorkGrowsLinearlyWithMachines(t *testing.T) {
 		}
 		return string(out)
 	}
-	run("go", "test", "-c", "-covermode=count", "-coverpkg=./...", "-o", binary)
+	if out, err := testenv.Go(t, "test", "-c", "-covermode=count", "-coverpkg=./...", "-o", binary).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
 	perMachine := func(n int) map[string]int {
 		benchmark := fmt.Sprintf("BenchmarkLintOfMachineDirectories/%d_machines", n)
 		out := run(binary, "-test.run=^$", "-test.bench="+benchmark, "-test.benchtime=1x", "-test.coverprofile="+profile)

@@ -8,12 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // TestMain lets this program act as nc -U SOCKET, for the tests that log in by SSH.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) != "nc" {
-		os.Exit(m.Run())
+		os.Exit(testenv.Run(m.Run))
 	}
 	conn, err := net.Dial("unix", os.Args[2])
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	_ "github.com/vipctl/vipctl/internal/util/gc" // as in cmd/vipctl
 	"github.com/vipctl/vipctl/pkg/commands"
 )
@@ -37,7 +38,7 @@ func Main(m *testing.M) int {
 		return run()
 	}
 	isMainRunning = true
-	return m.Run()
+	return testenv.Run(m.Run)
 }
 
 // isMainRunning is true if TestMain has called Main. Otherwise, every program would run the tests again, without end.
@@ -86,13 +87,12 @@ func (r Result) AssertOutput(t *testing.T, code int, text string) {
 	}
 }
 
-// CleanEnv returns an environment with new home and state directories, and without the user's settings.
+// CleanEnv returns an environment with new home and state directories.
 func CleanEnv(t *testing.T) []string {
 	t.Helper()
 	dir := t.TempDir()
 	return append(os.Environ(),
-		"HOME="+dir, "XDG_STATE_HOME="+dir+"/state", "XDG_CONFIG_HOME="+dir+"/config",
-		"TALOSCONFIG=", "TALOS_HOME=", "KUBECONFIG=", "VIPCTL_CONFIG=", "VIPCTL_LAB=")
+		"HOME="+dir, "XDG_STATE_HOME="+dir+"/state", "XDG_CONFIG_HOME="+dir+"/config", "VIPCTL_LAB=")
 }
 
 // Command returns an unstarted "vipctl args..." command.

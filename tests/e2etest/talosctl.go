@@ -91,7 +91,10 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 		for _, label := range *wipe {
 			req.SystemPartitionsToWipe = append(req.SystemPartitionsToWipe, &machineapi.ResetPartitionSpec{Label: label, Wipe: true})
 		}
-		return c.ResetGeneric(ctx, req)
+		if err := c.ResetGeneric(ctx, req); err != nil {
+			return err
+		}
+		return awaitShutdown(context.WithoutCancel(ctx), c)
 	case "service kubelet":
 		_, err = c.ServiceRestart(ctx, "kubelet")
 		return err
@@ -100,6 +103,18 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 		return manageEtcd(ctx, c, flags.Arg(1), flags.Arg(2))
 	}
 	return nil // a read-only command
+}
+
+// awaitShutdown waits until the node has stopped its API. Without quorum, that takes up to a minute, as it does on Talos.
+func awaitShutdown(ctx context.Context, c *talosclient.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	for {
+		if _, err := c.Version(ctx); err != nil {
+			return ctx.Err()
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
 }
 
 // manageEtcd runs a subcommand of "talosctl etcd". Subcommands that only read do nothing.

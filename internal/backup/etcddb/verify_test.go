@@ -10,11 +10,12 @@ import (
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/etcdfile"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) {
 	if os.Args[0] != "vipctl" {
-		os.Exit(m.Run())
+		os.Exit(testenv.Run(m.Run))
 	}
 	if err := Serve(os.Stdout, os.Args[2]); err != nil {
 		fmt.Fprintln(os.Stderr, err)

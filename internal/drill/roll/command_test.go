@@ -19,11 +19,11 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/vipctl/vipctl/internal/cli"
-	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 		rollAndDie(os.Args[2:])
 	}
 	debug.SetGCPercent(800) // the tests create many short-lived snapshots
-	factorytest.Main(m)
+	os.Exit(testenv.Run(m.Run))
 }
 
 // newCommandRoll returns a roll that runs script, with its own run directory, on a cluster that consists of cp-1.

@@ -2,6 +2,7 @@ package rules_test
 
 import (
 	"cmp"
+	"os"
 	"runtime/debug"
 	"strings"
 	"testing"
@@ -11,14 +12,13 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Past events are shown in the local time zone.
 func TestMain(m *testing.M) {
-	time.Local = time.UTC
 	debug.SetGCPercent(800) // the tests create many short-lived snapshots
-	m.Run()
+	os.Exit(testenv.Run(m.Run))
 }
 
 // TestPastEvents checks doctor's notes about past incidents, and the reason that the monitor records for an outage

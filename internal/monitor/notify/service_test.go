@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 )
 
@@ -33,7 +34,7 @@ func TestMain(m *testing.M) {
 		dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}
 		return dialer.DialContext(ctx, network, serverAddress.Load().(string))
 	}}
-	os.Exit(m.Run())
+	os.Exit(testenv.Run(m.Run))
 }
 
 // startWebServer starts a TLS server that responds to every request with the given status and body.

@@ -12,12 +12,13 @@ import (
 	"io"
 	"maps"
 	"os"
-	"os/exec"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 var update = flag.Bool("update", false, "add what is exported to testdata/exported.txt")
@@ -183,8 +184,8 @@ func newAliasResolver(exported []string) func(line string) string {
 // exportedAPI lists the exported API of the packages under pkg/ on Linux, where every file is compiled.
 func exportedAPI(t *testing.T) (lines []string) {
 	t.Helper()
-	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./pkg/...")
-	list.Dir, list.Env, list.Stderr = root, append(os.Environ(), "GOOS=linux"), os.Stderr
+	list := testenv.Go(t, "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./pkg/...")
+	list.Dir, list.Env, list.Stderr = root, append(list.Env, "GOOS=linux"), os.Stderr
 	out, err := list.Output()
 	if err != nil {
 		t.Fatal(err)

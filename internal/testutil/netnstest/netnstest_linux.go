@@ -9,13 +9,15 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // Main runs a package's tests and returns the exit code for TestMain. Without root, Main runs the tests as
 // root of a new user namespace, in which Enter is permitted. Tests that do not call Enter keep the host's network.
 func Main(m *testing.M) int {
 	if os.Geteuid() == 0 {
-		return m.Run()
+		return testenv.Run(m.Run)
 	}
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
@@ -25,7 +27,7 @@ func Main(m *testing.M) int {
 		GidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getegid(), Size: 1}},
 	}
 	if err := cmd.Start(); err != nil {
-		return m.Run() // Enter skips or fails the tests that require a namespace
+		return testenv.Run(m.Run) // Enter skips or fails the tests that require a namespace
 	}
 	err := cmd.Wait()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/drill/restorer"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -18,7 +19,7 @@ func TestMain(m *testing.M) {
 		f := factory.New(cli.StandardStreams(), &factory.Interrupts{})
 		os.Exit(int(f.Execute(context.Background(), root(f), os.Args[1:])))
 	}
-	factorytest.Main(m)
+	os.Exit(testenv.Run(m.Run))
 }
 
 // root is vipctl with only the commands of this package.

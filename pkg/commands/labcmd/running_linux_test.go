@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == process.Command {
 		os.Exit(lab.RunProcess(os.Args[2], os.Args[3:]))
 	}
-	os.Exit(m.Run())
+	os.Exit(testenv.Run(m.Run))
 }
 
 func TestCommandsOnARunningLab(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
@@ -228,7 +229,7 @@ func TestMonitorRestartsDuringAnOutage(t *testing.T) {
 	}
 }
 
-func TestMain(m *testing.M) { factorytest.Main(m) }
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m.Run)) }
 
 func newHarness(t *testing.T) *factorytest.Harness {
 	t.Helper()

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/apiserver"
 	"github.com/vipctl/vipctl/pkg/lab/etcd"
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == process.Command && os.Args[2] == process.APIServer {
 		os.Exit(apiserver.Main(os.Args[3]))
 	}
-	os.Exit(m.Run())
+	os.Exit(testenv.Run(m.Run))
 }
 
 // cluster is a node's API server and its etcd. The etcd can be stopped and started.

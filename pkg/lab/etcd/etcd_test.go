@@ -18,6 +18,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/etcd"
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/pkg/lab/pki"
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == process.Command && os.Args[2] == process.Etcd {
 		os.Exit(etcd.Main(os.Args[3]))
 	}
-	os.Exit(m.Run())
+	os.Exit(testenv.Run(m.Run))
 }
 
 // member is a member of the test's cluster and, while it is running, its process.

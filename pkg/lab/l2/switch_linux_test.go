@@ -13,12 +13,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/pkg/lab/netns"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
-func TestMain(m *testing.M) { os.Exit(labtest.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(testenv.Run(func() int { return labtest.Main(m) })) }
 
 func needNamespaces(t testing.TB) {
 	t.Helper()

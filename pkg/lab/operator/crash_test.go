@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/etcd"
 	"github.com/vipctl/vipctl/pkg/lab/operator"
 	"github.com/vipctl/vipctl/pkg/lab/pki"
@@ -32,7 +33,7 @@ func TestMain(m *testing.M) {
 	if data := os.Getenv(candidate); data != "" {
 		os.Exit(runCandidate(data))
 	}
-	os.Exit(m.Run())
+	os.Exit(testenv.Run(m.Run))
 }
 
 func runCandidate(data string) int {

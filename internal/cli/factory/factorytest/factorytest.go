@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/adrg/xdg"
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli"
@@ -19,25 +18,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
-
-// Main runs the tests of a package in isolation from the user's files and environment variables, in
-// the time zone UTC.
-func Main(m *testing.M) {
-	time.Local = time.UTC
-	home, err := os.MkdirTemp("", "vipctl-test-")
-	if err != nil {
-		panic(err)
-	}
-	for name, value := range map[string]string{
-		"HOME": home, "XDG_CONFIG_HOME": filepath.Join(home, "config"), "XDG_STATE_HOME": filepath.Join(home, "state"),
-		"TALOSCONFIG": "", "TALOS_HOME": "", "KUBECONFIG": "", "VIPCTL_CONFIG": "", "VIPCTL_LAB": "", "VIPCTL_NOTIFY": "", "VIPCTL_HEARTBEAT": "",
-	} {
-		_ = os.Setenv(name, value)
-	}
-	xdg.Reload()
-	m.Run()
-	_ = os.RemoveAll(home)
-}
 
 // Buffer is a bytes.Buffer that a test can read while a command writes to it.
 type Buffer struct {

@@ -1,0 +1,12 @@
+//go:build linux && !(linux && (integration || slow))
+
+package labcmd
+
+import (
+	"os"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
+)
+
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m.Run)) }

@@ -1,0 +1,12 @@
+//go:build linux && (integration || slow)
+
+package resources
+
+import (
+	"os"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
+)
+
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m.Run)) }

@@ -1,0 +1,12 @@
+//go:build integration || slow
+
+package talosapi
+
+import (
+	"os"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
+)
+
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m.Run)) }
