@@ -21,7 +21,7 @@ jobs:
           - {from: v1.13.9, to: v1.13.12}
           - {from: v1.14.1, to: v1.14.5}
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 210
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

@@ -42,6 +42,23 @@ func TestCompareRolesReportsOnlyNewDenials(t *testing.T) {
 	})
 }
 
+func TestCompareRolesTellsAReaderWarningFromAChange(t *testing.T) {
+	// This vipctl prints a report with the next status at each call.
+	const script = `vipctl() { read -r status; printf '  "checks": [\n      "id": "clocks"\n      "status": "%s"\n' "$status"; }
+		TALOSCONFIG=unused; source "$0"`
+	for _, tt := range []struct {
+		statuses, want string
+		code           int
+	}{
+		{"pass\nwarn\npass\n", "new: clocks", 1},
+		{"pass\nwarn\nwarn\n", "changed: clocks", 0},
+	} {
+		cmd := exec.CommandContext(t.Context(), "bash", "-c", script, realTalosScripts+"compare-roles", t.TempDir())
+		cmd.Stdin = strings.NewReader(tt.statuses)
+		e2etest.RunCommand(t, cmd).AssertOutput(t, tt.code, tt.want)
+	}
+}
+
 func TestNewestRelease(t *testing.T) {
 	const (
 		beforeRelease = "v1.13.12 v1.15.0-beta.0 v1.14.10 v1.15.0-alpha.2 v1.14.9 pkg/machinery/v1.16.0"
