@@ -9,15 +9,28 @@ permissions:
 
 jobs:
   linux:
+    strategy:
+      fail-fast: false
+      matrix:
+        job: [lint, unit, integration, race, release]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      # Each job compiles different packages and tools, so its name is part of the cache key.
+      - run: echo ${{ matrix.job }} >.ci/job
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version-file: go.mod
+          cache-dependency-path: |
+            **/go.sum
+            .ci/*
+            .goreleaser.yaml
       - name: Allow unprivileged user namespaces for the lab
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run
+      - run: .ci/run --${{ matrix.job }}
 
   others:
     strategy:
