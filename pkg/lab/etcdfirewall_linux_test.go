@@ -6,10 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
 func TestEtcdFirewallSparesEstablishedConnections(t *testing.T) {
+	testenv.OnlyNightly(t)
 	l := start(t)
 	w := watchNodes(t, l)
 	owner := w.awaitOwner()

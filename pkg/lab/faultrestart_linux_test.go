@@ -5,11 +5,13 @@ package lab
 import (
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
 // Undo must find its node while the node reboots.
 func TestUndoDuringAReboot(t *testing.T) {
+	testenv.OnlyNightly(t)
 	l := start(t, singleControlPlane)
 	req := FaultRequest{Fault: "maintenance", Node: "cp-1"}
 	before := lastEventTime(events(t, l), "cp-1", truth.Booted)
@@ -26,6 +28,7 @@ func TestUndoDuringAReboot(t *testing.T) {
 // etcd rejects a membership change until all other members have been connected for 5s. A fault that removes a
 // member must therefore wait for another member that is restarting.
 func TestMemberRemovalWaitsForARestartingMember(t *testing.T) {
+	testenv.OnlyNightly(t)
 	w := watchNodes(t, start(t))
 	w.awaitInitialState()
 	w.inject("etcd-kill", "cp-2", nil) // the node restarts etcd after 5s

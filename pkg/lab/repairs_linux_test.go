@@ -16,11 +16,14 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/time"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // TestRepairs bootstraps a lab, injects persistent faults, and repairs them through the Talos API or by undoing
 // them.
 func TestRepairs(t *testing.T) {
+	testenv.OnlyNightly(t)
 	runRepairCases(t, func(s *Spec) { s.NoBootstrap = true }, []repairCase{
 		{"bootstrap", (*watcher).testBootstrap},
 		{"a reset lets a removed member join", (*watcher).testRemovedMemberRejoins},
@@ -30,6 +33,7 @@ func TestRepairs(t *testing.T) {
 
 // TestRepairsOfNodeFaults injects and repairs faults that affect a single node.
 func TestRepairsOfNodeFaults(t *testing.T) {
+	testenv.OnlyNightly(t)
 	runRepairCases(t, func(*Spec) {}, []repairCase{
 		{"a reset recovers a node that formed a separate etcd cluster", (*watcher).testSeparateEtcdCluster},
 		{"a reboot corrects a peer address", (*watcher).testWrongPeerAddress},

@@ -16,6 +16,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"google.golang.org/grpc"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
@@ -45,6 +46,7 @@ func upgradeWithLifecycleAPI(t *testing.T, c *talosclient.Client, image string) 
 }
 
 func TestUpgradeAndRollback(t *testing.T) {
+	testenv.OnlyNightly(t)
 	const node, addr, installer = "cp-1", "10.5.0.2", "ghcr.io/siderolabs/installer:"
 	const upgradeTime = 300 * time.Millisecond
 	custom := strings.Repeat("ab", 32)

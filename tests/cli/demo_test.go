@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/tests/e2etest"
@@ -105,6 +106,7 @@ func TestDemoComparesThreeFailovers(t *testing.T) {
 
 // The interrupt arrives while a node is powered off, when the drill and its power restorer hold lock files on the host.
 func TestInterruptedDemoLeavesNothing(t *testing.T) {
+	testenv.OnlyNightly(t)
 	t.Parallel()
 	d := newDemo(t)
 	var stderr bytes.Buffer

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
@@ -25,6 +27,9 @@ var disruptiveCommands = map[string]string{
 	"talosctl ":                    "talosctl ",
 }
 
+// nightlyGuides take minutes. The required tests in tests/doctor and tests/roll follow the same procedures.
+var nightlyGuides = []string{"recovery.md", "roll.md"}
+
 // TestGuides follows the transcripts of each page in a lab of its own, and compares the output.
 func TestGuides(t *testing.T) {
 	t.Parallel()
@@ -35,6 +40,9 @@ func TestGuides(t *testing.T) {
 			continue
 		}
 		t.Run(path.Base(page), func(t *testing.T) {
+			if slices.Contains(nightlyGuides, path.Base(page)) {
+				testenv.OnlyNightly(t)
+			}
 			t.Parallel()
 			flags := []string{"--lease-ttl", "5s", "--boot-time", "500ms"}
 			if m := labFlagsComment.FindStringSubmatch(text); m != nil {

@@ -15,6 +15,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
@@ -82,13 +83,20 @@ func TestDoctorGuidesARestore(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"v1.12.12", "v1.14.5", "v1.15.0"} {
 		t.Run(release, func(t *testing.T) {
+			if release != "v1.14.5" {
+				testenv.OnlyNightly(t)
+			}
 			t.Parallel()
 			o := newOperator(t, "--talos-version", release)
 			o.WaitForNoProblems()
 			configMap := e2etest.ProgramPath(t, "configmap")
 			o.Run(configMap, "create").AssertOutput(t, 0, "written before the loss")
 			o.Fault("inject", "power-off", "cp-2", "--wipe")
+			o.WaitForExitCode(0, "etcd", "backup", t.TempDir())
 			o.Fault("inject", "power-off", "cp-3", "--wipe")
+			// After a restart, etcd serves no snapshot without quorum, so the backup must read the database file.
+			o.Fault("inject", "power-off", "cp-1")
+			o.Fault("undo", "power-off", "cp-1")
 
 			if commands := o.awaitCommands("$ vipctl etcd backup", "doctor"); len(commands) > 0 {
 				t.Fatalf("doctor prints %q without quorum; want only the backup", commands)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/tests/e2etest"
@@ -114,6 +115,7 @@ func TestManualHardDrill(t *testing.T) {
 		d.VerifyAgainstEventLog(d.wait(0))
 	})
 	t.Run("second node off", func(t *testing.T) {
+		testenv.OnlyNightly(t)
 		d := startManualDrill(l.ForSubtest(t), "")
 		d.Fault("inject", "power-off", d.target)
 		d.waitFor("Leave it off")
@@ -134,6 +136,7 @@ func TestManualHardDrill(t *testing.T) {
 		d.wait(7)
 	})
 	t.Run("graceful shutdown", func(t *testing.T) {
+		testenv.OnlyNightly(t)
 		d := startManualDrill(l.ForSubtest(t), "")
 		d.Shell(e2etest.TalosctlDir(t) + "/talosctl shutdown -n " + regexp.MustCompile(`\((10[\d.]+)\) within`).FindStringSubmatch(d.terminal.Text())[1])
 		d.waitFor("shut down gracefully")
@@ -155,6 +158,7 @@ func TestManualHardDrill(t *testing.T) {
 		d.wait(4)
 	})
 	t.Run("Ctrl-C", func(t *testing.T) {
+		testenv.OnlyNightly(t)
 		d := startManualDrill(l.ForSubtest(t), "")
 		d.Fault("inject", "power-off", d.target)
 		d.typeText(ctrlC)

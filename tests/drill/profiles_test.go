@@ -12,6 +12,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/testutil/profile"
 	"github.com/vipctl/vipctl/internal/testutil/proxytest"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/tests/e2etest"
@@ -47,6 +48,9 @@ func TestAccessProfiles(t *testing.T) {
 	t.Parallel()
 	for _, access := range accessCombinations {
 		t.Run(strings.Join(access.profiles, ","), func(t *testing.T) {
+			if slices.Contains(access.profiles, "latency") {
+				testenv.OnlyNightly(t)
+			}
 			t.Parallel()
 			w := newRestrictedWorkstation(t, access.profiles)
 			for _, args := range [][]string{{"can-i", "reboot", "cp-1", "--wait", "2m"}, {"owner"}, {"etcd"}, {"doctor"}} {
@@ -54,7 +58,7 @@ func TestAccessProfiles(t *testing.T) {
 					t.Error(r)
 				}
 			}
-			if access.affectsProbes {
+			if access.affectsProbes && testenv.IsNightly {
 				w.checkRoll(t, w.checkFailover(t))
 			}
 			w.checkDrill(t)

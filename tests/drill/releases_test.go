@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/tests/e2etest"
@@ -17,6 +18,9 @@ func TestLeastRolesOnCurrentReleases(t *testing.T) {
 	t.Parallel()
 	for release, apiPort := range map[string]string{"v1.13.12": "6443", "v1.14.5": "6443", "v1.15.0": "7443"} {
 		t.Run(release, func(t *testing.T) {
+			if release != "v1.15.0" {
+				testenv.OnlyNightly(t)
+			}
 			t.Parallel()
 			lab := e2etest.NewLab(t, "--talos-version", release, "--apiserver-port", apiPort, "--lease-ttl", "5s")
 			waitForReader(lab, "owner")

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
@@ -34,6 +35,9 @@ func TestKubeletRestartIsCompleted(t *testing.T) {
 		{name: "drill is killed", command: drill, signal: syscall.SIGKILL},
 	} {
 		ok := t.Run(tt.name, func(t *testing.T) {
+			if strings.HasPrefix(tt.name, "drill") && tt.signal != syscall.SIGKILL {
+				testenv.OnlyNightly(t)
+			}
 			lab := shared.ForSubtest(t)
 			lab.WaitForExitCode(0, "can-i", "reboot")
 			owner, _, _ := lab.Roles()

@@ -11,12 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
 var (
 	firstSeed    = flag.Uint64("first-seed", 1, "seed of the first random history of TestSafetyInvariants")
-	historyCount = flag.Uint64("histories", 8, "number of random histories of TestSafetyInvariants")
+	historyCount = flag.Uint64("histories", uint64(testenv.Count(2, 8)), "number of random histories of TestSafetyInvariants")
 	onlyRolls    = flag.Bool("rolls", false, "make every random history of TestSafetyInvariants a roll under a random profile")
 )
 

@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
 // The integration and slow tiers raise the default.
-var seeds = flag.Uint64("seeds", 60, "number of simulations per property")
+var seeds = flag.Uint64("seeds", uint64(testenv.Count(60, 10_000)), "number of simulations per property")
 
 type random struct{ *rand.Rand }
 

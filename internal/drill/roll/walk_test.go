@@ -1,5 +1,3 @@
-//go:build integration || slow
-
 package roll
 
 import (
@@ -15,6 +13,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
@@ -127,7 +126,7 @@ func (w *walk) apply(v verdict) {
 
 func TestRandomWalkKeepsTheInvariants(t *testing.T) {
 	results := map[chaos.Result]int{}
-	for seed := range uint64(300) {
+	for seed := range uint64(testenv.Count(100, 3000)) {
 		simulate(t, fmt.Sprint("seed ", seed), func(t *testing.T, c *simulation) {
 			w := &walk{simulation: c, t: t, random: rand.New(rand.NewPCG(seed, 0)), undecided: map[*PendingCall]bool{}}
 			r := c.newRoll("./script {}", pick(w, nil, nil, []string{"quorum"})...)

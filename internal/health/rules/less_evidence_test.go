@@ -1,6 +1,4 @@
-// The race detector makes these evaluations more than ten times slower, and they share no state.
-
-//go:build !race
+//go:build integration || slow
 
 package rules_test
 
@@ -15,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -167,3 +166,6 @@ func (known knownProblems) checkNoneIsHidden(t *testing.T, a *checks.Assessment,
 		}
 	}
 }
+
+// reasonsPerFact is the number of reasons for which each fact is removed from each snapshot.
+var reasonsPerFact = testenv.Count(1, 2)

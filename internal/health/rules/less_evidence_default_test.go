@@ -1,5 +1,0 @@
-//go:build !race && !integration && !slow
-
-package rules_test
-
-const reasonsPerFact = 1

@@ -1,5 +1,0 @@
-//go:build integration && !slow
-
-package verdicts
-
-func init() { *seeds = 300 }

@@ -1,5 +1,0 @@
-//go:build slow
-
-package verdicts
-
-func init() { *seeds = 10_000 }
