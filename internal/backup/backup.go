@@ -39,7 +39,7 @@ type Backup struct {
 type Result struct {
 	Snapshot *cluster.Snapshot
 	Copies   []restore.Copy
-	// Steps is empty if there is one cluster, which has quorum.
+	// Steps is empty if one snapshot is a complete backup.
 	Steps []remedy.Step
 }
 
@@ -60,6 +60,7 @@ func (b *Backup) Run(ctx context.Context) (*Result, error) {
 	if sources := restore.SnapshotSources(analysis.Analyze(s)); len(sources) > 0 {
 		return b.saveOneSnapshot(ctx, s, sources)
 	}
+	earlier := findEarlierCopy(b.Directory, s)
 	result := &Result{Snapshot: s}
 	for _, n := range slices.DeleteFunc(s.Each(), analysis.IsUnreachable) {
 		saved, err := b.saveAnyData(ctx, s, n)
@@ -71,13 +72,16 @@ func (b *Backup) Run(ctx context.Context) (*Result, error) {
 	for _, n := range slices.DeleteFunc(s.Each(), analysis.TalosAPIResponds) {
 		result.Copies = append(result.Copies, restore.Copy{Node: n.Name, State: restore.Unreachable, Error: n.Reachable.Why()})
 	}
-	result.Steps = b.plan(ctx, result.Copies, keep)
+	result.Steps = b.plan(ctx, restore.Request{Copies: result.Copies, Earlier: earlier, Keep: keep, Backup: b.Command})
 	return result, ctx.Err()
 }
 
 // saveOneSnapshot tries the sources until a snapshot is valid.
 func (b *Backup) saveOneSnapshot(ctx context.Context, s *cluster.Snapshot, sources []*cluster.Node) (*Result, error) {
 	result := &Result{Snapshot: s}
+	if missing := analysis.Analyze(s).MissingAfterRestore(); len(missing) > 0 {
+		result.Steps = []remedy.Step{remedy.Instruction("This etcd cluster has only one member. Any data on " + text.List(missing) + " was not saved.")}
+	}
 	for _, n := range sources {
 		saved, err := b.save(ctx, s, n, transferSnapshot)
 		if err != nil {
@@ -92,15 +96,16 @@ func (b *Backup) saveOneSnapshot(ctx context.Context, s *cluster.Snapshot, sourc
 }
 
 // plan queries the cluster again, because a node may have returned during the transfers.
-func (b *Backup) plan(ctx context.Context, copies []restore.Copy, keep string) []remedy.Step {
+func (b *Backup) plan(ctx context.Context, request restore.Request) []remedy.Step {
 	assessment, err := b.Observer.CollectAndConfirm(ctx)
 	if err != nil {
 		return []remedy.Step{
-			remedy.Instruction("etcd may have lost quorum, but the state of the nodes is unknown (" + err.Error() + ")."),
+			remedy.Instruction("etcd may have lost quorum or split into two clusters, but the state of the nodes is unknown (" + err.Error() + ")."),
 			remedy.Instruction("Do not wipe any node. To get the next steps, repeat the backup with the os:admin role."),
 		}
 	}
-	return restore.Plan(restore.Request{Diagnosis: rules.Diagnose(assessment.Snapshot), Copies: copies, Keep: keep, Backup: b.Command})
+	request.Diagnosis = rules.Diagnose(assessment.Snapshot)
+	return restore.Plan(request)
 }
 
 func (b *Backup) nodeToKeep(s *cluster.Snapshot) (string, error) {

@@ -11,7 +11,6 @@ import (
 	"github.com/vipctl/vipctl/internal/backup/etcddb"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/restore"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -116,16 +115,6 @@ func hasCorruptAlarm(s *cluster.Snapshot, n *cluster.Node) bool {
 	return slices.ContainsFunc(analysis.Analyze(s).ConsolidatedAlarms(), func(a cluster.Alarm) bool {
 		return analysis.IsCorruptAlarm(a) && a.MemberID != "" && a.MemberID == n.LatestEtcd().Value.MemberID
 	})
-}
-
-var unsafeInFileName = text.LazyRegexp(`[^\w.-]+`)
-
-// fileName returns a name that sorts the copies of a cluster by time.
-func fileName(s *cluster.Snapshot, n *cluster.Node) string {
-	const maxLength = 64 // of the context and of the node, in bytes
-	name := fmt.Sprintf("etcd-%s-%s-%s",
-		text.Truncate(s.Context, maxLength), s.TakenAt.UTC().Format("20060102T150405Z"), text.Truncate(n.Name, maxLength))
-	return unsafeInFileName().ReplaceAllString(name, "_")
 }
 
 // writeError describes a failure of the local file system. It returns nil for nil.

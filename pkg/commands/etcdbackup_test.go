@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -198,6 +199,20 @@ func TestEtcdBackupPrintsNoWipeIfQuorumReturnsDuringTheTransfer(t *testing.T) {
 		}, "EtcdSnapshot"))
 		if code := h.Run("etcd", "backup", t.TempDir()); code != cli.ExitOK || strings.Contains(h.Out.String(), "talosctl") {
 			t.Errorf("exit code %d; want 0 and no talosctl command\n%s%s", code, h.Out, h.Err)
+		}
+	})
+}
+
+func TestEtcdBackupOffersAnEarlierCopyWithNewerData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, nodes := setUpBackup(t)
+		directory := t.TempDir()
+		h.Run("etcd", "backup", directory)
+		loseQuorum(nodes)
+		nodes[0].SetLog("snapshot", string(etcdfile.Snapshot(etcdfile.Database(t, 10))))
+		h.Run("etcd", "backup", directory)
+		if !regexp.MustCompile(`(?s)Only if.*recover-from=\S+rev20.*Otherwise.*recover-from=\S+rev10`).MatchString(h.Out.String()) {
+			t.Errorf("want both copies, with the condition:\n%s", h.Out)
 		}
 	})
 }

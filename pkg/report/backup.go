@@ -8,7 +8,7 @@ import (
 type EtcdBackup struct {
 	Look
 	Copies []EtcdCopy `json:"copies"`
-	// Steps lists the next steps, as commands and sentences. It is empty if there is one cluster, which has quorum.
+	// Steps lists the next steps, as commands and sentences. It is empty if one snapshot is a complete backup.
 	Steps []string `json:"steps"`
 	// Commands are the entries of Steps that are commands. They are safe only under the conditions that Steps states.
 	Commands []string `json:"commands"`

@@ -82,6 +82,10 @@ func (s *Symptom) AddMemberRemoval(m *analysis.Member, proof remedy.Proof) {
 	if hasNode && !s.d.Etcd.Liveness.IsDown(m.Node) && m.Node.Reachable.Reason != cluster.Maintenance {
 		return
 	}
+	if s.d.Nodes.Any(s.d.Etcd.MayHaveForeignData) { // the request could reach the other cluster
+		s.AddDataComparison()
+		return
+	}
 	remove := s.With("memberID", m.ID).ExpandSteps("Remove the member from etcd:", "$ talosctl -n {other} etcd remove-member {memberID}")
 	steps := remedy.GuardDisruptiveSteps(proof, s.d.Etcd.Quorum.CurrentStatus(), remove...)
 	s.Steps, s.isFixWithheld = append(s.Steps, steps...), len(steps) == 0

@@ -20,13 +20,8 @@ type etcdCluster struct {
 func (c *etcdCluster) hasQuorum() bool { return slices.ContainsFunc(c.nodes, hasQuorum) }
 
 // accepts reports whether a copy that is no newer than the latest one comes from the same cluster.
-func (c *etcdCluster) accepts(n *cluster.Node, older Copy) bool {
-	// A node that is bootstrapped again reuses its member ID, but then has quorum without the other members.
-	isSoleMember := func(n *cluster.Node) bool { return hasQuorum(n) && len(n.Members.Value) == 1 }
-	if isSoleMember(n) || (slices.ContainsFunc(c.nodes, isSoleMember) && len(c.latest.RemovedIDs) == 0) {
-		return false
-	}
-	return c.latest.hasKnownAny(older.Members)
+func (c *etcdCluster) accepts(older Copy) bool {
+	return len(older.Members) > 1 && c.latest.hasKnownAll(older.Members)
 }
 
 // groupByCluster groups the valid copies. Each must belong to a node of the snapshot.
@@ -37,7 +32,7 @@ func groupByCluster(s *cluster.Snapshot, copies []Copy) (clusters []*etcdCluster
 			continue
 		}
 		n := s.Node(saved.Node)
-		if i := slices.IndexFunc(clusters, func(c *etcdCluster) bool { return c.accepts(n, saved) }); i >= 0 {
+		if i := slices.IndexFunc(clusters, func(c *etcdCluster) bool { return c.accepts(saved) }); i >= 0 {
 			clusters[i].nodes = append(clusters[i].nodes, n)
 		} else {
 			clusters = append(clusters, &etcdCluster{latest: saved, nodes: []*cluster.Node{n}})

@@ -51,16 +51,16 @@ type Contents struct {
 // IsValid reports whether the copy can be restored.
 func (c Copy) IsValid() bool { return c.State == Valid }
 
-// hasKnownAny reports whether one of the members belongs, or once belonged, to the cluster. The database does not store the
-// cluster ID, but a bootstrap or restore starts with new member IDs.
-func (c Contents) hasKnownAny(members []cluster.Member) bool {
+// hasKnownAll reports whether each of the members belongs, or once belonged, to the cluster. The database does not store the
+// cluster ID. One common member proves nothing, because a node gets the same member ID whenever it is bootstrapped.
+func (c Contents) hasKnownAll(members []cluster.Member) bool {
 	for _, m := range members {
 		isListed := slices.ContainsFunc(c.Members, func(own cluster.Member) bool { return own.ID == m.ID })
-		if isListed || slices.Contains(c.RemovedIDs, m.ID) {
-			return true
+		if !isListed && !slices.Contains(c.RemovedIDs, m.ID) {
+			return false
 		}
 	}
-	return false
+	return true
 }
 
 // SnapshotSources returns the nodes of which one snapshot is a complete backup, the most current first. It returns nil unless

@@ -18,6 +18,8 @@ type Request struct {
 	*diagnosis.Diagnosis
 	// Copies has one entry for each control plane node.
 	Copies []Copy
+	// Earlier has the file and revision of the most advanced earlier copy in the directory, if any. Its cluster is unknown.
+	Earlier Copy
 	// Keep names a node of the cluster that the operator has chosen, or is "".
 	Keep string
 	// Backup is the command that repeats the backup, without --keep.
@@ -34,7 +36,7 @@ func Plan(r Request) []remedy.Step {
 		return r.withoutValidCopy()
 	}
 	for _, n := range r.nodesMatching(hasQuorum) {
-		if !slices.ContainsFunc(clusters, func(c *etcdCluster) bool { return c.latest.hasKnownAny(n.Members.Value) }) {
+		if !slices.ContainsFunc(clusters, func(c *etcdCluster) bool { return c.latest.hasKnownAll(n.Members.Value) }) {
 			return r.retry("etcd on %s has quorum, but its data was not saved. Fix the error.", n.Name)
 		}
 	}
@@ -55,7 +57,7 @@ func Plan(r Request) []remedy.Step {
 // awaitEvidence returns the next steps if the copies may not show the lasting state of every reachable node, or else nil.
 func (r Request) awaitEvidence() []remedy.Step {
 	if denied := r.nodesMatching(func(n *cluster.Node) bool { return r.copyOf(n).State == Denied }); len(denied) > 0 {
-		return r.retry("The data of %s was not saved. Use a talosconfig with the os:admin role.", names(denied))
+		return []remedy.Step{instruction("Do not wipe any node. To save the data of %s, repeat the backup with the os:admin role.", names(denied))}
 	}
 	if r.hasChangedSinceCopies() {
 		return r.retry("The cluster changed during the backup.")
@@ -129,7 +131,7 @@ func (r Request) rejoin(kept *etcdCluster) []remedy.Step {
 		if r.copyOf(n).IsValid() {
 			return !isListed || !slices.Contains(kept.nodes, n)
 		}
-		isParticipating := hasQuorum(n) && kept.latest.hasKnownAny(n.Members.Value)
+		isParticipating := hasQuorum(n) && kept.latest.hasKnownAll(n.Members.Value)
 		return !isParticipating && (!isListed || r.Etcd.MayHaveForeignData(n))
 	}
 	saved := r.nodesMatching(func(n *cluster.Node) bool { return isOutside(n) && r.isSaved(n) })

@@ -60,3 +60,13 @@ func TestIntactMembersAreRestoredOnlyUnderACondition(t *testing.T) {
 func plan(w *world, s *cluster.Snapshot) string {
 	return strings.Join(w.backUp(rules.Diagnose(s), ""), "\n")
 }
+
+func TestOneCommonMemberIDDoesNotMergeClusters(t *testing.T) {
+	w := newWorld(3)
+	w.nodes[1].data = nil
+	w.bootstrap(w.nodes[0], []string{"v", "w", "x", "y"})
+	w.settle()
+	if got := plan(w, w.snapshot()); strings.Count(got, "--keep") != 2 {
+		t.Errorf("want a choice between two clusters:\n%s", got)
+	}
+}

@@ -20,7 +20,7 @@ func (r Request) avoidRestore(kept *etcdCluster) []remedy.Step {
 		if kept.canRegainQuorum() && len(r.outdatedPeerAddresses()) == 0 {
 			return []remedy.Step{
 				instruction("Do not wipe any node. The data on %s is intact, and is enough for quorum. Repair etcd instead:", names(kept.nodes)), doctor,
-				instruction("If a node cannot be repaired, power it off, and repeat the backup."),
+				instruction("If a node cannot be repaired, power it off, and repeat the backup. Keep the latest copy, which is %s", kept.latest.File),
 			}
 		}
 	}
@@ -56,8 +56,16 @@ func (r Request) restore(kept *etcdCluster) []remedy.Step {
 	if wiped := r.nodesMatching(wasWiped); len(wiped) > 0 {
 		steps = append(steps, instruction("If you wiped %s for this restore, use the file that the first backup selected instead.", names(wiped)))
 	}
-	return append(slices.Concat(steps, wipe),
-		instruction("When %s has booted, restore the copy:", target.Name),
+	steps = append(steps, wipe...)
+	introduction := instruction("When %s has booted, restore the copy:", target.Name)
+	if r.Earlier.Revision > latest.Revision && r.Keep == "" { // the earlier copy may be that of the discarded cluster
+		steps = append(steps,
+			instruction("An earlier backup has the higher revision %d. Only if you saved it from this cluster since its last restore, "+
+				"restore that copy when %s has booted:", r.Earlier.Revision, target.Name),
+			r.Talosctl(target, "bootstrap", "--recover-from="+r.Earlier.File))
+		introduction = instruction("Otherwise, restore the new copy:")
+	}
+	return append(steps, introduction,
 		r.Talosctl(target, "bootstrap", "--recover-from="+latest.File),
 		instruction("The VIP returns after about a minute. Then get the next step:"), doctor)
 }

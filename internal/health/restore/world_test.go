@@ -77,7 +77,7 @@ func (w *world) newID() string {
 
 // newWorld returns a cluster whose running nodes have the same three writes.
 func newWorld(size int) *world {
-	w := &world{files: map[string]database{}}
+	w := &world{files: map[string]database{}, lastID: 1}
 	for i := range size {
 		w.nodes = append(w.nodes, &node{number: i + 1, state: running})
 	}
@@ -131,7 +131,10 @@ func (c *etcdCluster) list() (members []cluster.Member) {
 }
 
 func (w *world) bootstrap(n *node, writes []string) {
-	c := &etcdCluster{members: map[int]string{n.number: w.newID()}}
+	c := &etcdCluster{members: map[int]string{n.number: snap.MemberID(n.number)}} // the ID depends only on the address
+	if n.number > 1 {                                                             // that ID belongs to a member that joined the first cluster
+		c.members[n.number] = "b" + c.members[n.number]
+	}
 	w.clusters = append(w.clusters, c)
 	n.data = &database{cluster: c, memberID: c.members[n.number], writes: writes}
 }

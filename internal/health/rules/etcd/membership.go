@@ -117,7 +117,7 @@ func diagnoseNonMember(d *diagnosis.Diagnosis, found *diagnosis.Report, o analys
 		for _, m := range d.Etcd.Members {
 			members = append(members, m.Label())
 		}
-		found.Add(&inOtherCluster, n.Name).With("members", members).AddDataComparison()
+		found.Add(&inOtherCluster, n.Name).With("members", text.Without(members, n.Name)).AddDataComparison()
 	case analysis.Copied:
 		s := found.Add(&notMember, n.Name).With("original", d.Etcd.Member(o.Detail).Name())
 		s.Evidence = "etcd on {nodes} uses the member ID of {original}."
@@ -136,7 +136,8 @@ func diagnoseNonMember(d *diagnosis.Diagnosis, found *diagnosis.Report, o analys
 		s := found.Add(&notMember, n.Name)
 		s.Error = lastError(n)
 		if analysis.IsEtcdStopped(n) {
-			s.Steps = d.WipePreparation(n)
+			s.Evidence, s.Steps = "etcd is not running on {nodes}.", d.WipePreparation(n)
+			s.CheckForKill("etcd")
 		}
 		s.AddDataComparison()
 	}

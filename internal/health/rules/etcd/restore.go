@@ -41,7 +41,8 @@ var (
 		Fix: []string{
 			"If you have restored etcd on {nodes}, reinstall or replace {missing} with the same machine configuration. " +
 				"Each node then joins etcd automatically.",
-			"Do not boot them with their old etcd data, because they would form a second cluster.",
+			"After a restore, do not boot them with their old etcd data, because they would form a second cluster.",
+			"If {nodes} was bootstrapped by mistake, they have the real data. Keep their disks, start them, and run vipctl doctor again.",
 			"If those nodes were retired, remove them from the endpoints of your talosconfig instead.",
 		},
 	}
