@@ -131,6 +131,7 @@ func TestTyposNeverSuggestDisruptiveCommands(t *testing.T) {
 // Bad input must produce a specific error and a hint. Stdout must be empty, or contain one JSON value if JSON
 // was requested.
 func TestBadInput(t *testing.T) {
+	t.Setenv("HOME", t.TempDir())
 	w := talostest.New(t)
 	good := w.WriteTalosconfig(time.Hour, "127.0.0.1:1")
 	expired := w.WriteTalosconfig(-time.Minute, "127.0.0.1:1")

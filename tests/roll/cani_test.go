@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/tests/e2etest"
@@ -60,6 +61,7 @@ const (
 
 // Talos recreates the manifests when etcd restarts, so their versions do not show the change.
 func TestWaitsForAnAPIServerThatChangedWithEtcd(t *testing.T) {
+	testenv.OnlyNightly(t)
 	t.Parallel()
 	l := newRollLab(t, lab.Spec{TalosVersion: "v1.15.0", KubeletDelay: 22 * time.Second})
 	l.since = truth.Now()

@@ -28,7 +28,7 @@ var keptVariable = regexp.MustCompile(
 	`^(?i:(TMPDIR|TMP|TEMP|SystemRoot|GOTMPDIR|GOCOVERDIR|GORACE|GOTRACEBACK|RAPID_\w+|VIPCTL_CI_RUN|VIPCTL_KUBE_APISERVER)=|VIPCTL_LAB=required$)`)
 
 // programs are the only programs in the PATH of a test, if they are installed.
-var programs = strings.Fields(`awk basename bash cat chmod cp curl cut date dirname echo env false fish grep head id ipmi_sim kill libvirtd ln ls
+var programs = strings.Fields(`awk basename bash cat chmod cp curl cut date dirname echo env false find fish grep head id ipmi_sim kill libvirtd ln ls
 	make mkdir mkfifo mktemp mount mv nohup paste printf ps readlink rm script sed seq setpriv setsid sh sleep sort stat stty tail tee test
 	timeout touch tr true uname unshare wc xargs yes`)
 

@@ -34,3 +34,5 @@ func TestRunHidesTheMachine(t *testing.T) {
 		t.Errorf("exit code = %d, home directory: %v; want 7, and no directory", code, err)
 	}
 }
+
+func TestMain(m *testing.M) { os.Exit(Run(m.Run)) }

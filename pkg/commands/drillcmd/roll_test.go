@@ -44,7 +44,7 @@ func TestRollUsage(t *testing.T) {
 		"--continue -- talosctl -n {} x": {"error: --continue ", "vipctl roll --continue"},
 		"--all":                          {"error: --yes ", "--dry-run"},
 		"--all -- talosctl upgrade-k8s":  {"needs no roll", "--to VERSION"},
-		"--all -- go $VIPCTL_NODE_NAME":  {"error: --yes ", "--dry-run"},
+		"--all -- sh $VIPCTL_NODE_NAME":  {"error: --yes ", "--dry-run"},
 		"--all --context= --yes":         {"--context has no value", "unset"},
 	} {
 		_, stderr, code := newHarness(t).RunLine("roll " + args)
