@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -191,9 +192,9 @@ func (f *faultInjector) activeFaultsAfterChange(a ActiveFault, on bool) []Active
 func (f *faultInjector) findMachine(name string) (*machine, error) {
 	names := slices.Sorted(maps.Keys(f.machines))
 	if name == Owner {
-		held := vipOwners(f.log.Events(), f.spec.VIPs[0])
+		held := vipOwners(f.log.Events(), f.firstVIP())
 		if len(held) != 1 {
-			return nil, withHint(fmt.Errorf("%s has %d owners", f.spec.VIPs[0], len(held)), "specify one of these nodes instead: %s", strings.Join(names, ", "))
+			return nil, withHint(fmt.Errorf("%s has %d owners", f.firstVIP(), len(held)), "specify one of these nodes instead: %s", strings.Join(names, ", "))
 		}
 		name = held[0]
 	}
@@ -241,7 +242,7 @@ func (f *faultInjector) findActive(fault, name string) (ActiveFault, error) {
 // filterFaultsOnVIPOwner returns the faults that are active on the current VIP owner. If there are none, it returns
 // the faults that were injected using the name Owner.
 func (f *faultInjector) filterFaultsOnVIPOwner(all []ActiveFault) []ActiveFault {
-	held := vipOwners(f.log.Events(), f.spec.VIPs[0])
+	held := vipOwners(f.log.Events(), f.firstVIP())
 	now := slices.DeleteFunc(slices.Clone(all), func(a ActiveFault) bool { return !slices.Contains(held, a.Node) })
 	if len(now) > 0 {
 		return now
@@ -282,4 +283,9 @@ func (f *faultInjector) removeActiveFaults(which func(ActiveFault) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.active = slices.DeleteFunc(f.active, which)
+}
+
+// firstVIP returns the VIP to which the node name "owner" refers.
+func (f *faultInjector) firstVIP() netip.Addr {
+	return append(currentVIPs(f.spec, f.log.Events()), f.spec.VIPs...)[0]
 }

@@ -1,8 +1,8 @@
 package lab
 
 import (
-	"cmp"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -14,6 +14,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/vipctl/vipctl/pkg/lab/node"
+	"github.com/vipctl/vipctl/pkg/lab/node/machined"
+	"github.com/vipctl/vipctl/pkg/lab/node/member"
 	"github.com/vipctl/vipctl/pkg/lab/pki"
 )
 
@@ -46,7 +49,7 @@ func (f labFiles) write(s Spec, cluster *pki.Cluster) (password string, err erro
 	if err := f.writeTalosconfigs(s, cluster); err != nil {
 		return "", err
 	}
-	kubeconfig, err := cluster.Kubeconfig(s.Name, "https://"+net.JoinHostPort(cmp.Or(s.Endpoint, s.VIPs[0].String()), strconv.Itoa(int(s.APIServerPort))))
+	kubeconfig, err := cluster.Kubeconfig(s.Name, "https://"+net.JoinHostPort(s.endpointHost(), strconv.Itoa(int(s.APIServerPort))))
 	if err != nil {
 		return "", fmt.Errorf("failed to generate the kubeconfig: %w", err)
 	}
@@ -69,6 +72,7 @@ func (f labFiles) write(s Spec, cluster *pki.Cluster) (password string, err erro
 // endpoints, a setup that the Talos documentation advises against.
 func (f labFiles) writeTalosconfigs(s Spec, cluster *pki.Cluster) error {
 	nodes, _ := s.nodeAddresses()
+	nodes = nodes[:s.ControlPlanes] // without the spare nodes
 	for suffix, role := range map[string]string{
 		"": "os:admin", "-operator": "os:operator", "-reader": "os:reader", "-vip": "os:admin",
 	} {
@@ -92,7 +96,7 @@ func (f labFiles) environment(s Spec) map[string]string {
 	nodes, workers := s.nodeAddresses()
 	return map[string]string{
 		"TALOSCONFIG": f.talosconfigPath(), "KUBECONFIG": f.kubeconfigPath(), "VIPCTL_CONFIG": f.configPath(),
-		EnvName: s.Name, EnvVIP: strings.Join(addrStrings(s.VIPs), ","), EnvNodes: strings.Join(nodes, ","),
+		envFiles: f.dir, EnvName: s.Name, EnvVIP: strings.Join(addrStrings(s.VIPs), ","), EnvNodes: strings.Join(nodes, ","),
 		EnvWorkers: strings.Join(workers, ","),
 	}
 }
@@ -108,7 +112,7 @@ func addrStrings(addrs []netip.Addr) (all []string) {
 type (
 	configFile struct {
 		APIVersion string                `yaml:"apiVersion"`
-		VIPs       []string              `yaml:"vips"`
+		VIPs       []string              `yaml:"vips,omitempty"`
 		LeaseTTL   string                `yaml:"leaseTTL,omitempty"`
 		Nodes      map[string]configNode `yaml:"nodes"`
 	}
@@ -125,7 +129,7 @@ type (
 
 func newConfigFile(s Spec, passwordFile string) configFile {
 	c := configFile{APIVersion: "vipctl.dev/v1alpha1", Nodes: make(map[string]configNode)}
-	for _, v := range s.VIPs {
+	for _, v := range s.initialVIPs() {
 		c.VIPs = append(c.VIPs, v.String())
 	}
 	if s.LeaseTTL != defaultLeaseTTL {
@@ -140,4 +144,17 @@ func newConfigFile(s Spec, passwordFile string) configFile {
 		}}
 	}
 	return c
+}
+
+// envFiles names the directory that has the machine configuration of each spare node, as NODE.yaml.
+const envFiles = "VIPCTL_LAB_FILES"
+
+// prepareSpareNode empties the disk of a node, and writes the machine configuration that a user can apply.
+func (f labFiles) prepareSpareNode(cfg node.Config, cluster *pki.Cluster) error {
+	generated, err := node.MachineConfig(cfg, cluster.Bundle())
+	if err != nil {
+		return err
+	}
+	data, err := generated.Bytes()
+	return errors.Join(err, os.WriteFile(f.path(cfg.Name+".yaml"), data, 0o600), member.WipeEtcdData(cfg.Dir), machined.Unconfigure(cfg.Dir))
 }

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -61,11 +62,12 @@ type link struct {
 
 // nodeLayout holds a node's name, role, addresses and interfaces.
 type nodeLayout struct {
-	Name   string
-	Worker bool
-	Addr   netip.Addr
-	BMC    netip.Addr
-	Links  []link // primary interface first
+	IsSpare bool // the node starts without a machine configuration
+	Name    string
+	Worker  bool
+	Addr    netip.Addr
+	BMC     netip.Addr
+	Links   []link // primary interface first
 }
 
 // hasLink reports whether the node has an interface with the given name or alternative name. An empty name
@@ -113,11 +115,13 @@ func (s Spec) hasIPv6() bool { return slices.ContainsFunc(s.VIPs, netip.Addr.Is6
 // nodeLayouts returns the layouts of all nodes in numerical order, control plane nodes first.
 func (s Spec) nodeLayouts() []nodeLayout {
 	var all []nodeLayout
-	for i := range s.ControlPlanes + s.Workers {
+	controlPlanes := s.ControlPlanes + s.SpareNodes
+	for i := range controlPlanes + s.Workers {
 		home, n := 0, firstNodeHost+i
 		p := nodeLayout{Name: fmt.Sprintf("cp-%d", i+1), BMC: hostAddr(Network, firstBMCHost+i)}
-		if i >= s.ControlPlanes {
-			p.Name, p.Worker = fmt.Sprintf("worker-%d", i-s.ControlPlanes+1), true
+		p.IsSpare = s.ControlPlanes <= i && i < controlPlanes
+		if i >= controlPlanes {
+			p.Name, p.Worker = fmt.Sprintf("worker-%d", i-controlPlanes+1), true
 		}
 		// Put the minority of the control plane on the second segment, so that the main segment has quorum.
 		if s.Subnets == 2 && !p.Worker && i >= s.ControlPlanes-s.ControlPlanes/2 {
@@ -189,13 +193,29 @@ func (s Spec) gateways(p nodeLayout) []netip.Addr {
 	return all
 }
 
+// initialVIPs returns the VIPs with which the lab starts.
+func (s Spec) initialVIPs() []netip.Addr {
+	if s.NoVIP {
+		return nil
+	}
+	return s.VIPs
+}
+
+// endpointHost returns the host of the cluster endpoint with which the lab starts.
+func (s Spec) endpointHost() string {
+	if s.NoVIP {
+		return cmp.Or(s.Endpoint, s.nodeLayouts()[0].Addr.String())
+	}
+	return cmp.Or(s.Endpoint, s.VIPs[0].String())
+}
+
 // configuredVIPs returns the VIPs that are configured on the node, with their interfaces.
 func (s Spec) configuredVIPs(p nodeLayout) []node.VIP {
 	hasVIPs := !p.Worker
 	if len(s.VIPNodes) > 0 {
 		hasVIPs = slices.Contains(s.VIPNodes, p.Name)
 	}
-	if !hasVIPs {
+	if !hasVIPs || s.NoVIP {
 		return nil
 	}
 	var all []node.VIP
@@ -231,7 +251,7 @@ func (s Spec) vipLink(p nodeLayout, vip netip.Addr) string {
 func (s Spec) eligibleNodes(vip netip.Addr) (names []string) {
 	release, _ := node.ParseRelease(s.TalosVersion)
 	for _, p := range s.nodeLayouts() {
-		if !p.Worker && slices.ContainsFunc(s.configuredVIPs(p), func(v node.VIP) bool { return v.Addr == vip && p.hasLink(v.Link, release) }) {
+		if !p.Worker && !p.IsSpare && slices.ContainsFunc(s.configuredVIPs(p), func(v node.VIP) bool { return v.Addr == vip && p.hasLink(v.Link, release) }) {
 			names = append(names, p.Name)
 		}
 	}

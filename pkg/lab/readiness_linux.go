@@ -22,12 +22,17 @@ type readiness struct {
 }
 
 func newReadiness(s Spec) *readiness {
-	r := &readiness{booting: s.nodeNames(), waitForAPI: s.NoBootstrap}
+	r := &readiness{waitForAPI: s.NoBootstrap}
+	for _, p := range s.nodeLayouts() {
+		if !p.IsSpare {
+			r.booting = append(r.booting, p.Name)
+		}
+	}
 	if r.waitForAPI {
 		return r
 	}
 	for _, p := range s.nodeLayouts() {
-		if s.Agent != "" && !p.Worker {
+		if s.Agent != "" && !p.Worker && !p.IsSpare {
 			r.agents = append(r.agents, p.Name)
 		}
 	}
@@ -101,6 +106,18 @@ func (r *readiness) describePending() string {
 // hostPrefix returns the VIP as a /32 or /128 prefix, the form in which nodes assign the VIP and the event
 // log records it.
 func hostPrefix(vip netip.Addr) string { return netip.PrefixFrom(vip, vip.BitLen()).String() }
+
+// currentVIPs returns the VIPs that were added and have an owner, and then those with which the lab started.
+func currentVIPs(s Spec, events []truth.Event) (vips []netip.Addr) {
+	for _, e := range events {
+		prefix, _ := netip.ParsePrefix(e.Detail)
+		isNew := e.Kind == truth.AddressAdded && prefix.IsSingleIP() && !slices.Contains(slices.Concat(vips, s.initialVIPs()), prefix.Addr())
+		if isNew && len(vipOwners(events, prefix.Addr())) > 0 {
+			vips = append(vips, prefix.Addr())
+		}
+	}
+	return append(vips, s.initialVIPs()...)
+}
 
 // vipOwners replays the events and returns the nodes that currently have the VIP assigned. A node loses the
 // VIP when the address is removed or the node powers off. A node can have the VIP on two interfaces.

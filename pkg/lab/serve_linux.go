@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -151,10 +152,13 @@ func (s *supervisor) status() Status {
 		}
 	}
 	held := make(map[string][]string)
-	for _, vip := range s.spec.VIPs {
+	for _, vip := range currentVIPs(s.spec, events) {
 		nodes := vipOwners(events, vip)
-		st.VIPs = append(st.VIPs, VIPStatus{Address: vip.String(), Holders: nodes,
-			Eligible: append([]string{}, s.spec.eligibleNodes(vip)...), Note: s.spec.describeVIPProblem(vip)})
+		status := VIPStatus{Address: vip.String(), Holders: nodes, Eligible: append([]string{}, s.spec.eligibleNodes(vip)...)}
+		if slices.Contains(s.spec.initialVIPs(), vip) {
+			status.Note = s.spec.describeVIPProblem(vip)
+		}
+		st.VIPs = append(st.VIPs, status)
 		for _, n := range nodes {
 			held[n] = append(held[n], vip.String())
 		}

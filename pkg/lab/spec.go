@@ -90,6 +90,10 @@ type Spec struct {
 	// a partitioned former owner reconnects, this traffic makes its neighbors send VIP traffic to that node
 	// again.
 	VIPTraffic bool `json:"vipTraffic,omitempty"`
+	// NoVIP starts the cluster without configuring the VIPs. The default endpoint is then the first node.
+	NoVIP bool `json:"noVIP,omitempty"`
+	// SpareNodes is the number of further control plane nodes, which start in maintenance mode.
+	SpareNodes int `json:"spareNodes,omitempty"`
 	// NoBootstrap starts the cluster without etcd. etcd starts when Bootstrap is called on a node.
 	NoBootstrap bool `json:"noBootstrap,omitempty"`
 	// EtcdArgs holds extra etcd arguments by name. The supported arguments are heartbeat-interval and
@@ -293,6 +297,9 @@ func (s Spec) checkDurations(addError func(field, format string, args ...any)) {
 func (s Spec) checkTopology(addError func(field, format string, args ...any)) {
 	if s.ControlPlanes < 1 || s.ControlPlanes > maxNodes {
 		addError("control-planes", "must be between 1 and %[2]d, got %[1]d", s.ControlPlanes, maxNodes)
+	}
+	if s.SpareNodes < 0 || s.SpareNodes > max(0, maxNodes-s.ControlPlanes) {
+		addError("spare-nodes", "must be between 0 and %d, got %d", max(0, maxNodes-s.ControlPlanes), s.SpareNodes)
 	}
 	if s.Workers < 0 || s.Workers > maxNodes {
 		addError("workers", "must be between 0 and %[2]d, got %[1]d", s.Workers, maxNodes)

@@ -162,7 +162,7 @@ func (s *supervisor) build() error {
 		return err
 	}
 	for _, p := range s.spec.nodeLayouts() {
-		if err := s.buildNode(p, events, password); err != nil {
+		if err := s.buildNode(p, events, password, cluster); err != nil {
 			return err
 		}
 	}
@@ -227,7 +227,7 @@ func (s *supervisor) buildHost(name string, n int, links ...link) (*netns.Namesp
 }
 
 // buildNode creates a powered-off node and its BMC.
-func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string) error {
+func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string, cluster *pki.Cluster) error {
 	dir := s.files.nodeDir(p.Name)
 	cfg := node.Config{
 		Cluster: s.spec.Name, Name: p.Name, Worker: p.Worker,
@@ -236,7 +236,7 @@ func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string) e
 		LeaseTTL: s.spec.LeaseTTL, HCloudCall: s.spec.HCloudCall, VIPTraffic: s.spec.VIPTraffic, TalosTiming: s.spec.TalosTiming,
 		TalosVersion: s.spec.TalosVersion, KubernetesVersion: kubernetesVersionFor(s.spec.TalosVersion),
 		Dir: dir + "/disk", Secrets: s.files.secretsPath(), KubeAPIServer: s.spec.KubeAPIServer,
-		APIServerPort: s.spec.APIServerPort, NoKubePrism: s.spec.NoKubePrism, Endpoint: s.spec.Endpoint,
+		APIServerPort: s.spec.APIServerPort, NoKubePrism: s.spec.NoKubePrism, Endpoint: s.spec.endpointHost(),
 		APIServerStartTime: s.spec.apiServerStartTime(), KubeletDelay: s.spec.KubeletDelay, UpgradeTime: s.spec.UpgradeTime,
 		EtcdArgs: s.spec.EtcdArgs, EtcdListenSubnets: s.spec.EtcdListenSubnets,
 		Agent: s.spec.Agent, AgentCapabilities: s.spec.AgentCapabilities || s.spec.AgentResetConnections,
@@ -246,7 +246,7 @@ func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string) e
 		cfg.Links = append(cfg.Links, l.Link)
 	}
 	for _, q := range s.spec.nodeLayouts() {
-		if peer := (node.Peer{Name: q.Name, Addr: q.Addr}); q.Worker {
+		if peer := (node.Peer{Name: q.Name, Addr: q.Addr, IsSpare: q.IsSpare}); q.Worker {
 			cfg.Workers = append(cfg.Workers, peer)
 		} else {
 			cfg.Peers = append(cfg.Peers, peer)
@@ -256,6 +256,11 @@ func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string) e
 		machineEnv{truth: s.log, events: events, segments: s.segments, reaper: s.reaper, onExit: s.faults.handleMachineExit})
 	if err != nil {
 		return err
+	}
+	if p.IsSpare {
+		if err := s.files.prepareSpareNode(cfg, cluster); err != nil {
+			return err
+		}
 	}
 	if s.spec.NoBootstrap && !p.Worker {
 		if err := member.WipeEtcdData(cfg.Dir); err != nil {

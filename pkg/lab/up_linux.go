@@ -68,7 +68,7 @@ func Up(ctx context.Context, spec Spec, opts Options) (*Lab, error) {
 		return nil, err
 	}
 	if opts.Progress != nil {
-		for _, vip := range spec.VIPs {
+		for _, vip := range spec.initialVIPs() {
 			if note := spec.describeVIPProblem(vip); note != "" {
 				opts.Progress(fmt.Sprintf("VIP %s: %s", vip, note))
 			}

@@ -55,6 +55,8 @@ func addSpecFlags(cmd *cobra.Command) *specFlags {
 		"emulate Hetzner Cloud with this latency per API call. A node makes three API calls to acquire the VIP (default: no cloud)")
 	fl.BoolVar(&f.spec.VIPTraffic, "vip-traffic", false,
 		"use the VIP as the source address of the VIP owner's packets. After a network partition, this misdirects clients to the former owner")
+	fl.BoolVar(&f.spec.NoVIP, "no-vip", false, "start without a VIP, and with cp-1 as the cluster endpoint")
+	fl.IntVar(&f.spec.SpareNodes, "spare-nodes", 0, "number of further control plane nodes that start in maintenance mode")
 	fl.BoolVar(&f.spec.NoBootstrap, "no-bootstrap", false, "do not bootstrap etcd, like a cluster before \"talosctl bootstrap\"")
 	fl.StringToStringVar(&f.spec.EtcdArgs, "etcd-arg", nil,
 		"etcd setting as NAME=MILLISECONDS, where NAME is heartbeat-interval or election-timeout (repeatable)")

@@ -24,6 +24,7 @@ import (
 
 	"github.com/vipctl/vipctl/pkg/lab/background"
 	"github.com/vipctl/vipctl/pkg/lab/etcd"
+	"github.com/vipctl/vipctl/pkg/lab/pki"
 	"github.com/vipctl/vipctl/pkg/lab/process"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
@@ -108,8 +109,8 @@ func serve(ctx context.Context, exit <-chan struct{}, cfg Config, events truth.R
 		ReadHeaderTimeout: 10 * time.Second,
 		ErrorLog:          log.New(io.Discard, "", 0), // each TCP probe would otherwise log a failed TLS handshake
 		TLSConfig: &tls.Config{
-			MinVersion:   tls.VersionTLS12,
-			Certificates: []tls.Certificate{cert},
+			MinVersion:     tls.VersionTLS12,
+			GetCertificate: reloadCertificate(cert, cfg.Files),
 			// An invalid client certificate makes the request anonymous instead of failing the handshake.
 			ClientAuth: tls.RequestClientCert,
 			ClientCAs:  authorities,
@@ -187,4 +188,23 @@ func isTrusted(authorities *x509.CertPool, chain []*x509.Certificate) bool {
 		Roots: authorities, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	return err == nil
+}
+
+// reloadCertificate returns the current serving certificate, which the node reissues when its names change.
+func reloadCertificate(initial tls.Certificate, files pki.APIServerFiles) func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	var (
+		mu       sync.Mutex // guards the following variables
+		current  = &initial
+		loadedAt time.Time
+	)
+	return func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if info, err := os.Stat(files.Cert); err == nil && !info.ModTime().Equal(loadedAt) {
+			if renewed, err := tls.LoadX509KeyPair(files.Cert, files.Key); err == nil { // fails until both files are written
+				current, loadedAt = &renewed, info.ModTime()
+			}
+		}
+		return current, nil
+	}
 }

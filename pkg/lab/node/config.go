@@ -261,6 +261,8 @@ func (c Config) LinkForAddr(addr netip.Addr) string {
 type Peer struct {
 	Name string     `json:"name"`
 	Addr netip.Addr `json:"addr"`
+	// IsSpare is true for a node that is not in the initial etcd cluster.
+	IsSpare bool `json:"isSpare,omitempty"`
 }
 
 // Order is a request from the supervisor to a running machine, sent as a line of JSON on the control socket.

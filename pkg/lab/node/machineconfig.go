@@ -234,14 +234,3 @@ func networkDocuments(cfg Config) []confdoc.Document {
 	}
 	return docs
 }
-
-// VIPAddresses returns the distinct addresses of the VIPs that are configured on the node.
-func (c Config) VIPAddresses() []string {
-	list := make([]string, 0, len(c.VIPs))
-	for _, vip := range c.VIPs {
-		if addr := vip.Addr.String(); !slices.Contains(list, addr) {
-			list = append(list, addr)
-		}
-	}
-	return list
-}

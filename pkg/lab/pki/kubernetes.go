@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 
 	talosx509 "github.com/siderolabs/crypto/x509"
 	"k8s.io/client-go/rest"
@@ -37,9 +38,9 @@ type APIServerFiles struct {
 // WriteAPIServerFiles issues a node's kube-apiserver certificates and writes them to dir, which it creates if
 // needed. The serving certificate has the hostname, kubernetes, kubernetes.default, kubernetes.default.svc,
 // localhost, the loopback addresses and ips.
-func (c *Cluster) WriteAPIServerFiles(dir, hostname string, ips []netip.Addr) (APIServerFiles, error) {
+func (c *Cluster) WriteAPIServerFiles(dir, hostname string, ips []netip.Addr, extraNames ...string) (APIServerFiles, error) {
 	authority := c.bundle.Certs.K8s
-	server, err := c.issueAPIServer(hostname, ips)
+	server, err := c.issueAPIServer(hostname, ips, extraNames...)
 	if err != nil {
 		return APIServerFiles{}, err
 	}
@@ -66,8 +67,17 @@ func (c *Cluster) APIServerCertificate(hostname string, ips []netip.Addr) (tls.C
 	return *pair.Certificate, nil
 }
 
-func (c *Cluster) issueAPIServer(hostname string, ips []netip.Addr) (*talosx509.KeyPair, error) {
+func (c *Cluster) issueAPIServer(hostname string, ips []netip.Addr, extraNames ...string) (*talosx509.KeyPair, error) {
+	var dnsNames []string
+	for _, name := range extraNames {
+		if addr, err := netip.ParseAddr(name); err != nil {
+			dnsNames = append(dnsNames, name)
+		} else if !slices.Contains(ips, addr) {
+			ips = append(slices.Clip(ips), addr)
+		}
+	}
 	hosts, addrs := nodeSANs(hostname, ips)
+	hosts = append(hosts, dnsNames...)
 	hosts = append(hosts, "kubernetes", "kubernetes.default", "kubernetes.default.svc")
 	return issue(c.bundle.Certs.K8s, leaf{
 		commonName: "kube-apiserver", organizations: []string{"kube-master"},

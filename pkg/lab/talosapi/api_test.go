@@ -36,14 +36,16 @@ type fakeNode struct {
 
 func (f *fakeNode) Reboot(mode machine.RebootRequest_Mode) string { return "reboot-" + mode.String() }
 func (f *fakeNode) Shutdown(bool) string                          { return "shutdown" }
-func (f *fakeNode) Reset(graceful bool) string                    { return fmt.Sprintf("reset-%v", graceful) }
-func (f *fakeNode) LeaveEtcd(context.Context) error               { return nil }
-func (f *fakeNode) Bootstrap(*machine.BootstrapRequest) error     { return nil }
-func (f *fakeNode) Install(image labnode.Image) error             { f.installed = image.Version; return nil }
-func (f *fakeNode) SelectPrevious() error                         { return nil }
-func (f *fakeNode) ApplyConfig(talosconfig.Provider, bool) error  { return nil }
-func (f *fakeNode) RestartKubelet(context.Context) error          { f.kubelets++; return nil }
-func (f *fakeNode) StartKubelet() error                           { f.kubelets++; return nil }
+func (f *fakeNode) Reset(req *machine.ResetRequest) string {
+	return fmt.Sprintf("reset-%v", req.GetGraceful())
+}
+func (f *fakeNode) LeaveEtcd(context.Context) error              { return nil }
+func (f *fakeNode) Bootstrap(*machine.BootstrapRequest) error    { return nil }
+func (f *fakeNode) Install(image labnode.Image) error            { f.installed = image.Version; return nil }
+func (f *fakeNode) SelectPrevious() error                        { return nil }
+func (f *fakeNode) ApplyConfig(talosconfig.Provider, bool) error { return nil }
+func (f *fakeNode) RestartKubelet(context.Context) error         { f.kubelets++; return nil }
+func (f *fakeNode) StartKubelet() error                          { f.kubelets++; return nil }
 func (f *fakeNode) List() []*machine.ServiceInfo {
 	return []*machine.ServiceInfo{{Id: "kubelet", State: "Running"}, {Id: "etcd", State: "Running"}}
 }

@@ -203,14 +203,15 @@ func (s *machineService) Shutdown(_ context.Context, req *machine.ShutdownReques
 	return &machine.ShutdownResponse{Messages: []*machine.Shutdown{{ActorId: s.cfg.Sequencer.Shutdown(req.GetForce())}}}, nil
 }
 
-// Reset wipes the EPHEMERAL partition and reboots. Lab nodes have no other partitions.
+// Reset wipes the system disk or its EPHEMERAL partition.
 func (s *machineService) Reset(_ context.Context, req *machine.ResetRequest) (*machine.ResetResponse, error) {
 	wipe := req.GetSystemPartitionsToWipe()
-	if len(wipe) != 1 || wipe[0].GetLabel() != constants.EphemeralPartitionLabel || !wipe[0].GetWipe() || !req.GetReboot() ||
-		req.GetMode() == machine.ResetRequest_USER_DISKS || len(req.GetUserDisksToWipe()) > 0 {
-		return nil, status.Error(codes.Unimplemented, "lab nodes support reset only with --system-labels-to-wipe EPHEMERAL --reboot")
+	isOnlyEphemeral := len(wipe) == 1 && wipe[0].GetLabel() == constants.EphemeralPartitionLabel && wipe[0].GetWipe()
+	hasUserDisks := req.GetMode() == machine.ResetRequest_USER_DISKS || len(req.GetUserDisksToWipe()) > 0
+	if hasUserDisks || (len(wipe) > 0 && !isOnlyEphemeral) {
+		return nil, status.Error(codes.Unimplemented, "lab nodes can reset only the whole system disk, or EPHEMERAL")
 	}
-	return &machine.ResetResponse{Messages: []*machine.Reset{{ActorId: s.cfg.Sequencer.Reset(req.GetGraceful())}}}, nil
+	return &machine.ResetResponse{Messages: []*machine.Reset{{ActorId: s.cfg.Sequencer.Reset(req)}}}, nil
 }
 
 // Bootstrap starts a new etcd cluster on this node.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/blang/semver/v4"
+	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	timeapi "github.com/siderolabs/talos/pkg/machinery/api/time"
 	"github.com/siderolabs/talos/pkg/machinery/role"
 	"google.golang.org/grpc"
@@ -51,6 +52,9 @@ func allowedRoles(method string) role.Set {
 
 // allowedRoles returns the roles that may call a method in the node's Talos release.
 func (cfg Config) allowedRoles(method string) role.Set {
+	if cfg.Maintenance && method == machine.MachineService_ApplyConfiguration_FullMethodName {
+		return role.MakeSet(role.Reader) // the role of every client in maintenance mode
+	}
 	isStatus := strings.HasSuffix(method, "/EtcdStatus") || strings.HasSuffix(method, "/EtcdAlarmList")
 	if isStatus && cfg.restrictsEtcdStatus() {
 		return role.MakeSet(role.Admin, role.Operator)

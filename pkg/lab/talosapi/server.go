@@ -111,7 +111,7 @@ type Sequencer interface {
 	Reboot(mode machine.RebootRequest_Mode) (actor string)
 	Shutdown(force bool) (actor string)
 	// Reset wipes the EPHEMERAL partition and reboots.
-	Reset(graceful bool) (actor string)
+	Reset(*machine.ResetRequest) (actor string)
 	// Bootstrap starts a new etcd cluster with this node as its only member. If etcd already has data, it
 	// returns the same gRPC status as Talos.
 	Bootstrap(req *machine.BootstrapRequest) error

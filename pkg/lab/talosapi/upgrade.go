@@ -113,6 +113,9 @@ func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.Appl
 	if raw := cfg.RawV1Alpha1(); raw == nil || raw.MachineConfig == nil || raw.ClusterConfig == nil {
 		return nil, status.Error(codes.InvalidArgument, "the configuration requires the machine and cluster sections")
 	}
+	if err := labnode.ValidateAddresses(cfg, s.cfg.release()); err != nil {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
 	mode := req.GetMode()
 	if mode == machine.ApplyConfigurationRequest_AUTO {
 		mode = machine.ApplyConfigurationRequest_NO_REBOOT
@@ -122,7 +125,7 @@ func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.Appl
 		if err := s.cfg.Sequencer.ApplyConfig(cfg, mode != machine.ApplyConfigurationRequest_NO_REBOOT); err != nil {
 			return nil, err
 		}
-		message = "The configuration was saved. The lab emulates only some settings of kube-apiserver, the kubelet, etcd and time synchronization."
+		message = "The configuration was saved. The lab emulates only the VIP, the endpoint, and some settings of kube-apiserver, the kubelet, etcd and time synchronization."
 		if mode == machine.ApplyConfigurationRequest_REBOOT {
 			message += " The node is rebooting as requested."
 			s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)

@@ -38,9 +38,9 @@ func (k *Kubelet) apiserverStartTime(nth int) time.Duration {
 }
 
 // apiserverCommand returns the command that runs the real or the emulated kube-apiserver for the nth time.
-func (k *Kubelet) apiserverCommand(nth int, extra node.Args) (*exec.Cmd, error) {
+func (k *Kubelet) apiserverCommand(nth int, settings node.APIServerSettings) (*exec.Cmd, error) {
 	if k.Config.KubeAPIServer != "" {
-		return realAPIServerCommand(k.Config, k.files, extra)
+		return realAPIServerCommand(k.Config, k.files, settings)
 	}
 	return apiserver.Command(apiserver.Config{
 		Node: k.Config.Name, Files: k.files.APIServer, Etcd: k.files.Etcd, KubernetesVersion: k.Config.KubernetesVersion,
@@ -51,19 +51,19 @@ func (k *Kubelet) apiserverCommand(nth int, extra node.Args) (*exec.Cmd, error) 
 }
 
 // realAPIServerCommand returns the command that runs a real kube-apiserver.
-func realAPIServerCommand(cfg node.Config, s pki.NodeFiles, extra node.Args) (*exec.Cmd, error) {
+func realAPIServerCommand(cfg node.Config, s pki.NodeFiles, settings node.APIServerSettings) (*exec.Cmd, error) {
 	admission, err := writeAdmissionConfig(cfg, s.Cluster)
 	if err != nil {
 		return nil, err
 	}
-	args := append(resources.APIServerArgs(cfg, cfg.Addr.Addr().String()),
+	args := append(resources.APIServerArgs(cfg, settings.Endpoint, cfg.Addr.Addr().String()),
 		"--authorization-mode=Node,RBAC", "--etcd-servers="+etcd.ClientURL(cfg.EtcdLoopbackAddr()), "--etcd-cafile="+s.Etcd.CA,
 		"--etcd-certfile="+s.Etcd.ClientCert, "--etcd-keyfile="+s.Etcd.ClientKey,
 		"--client-ca-file="+s.APIServer.CA, "--tls-cert-file="+s.APIServer.Cert, "--tls-private-key-file="+s.APIServer.Key,
 		"--service-account-key-file="+s.ServiceAccount, "--service-account-signing-key-file="+s.ServiceAccount,
 		"--cert-dir="+cfg.Path("pki", "apiserver"), "--admission-control-config-file="+admission,
 	)
-	return exec.Command(cfg.KubeAPIServer, extra.MergeInto(args)...), nil
+	return exec.Command(cfg.KubeAPIServer, settings.Args.MergeInto(args)...), nil
 }
 
 // writeAdmissionConfig writes the admission control configuration from the node's machine configuration to a

@@ -32,8 +32,8 @@ const (
 
 // podSpec is one version of the kube-apiserver's static pod. Versions start at 1 in each boot.
 type podSpec struct {
-	version int
-	args    node.Args
+	version  int
+	settings node.APIServerSettings
 }
 
 // manifest tracks the kube-apiserver's static pod. It has its own lock, because the APIServer unit calls
@@ -65,14 +65,14 @@ func (m *manifest) removePod() {
 // new pod starts, which can be in a later boot.
 func (k *Kubelet) outdatedMarkerPath() string { return k.Config.Path("apiserver-outdated") }
 
-// SetAPIServerArgs publishes the kube-apiserver's manifest with the extra arguments. The first call provides
-// the arguments of this boot. A later change makes the kubelet replace the pod after a delay.
-func (k *Kubelet) SetAPIServerArgs(args node.Args) error {
+// ConfigureAPIServer publishes the kube-apiserver's manifest. The first call provides
+// the settings of this boot. A later change makes the kubelet replace the pod after a delay.
+func (k *Kubelet) ConfigureAPIServer(settings node.APIServerSettings) error {
 	m := &k.manifest
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.desired.version > 0 {
-		if args.Equal(m.desired.args) {
+		if settings.Equal(m.desired.settings) {
 			return nil
 		}
 		if err := node.SetMarkerFile(k.outdatedMarkerPath(), true); err != nil {
@@ -80,12 +80,12 @@ func (k *Kubelet) SetAPIServerArgs(args node.Args) error {
 		}
 		k.Truth.Record(truth.Event{Kind: truth.ConfigApplied, Detail: "apiserver"})
 	}
-	m.desired = podSpec{version: m.desired.version + 1, args: args}
+	m.desired = podSpec{version: m.desired.version + 1, settings: settings}
 	if m.isRemoved {
-		k.State.PublishAPIServerConfig(args)
+		k.State.PublishAPIServerConfig(settings)
 		return nil
 	}
-	k.State.PublishStaticPod(k8s.APIServerID, m.desired.version, args)
+	k.State.PublishStaticPod(k8s.APIServerID, m.desired.version, settings)
 	k.requestResync()
 	return nil
 }
@@ -107,9 +107,9 @@ func (k *Kubelet) restoreManifests() {
 		return
 	}
 	m.isRemoved = false
-	k.State.PublishStaticPod(k8s.APIServerID, m.desired.version, m.desired.args)
-	k.State.PublishStaticPod(k8s.ControllerManagerID, 1, nil)
-	k.State.PublishStaticPod(k8s.SchedulerID, 1, nil)
+	k.State.PublishStaticPod(k8s.APIServerID, m.desired.version, m.desired.settings)
+	k.State.PublishStaticPod(k8s.ControllerManagerID, 1, m.desired.settings)
+	k.State.PublishStaticPod(k8s.SchedulerID, 1, m.desired.settings)
 	k.requestResync()
 }
 
@@ -167,7 +167,7 @@ func (k *Kubelet) terminationSettings(pod *podSpec) (syscall.Signal, time.Durati
 	if k.Config.KubeAPIServer != "" {
 		return syscall.SIGTERM, grace
 	}
-	for _, value := range pod.args["shutdown-watch-termination-grace-period"] {
+	for _, value := range pod.settings.Args["shutdown-watch-termination-grace-period"] {
 		if limit, err := time.ParseDuration(value); err == nil && limit > 0 {
 			grace = min(grace, limit)
 		}
@@ -190,7 +190,7 @@ func (k *Kubelet) launchAPIServer(nth int) (services.Proc, error) {
 		}
 		m.current = new(m.desired)
 	}
-	unknown := m.current.args.UnknownFlag()
+	unknown := m.current.settings.Args.UnknownFlag()
 	if err := k.recordContainerStart(time.Now(), unknown != ""); err != nil {
 		return nil, err
 	}
@@ -199,7 +199,7 @@ func (k *Kubelet) launchAPIServer(nth int) (services.Proc, error) {
 		fmt.Fprintf(log, "Error: unknown flag: --%s\n", unknown)
 		return services.ExitedProc{}, nil
 	}
-	cmd, err := k.apiserverCommand(nth, m.current.args)
+	cmd, err := k.apiserverCommand(nth, m.current.settings)
 	if err != nil {
 		return nil, err
 	}

@@ -105,7 +105,7 @@ func newAPIStartFunc(server, proxy *tls.Config, member *clientv3.Client, local f
 			Hostname: os.Hostname, TalosVersion: m.Config.TalosVersion, Started: m.boot.Started, BootTime: m.boot.Time, BootID: m.boot.ID,
 			State: m.State, Events: m.events, Logs: m.Journal.Logs, Sequencer: m, Services: apiServices{m}, Containers: m.kubelet.Containers, Dir: m.Config.Dir,
 			Etcd: member, EtcdCluster: func() (*clientv3.Client, error) { return m.etcd.NewClusterClient(true) }, Capture: capturePackets,
-			Kubeconfig: func() ([]byte, error) { return m.secrets.Cluster.Kubeconfig(m.Config.Cluster, m.Config.EndpointURL()) }, ServerTLS: server, ProxyTLS: proxy,
+			Kubeconfig: func() ([]byte, error) { return m.secrets.Cluster.Kubeconfig(m.Config.Cluster, *m.endpoint.Load()) }, ServerTLS: server, ProxyTLS: proxy,
 			Talosconfig: func(role string, ttl time.Duration) ([]byte, error) {
 				return m.secrets.Cluster.Talosconfig(m.Config.Cluster, []string{m.Config.Addr.Addr().String()}, nil, role, ttl)
 			},

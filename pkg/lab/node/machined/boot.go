@@ -102,7 +102,6 @@ func (m *machine) publishConfigResources() {
 	asWritten.VIPs = m.configuredVIPs
 	cfg, configErr := node.MachineConfig(asWritten, m.secrets.Cluster.Bundle())
 	if configErr == nil {
-		m.State.PublishClusterInfo(cfg)
 		configErr = m.loadConfig(cfg)
 	}
 	if !m.Config.Worker {

@@ -50,17 +50,24 @@ func (c *apidCertificate) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate
 	return c.cert, nil
 }
 
-// writeAPIServerFiles issues the kube-apiserver certificates for addrs and writes them to the node's disk. A
-// real kube-apiserver reloads the files when they change. The emulated kube-apiserver reads them only at
-// startup, so its certificate includes every VIP.
-func (m *machine) writeAPIServerFiles(cluster *pki.Cluster, addrs []netip.Addr) (pki.APIServerFiles, error) {
-	if m.Config.KubeAPIServer == "" {
-		addrs = append(slices.Clone(addrs), m.Config.AllVIPs...)
+// servingNames holds the hosts in the kube-apiserver's certificate.
+type servingNames struct {
+	mu         sync.Mutex   // guards the following fields, and the certificate's files
+	addrs      []netip.Addr // the node's own addresses
+	configured []string
+}
+
+// reissueAPIServerCertificate changes the names, and writes a new certificate, which the kube-apiserver reloads.
+func (m *machine) reissueAPIServerCertificate(change func(*servingNames)) error {
+	names := &m.servingNames
+	names.mu.Lock()
+	defer names.mu.Unlock()
+	addrs, configured := names.addrs, names.configured
+	if change(names); slices.Equal(addrs, names.addrs) && slices.Equal(configured, names.configured) {
+		return nil
 	}
-	if endpoint, err := netip.ParseAddr(m.Config.EndpointHost()); err == nil && !slices.Contains(addrs, endpoint) {
-		addrs = append(slices.Clone(addrs), endpoint)
-	}
-	return cluster.WriteAPIServerFiles(m.Config.Path("pki", "apiserver"), m.Config.Name, addrs)
+	_, err := m.secrets.Cluster.WriteAPIServerFiles(m.Config.Path("pki", "apiserver"), m.Config.Name, names.addrs, names.configured...)
+	return err
 }
 
 // renewCertificates reissues the node's server certificates. addrs lists every address that the node has had
@@ -73,7 +80,7 @@ func (m *machine) renewCertificates(addrs []netip.Addr) {
 	if m.Config.KubeAPIServer == "" || m.Config.Worker {
 		return
 	}
-	if _, err := m.writeAPIServerFiles(m.secrets.Cluster, addrs); err != nil {
+	if err := m.reissueAPIServerCertificate(func(n *servingNames) { n.addrs = addrs }); err != nil {
 		m.Log.Printf("failed to renew the kube-apiserver certificate: %v", err)
 	}
 }

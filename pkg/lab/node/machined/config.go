@@ -49,6 +49,10 @@ func (m *machine) ApplyConfig(cfg talosconfig.Provider, staged bool) error {
 	if err := renameio.WriteFile(m.Config.Path(configFile), data, 0o600, renameio.WithTempDir(m.Config.Dir)); err != nil {
 		return fmt.Errorf("failed to save the machine configuration: %w", err)
 	}
+	if m.maintenance {
+		defer m.leaveMaintenance()
+		return node.SetMarkerFile(maintenanceMarkerPath(m.Config.Dir), false)
+	}
 	m.State.PublishMachineConfig(config.PersistentID, cfg)
 	if staged {
 		return nil
@@ -61,10 +65,33 @@ func (m *machine) activateConfig(cfg talosconfig.Provider) error {
 	m.State.PublishMachineConfig(config.ActiveID, cfg)
 	m.State.PublishTimeServers(node.TimeServers(cfg))
 	m.kubelet.SetSpec(kubelet.Spec{Args: cfg.Machine().Kubelet().ExtraArgs(), ExtraConfig: cfg.Machine().Kubelet().ExtraConfig()})
+	m.State.PublishClusterInfo(cfg)
+	vips := m.resolveVIPs(cfg)
+	m.operators.configure(vips)
 	if m.Config.Worker {
 		return nil
 	}
-	return errors.Join(m.configureEtcd(node.EtcdSettingsOf(cfg)), m.kubelet.SetAPIServerArgs(cfg.Cluster().APIServer().ExtraArgs()))
+	settings := node.APIServerSettingsOf(cfg)
+	m.endpoint.Store(&settings.Endpoint)
+	names := settings.Names
+	if m.Config.KubeAPIServer == "" { // the certificate of the emulated server does not change with the node's addresses
+		names = slices.Concat(names, node.VIPAddresses(vips))
+	}
+	return errors.Join(
+		m.reissueAPIServerCertificate(func(n *servingNames) { n.configured = names }),
+		m.configureEtcd(node.EtcdSettingsOf(cfg)),
+		m.kubelet.ConfigureAPIServer(settings),
+	)
+}
+
+// resolveVIPs returns the VIPs of a configuration, each on one interface.
+func (m *machine) resolveVIPs(cfg talosconfig.Provider) []node.VIP {
+	configured := m.Config
+	configured.VIPs = node.VIPsOf(cfg, m.Config.Release())
+	if node.MarkerFileExists(wrongLinkMarkerPath(m.Config.Dir)) {
+		configured.VIPs = moveVIPsToNonexistentLink(configured.VIPs)
+	}
+	return configured.WithResolvedVIPLinks().VIPs
 }
 
 // configureEtcd applies the etcd settings. The lab cannot replace the issuing CA, so the node keeps that CA and

@@ -64,8 +64,8 @@ func (d *diary) index(line string) int { return slices.Index(d.all(), line) }
 func (d *diary) has(line string) bool { return d.index(line) >= 0 }
 
 // fakeOperator owns the VIP whenever its gate allows it.
-func fakeOperator(m *machine, d *diary) func(context.Context, int) error {
-	return func(ctx context.Context, _ int) error {
+func fakeOperator(m *machine, d *diary) func(context.Context, node.VIP) error {
+	return func(ctx context.Context, _ node.VIP) error {
 		g := &gate{state: m.State, finalizer: "vip/eth0"}
 		for g.Enter(ctx) == nil {
 			d.note("vip taken")

@@ -28,6 +28,8 @@ type machine struct {
 	// configuredVIPs holds the VIPs as written in the machine configuration, where an interface can have an
 	// alternative name. Config.VIPs holds the resolved interface names.
 	configuredVIPs []node.VIP
+	servingNames   servingNames
+	endpoint       atomic.Pointer[string] // the URL in the active configuration
 	deps           dependencies
 	boot           bootInfo
 	clock          *talosapi.Clock
@@ -58,7 +60,7 @@ type machine struct {
 // dependencies holds the functions that tests replace with fakes.
 type dependencies struct {
 	// operator runs the operator for one VIP until ctx is done.
-	operator func(ctx context.Context, vip int) error
+	operator func(ctx context.Context, vip node.VIP) error
 	// listen starts the Talos API; the returned function stops it.
 	listen func(*machine) (stop func(), err error)
 }
@@ -91,7 +93,9 @@ func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bo
 	m.etcd = member.New(r)
 	m.kubelet = kubelet.New(r, mark.ID, m.etcd.Process)
 	m.etcd.Started, m.etcd.Restarting = m.kubelet.NotifyEtcdStarted, m.kubelet.RemoveManifests
-	m.operators = &operatorManager{m: m}
+	m.operators = &operatorManager{m: m, vips: m.Config.VIPs, stops: map[node.VIP]func(){}}
+	m.endpoint.Store(new(cfg.EndpointURL()))
+	m.servingNames.addrs = cfg.Addrs()
 	m.api = &apiService{m: m, faults: &talosapi.Faults{}}
 	return m, nil
 }

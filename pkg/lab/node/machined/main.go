@@ -128,8 +128,8 @@ func (m *machine) setUpConfiguredNode(ctx context.Context, truthLog *os.File, ad
 		return secrets.Cluster.RenewEtcdPeerCertificate(secrets.Etcd, m.Config.Name, m.Config.Addrs(), ttl)
 	}
 	m.kubelet.ConfigureClients(secrets.NodeFiles)
-	m.deps.operator = func(ctx context.Context, vip int) error {
-		return operator.Run(ctx, m.operatorConfig(m.Config.VIPs[vip]))
+	m.deps.operator = func(ctx context.Context, vip node.VIP) error {
+		return operator.Run(ctx, m.operatorConfig(vip))
 	}
 	m.deps.listen = newAPIStartFunc(secrets.server, secrets.proxy, member, addresses.Has)
 	go m.State.DiscoverPeers(ctx, secrets.proxy)
@@ -196,7 +196,7 @@ func (m *machine) issueCertificates() (*secretFiles, error) {
 			return nil, err
 		}
 	}
-	if s.APIServer, err = m.writeAPIServerFiles(cluster, own); err != nil {
+	if s.APIServer, err = cluster.WriteAPIServerFiles(m.Config.Path("pki", "apiserver"), m.Config.Name, own); err != nil {
 		return nil, fmt.Errorf("kube-apiserver certificates: %w", err)
 	}
 	if s.ServiceAccount, err = cluster.WriteServiceAccountKey(m.Config.Path("pki", "apiserver")); err != nil {

@@ -27,6 +27,11 @@ var errInMaintenance = errors.New("the node is in maintenance mode")
 // maintenanceMarkerPath returns the path of the marker file that makes the node boot into maintenance mode.
 func maintenanceMarkerPath(dir string) string { return filepath.Join(dir, "maintenance") }
 
+// Unconfigure removes the machine configuration from a node's disk, so that the node boots into maintenance mode.
+func Unconfigure(disk string) error {
+	return errors.Join(os.RemoveAll(filepath.Join(disk, configFile)), node.SetMarkerFile(maintenanceMarkerPath(disk), true))
+}
+
 // setMaintenance reboots the node into or out of maintenance mode. The data on the node's disk is preserved.
 func (f *faultInjector) setMaintenance(on bool) error {
 	down := f.m.GoingDown()

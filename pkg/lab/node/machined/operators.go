@@ -30,41 +30,71 @@ import (
 type operatorManager struct {
 	m *machine
 
-	mu     sync.Mutex // guards the following fields
-	cancel context.CancelFunc
-	done   chan struct{}
-	runs   sync.Map // maps a VIP's index to the context.CancelFunc of its running operator
+	mu        sync.Mutex // guards the following fields
+	vips      []node.VIP
+	isStarted bool
+	stops     map[node.VIP]func() // each function stops an operator, and waits for it
+	runs      sync.Map            // maps a VIP to the context.CancelFunc of its current campaign
 }
 
 // start starts all operators.
 func (o *operatorManager) start() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ctx, cancel := context.WithCancel(context.Background())
-	o.cancel, o.done = cancel, make(chan struct{})
-	done := o.done
-	go func() {
-		defer close(done)
-		var wg sync.WaitGroup
-		for vip := range o.m.Config.VIPs {
-			wg.Go(func() { o.runWhileLinkUp(ctx, vip) })
-		}
-		wg.Wait()
-	}()
+	o.isStarted = true
+	o.reconcile(o.vips)
 }
 
-// stop stops all operators. Like Talos, it waits at most 10s for them to exit.
+// stop stops all operators.
 func (o *operatorManager) stop() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.cancel == nil {
-		return
+	o.isStarted = false
+	o.reconcile(nil)
+}
+
+// configure replaces the VIPs. The operators of unchanged VIPs keep running.
+func (o *operatorManager) configure(vips []node.VIP) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.m.State.PublishVIPs(o.vips, vips)
+	if o.vips = vips; o.isStarted {
+		o.reconcile(vips)
 	}
-	o.cancel()
-	select {
-	case <-o.done:
-	case <-time.After(services.KillAfter):
-		o.m.Log.Printf("the VIP operators did not stop within %v", services.KillAfter)
+}
+
+// reconcile stops the operators of other VIPs, and then starts the missing ones. The caller must hold mu.
+func (o *operatorManager) reconcile(wanted []node.VIP) {
+	var stopping sync.WaitGroup
+	for vip, stop := range o.stops {
+		if !slices.Contains(wanted, vip) {
+			stopping.Go(stop)
+			delete(o.stops, vip)
+		}
+	}
+	stopping.Wait()
+	for _, vip := range wanted {
+		if o.stops[vip] == nil {
+			o.stops[vip] = o.launch(vip)
+		}
+	}
+}
+
+// launch starts an operator. Like Talos, the returned function waits at most 10s for the operator to exit.
+func (o *operatorManager) launch(vip node.VIP) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		o.runWhileLinkUp(ctx, vip)
+	}()
+	return func() {
+		cancel()
+		select {
+		case <-done:
+		case <-time.After(services.KillAfter):
+			o.m.Log.Printf("the VIP operator for %v did not stop within %v", vip.Addr, services.KillAfter)
+		}
 	}
 }
 
@@ -78,8 +108,8 @@ func (o *operatorManager) restart() {
 
 // runWhileLinkUp runs the operator for one VIP whenever the VIP's interface is up. When the interface goes
 // down, it stops the operator and waits for the operator to exit.
-func (o *operatorManager) runWhileLinkUp(ctx context.Context, vip int) {
-	link := o.m.Config.VIPs[vip].Link
+func (o *operatorManager) runWhileLinkUp(ctx context.Context, vip node.VIP) {
+	link := vip.Link
 	for o.waitForLinkState(ctx, link, true) {
 		run, cancel := context.WithCancel(ctx)
 		o.runs.Store(vip, cancel)
@@ -88,7 +118,7 @@ func (o *operatorManager) runWhileLinkUp(ctx context.Context, vip int) {
 			defer close(done)
 			defer cancel()
 			if err := o.m.deps.operator(run, vip); err != nil && ctx.Err() == nil {
-				o.m.Log.Printf("VIP operator for %v failed: %v", o.m.Config.VIPs[vip].Addr, err)
+				o.m.Log.Printf("VIP operator for %v failed: %v", vip.Addr, err)
 			}
 		}()
 		o.waitForLinkState(run, link, false)

@@ -57,20 +57,28 @@ func (m *machine) Shutdown(force bool) string {
 	})
 }
 
-// Reset wipes the etcd data and reboots, like a Talos reset of the EPHEMERAL partition. If graceful is true,
+// Reset wipes the etcd data, and also the machine configuration unless the request names a partition. In a graceful reset,
 // the node leaves the etcd cluster first.
-func (m *machine) Reset(graceful bool) string {
+func (m *machine) Reset(req *machineapi.ResetRequest) string {
+	exitCode := node.ExitPowerOff
+	if req.GetReboot() {
+		exitCode = node.ExitReset
+	}
 	phases := m.gracefulStopPhases(false)
-	if graceful {
+	if req.GetGraceful() {
 		phases = slices.Insert(phases, 2, newSingleTaskPhase("leave", "leaveEtcd", m.leaveEtcd))
 	}
 	phases = append(phases,
 		newSingleTaskPhase("resetSystemDisk", "resetSystemDiskSpec", func(context.Context) {
-			if err := errors.Join(member.WipeEtcdData(m.Config.Dir), os.RemoveAll(m.kubelet.ContainerStatePath())); err != nil {
+			err := errors.Join(member.WipeEtcdData(m.Config.Dir), os.RemoveAll(m.kubelet.ContainerStatePath()))
+			if len(req.GetSystemPartitionsToWipe()) == 0 {
+				err = errors.Join(err, Unconfigure(m.Config.Dir))
+			}
+			if err != nil {
 				m.Log.Printf("wipe: %v", err)
 			}
 		}),
-		newSingleTaskPhase("reboot", "reboot", func(context.Context) { m.requestExit(node.ExitReset) }))
+		newSingleTaskPhase("reboot", "reboot", func(context.Context) { m.requestExit(exitCode) }))
 	return m.startSequence(sequence{
 		name: "reset", stage: runtime.MachineStageResetting, down: true, phases: phases,
 		preempts: []string{"initialize", "boot", "reboot", "reset"},

@@ -115,7 +115,9 @@ func (e *Member) config() labetcd.Config {
 		return cfg
 	}
 	for _, p := range e.Config.Peers {
-		cfg.Peers = append(cfg.Peers, labetcd.Peer{Name: p.Name, Addr: p.Addr})
+		if !p.IsSpare || p.Name == e.Config.Name {
+			cfg.Peers = append(cfg.Peers, labetcd.Peer{Name: p.Name, Addr: p.Addr})
+		}
 	}
 	return cfg
 }

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -129,7 +130,6 @@ func (s *Store) PublishConfigResources(advertised []netip.Addr) {
 	SetSpec(s, "cluster.NodeIdentityController", cluster.NewIdentity(cluster.NamespaceName, cluster.LocalIdentity),
 		cluster.IdentitySpec{NodeID: s.Config.NodeID()})
 	s.publishVolumes()
-	s.publishVIPs()
 	for _, l := range s.Config.AllLinks() {
 		for _, addr := range l.Addrs {
 			s.PublishAddressSpec(l.Name, addr, network.ConfigMachineConfiguration)
@@ -138,9 +138,10 @@ func (s *Store) PublishConfigResources(advertised []netip.Addr) {
 	if !s.Config.Worker {
 		s.publishEtcd(advertised)
 		for _, name := range ControlPlanePods {
-			s.PublishStaticPod(name, 1, nil)
+			s.PublishStaticPod(name, 1, node.APIServerSettings{Endpoint: s.Config.EndpointURL()})
 		}
 	}
+	s.PublishVIPs(nil, s.Config.VIPs)
 }
 
 // publishVolumes publishes the system disk and its EPHEMERAL partition.
@@ -157,33 +158,46 @@ func (s *Store) publishVolumes() {
 	SetSpec(s, "block.VolumeManagerController", block.NewVolumeStatus(block.NamespaceName, constants.EphemeralPartitionLabel), ephemeral)
 }
 
-// publishVIPs publishes the specs of the VIP operators.
-func (s *Store) publishVIPs() {
+// PublishVIPs replaces the specs of the VIP operators. It also lists the VIPs as addresses that etcd must not advertise,
+// which makes them visible to os:reader clients.
+func (s *Store) PublishVIPs(previous, vips []node.VIP) {
 	var cloud network.VIPHCloudSpec
 	if s.Config.HCloudCall > 0 {
 		cloud = network.VIPHCloudSpec{DeviceID: int64(s.Config.Addr.Addr().As16()[15]), NetworkID: 1, APIToken: node.HCloudToken}
 	}
-	for _, vip := range s.Config.VIPs {
+	for _, vip := range slices.Concat(previous, vips) {
 		spec := network.OperatorSpecSpec{
 			Operator: network.OperatorVIP, LinkName: vip.Link, RequireUp: true,
 			VIP: network.VIPOperatorSpec{IP: vip.Addr, GratuitousARP: s.Config.HCloudCall == 0, HCloud: cloud}, ConfigLayer: network.ConfigMachineConfiguration,
 		}
 		id := network.OperatorID(spec)
-		SetSpec(s, "OperatorMergeControllers.net.talos.dev", network.NewOperatorSpec(network.NamespaceName, id), spec)
-		SetSpec(s, "network.OperatorVIPConfigController", network.NewOperatorSpec(network.ConfigNamespaceName, network.LayeredID(spec.ConfigLayer, id)), spec)
+		for owner, r := range map[string]*network.OperatorSpec{
+			"OperatorMergeControllers.net.talos.dev": network.NewOperatorSpec(network.NamespaceName, id),
+			"network.OperatorVIPConfigController":    network.NewOperatorSpec(network.ConfigNamespaceName, network.LayeredID(spec.ConfigLayer, id)),
+		} {
+			if slices.Contains(vips, vip) {
+				SetSpec(s, owner, r, spec)
+			} else {
+				Remove(s, owner, r.Metadata())
+			}
+		}
+	}
+	if !s.Config.Worker {
+		Modify(s, etcdConfigOwner, etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), func(r *etcd.Config) {
+			r.TypedSpec().AdvertiseExcludeSubnets = node.VIPAddresses(vips)
+		})
 	}
 }
 
 const etcdImage = "registry.k8s.io/etcd:v3.6.12"
 
-// publishEtcd publishes the etcd configuration. The configuration lists the node's VIPs as addresses that
-// etcd must not advertise, which makes the VIPs visible to os:reader clients.
+// publishEtcd publishes the etcd configuration.
 func (s *Store) publishEtcd(advertised []netip.Addr) {
 	args := map[string]etcd.ArgValues{}
 	for name, value := range s.Config.EtcdArgs {
 		args[name] = etcd.ArgValues{Values: []string{value}}
 	}
-	cfg := etcd.ConfigSpec{AdvertiseExcludeSubnets: s.Config.VIPAddresses(), Image: etcdImage, ExtraArgs: args}
+	cfg := etcd.ConfigSpec{AdvertiseExcludeSubnets: node.VIPAddresses(s.Config.VIPs), Image: etcdImage, ExtraArgs: args}
 	listen := s.Config.EtcdListenAddrs()
 	peers := listen
 	if s.Config.EtcdListenSubnets {
@@ -239,12 +253,12 @@ var ControlPlanePods = []string{k8s.APIServerID, k8s.ControllerManagerID, k8s.Sc
 
 const staticPodManifestOwner = "k8s.ControlPlaneStaticPodController"
 
-// PublishStaticPod publishes the manifest of a static pod.
-func (s *Store) PublishStaticPod(name string, configVersion int, extra node.Args) {
+// PublishStaticPod publishes the manifest of a static pod. The settings apply only to the kube-apiserver.
+func (s *Store) PublishStaticPod(name string, configVersion int, settings node.APIServerSettings) {
 	command := []any{"/usr/local/bin/" + name}
 	if name == k8s.APIServerID {
-		s.PublishAPIServerConfig(extra)
-		for _, arg := range extra.MergeInto(APIServerArgs(s.Config, "$(POD_IP)")) {
+		s.PublishAPIServerConfig(settings)
+		for _, arg := range settings.Args.MergeInto(APIServerArgs(s.Config, settings.Endpoint, "$(POD_IP)")) {
 			command = append(command, arg)
 		}
 	}
@@ -268,28 +282,28 @@ func (s *Store) RemoveStaticPods() {
 }
 
 // PublishAPIServerConfig publishes the settings from which Talos renders the kube-apiserver pod.
-func (s *Store) PublishAPIServerConfig(extra node.Args) {
+func (s *Store) PublishAPIServerConfig(settings node.APIServerSettings) {
 	args := map[string]k8s.ArgValues{}
-	for name, values := range extra {
+	for name, values := range settings.Args {
 		args[name] = k8s.ArgValues{Values: values}
 	}
 	SetSpec(s, "k8s.ControlPlaneAPIServerController", k8s.NewAPIServerConfig(), k8s.APIServerConfigSpec{
-		Image: "registry.k8s.io/kube-apiserver:" + s.Config.KubernetesVersion, ControlPlaneEndpoint: s.Config.EndpointURL(),
+		Image: "registry.k8s.io/kube-apiserver:" + s.Config.KubernetesVersion, ControlPlaneEndpoint: settings.Endpoint,
 		LocalPort: int(s.Config.APIPort()), ServiceCIDRs: []string{constants.DefaultIPv4ServiceNet}, ExtraArgs: args,
 	})
 }
 
 // APIServerArgs returns the kube-apiserver arguments that Talos clients can see in the static pod (Talos
 // v1.13.9 internal/app/machined/pkg/controllers/k8s/control_plane_static_pod.go).
-func APIServerArgs(cfg node.Config, advertise string) []string {
+func APIServerArgs(cfg node.Config, endpoint, advertise string) []string {
 	all := netip.IPv6Unspecified()
 	if cfg.Addr.Addr().Is4() {
 		all = netip.IPv4Unspecified()
 	}
 	return []string{
-		"--advertise-address=" + advertise, "--allow-privileged=true", "--anonymous-auth=false", "--api-audiences=" + cfg.EndpointURL(),
+		"--advertise-address=" + advertise, "--allow-privileged=true", "--anonymous-auth=false", "--api-audiences=" + endpoint,
 		"--bind-address=" + all.String(), "--enable-admission-plugins=NodeRestriction", "--profiling=false",
-		fmt.Sprintf("--secure-port=%d", cfg.APIPort()), "--service-account-issuer=" + cfg.EndpointURL(), "--service-cluster-ip-range=10.96.0.0/12",
+		fmt.Sprintf("--secure-port=%d", cfg.APIPort()), "--service-account-issuer=" + endpoint, "--service-cluster-ip-range=10.96.0.0/12",
 	}
 }
 
@@ -322,6 +336,9 @@ func (s *Store) PublishClusterInfo(cfg talosconfig.Provider) {
 	var endpoints []k8s.KubePrismEndpoint
 	for _, host := range append([]string{cfg.Cluster().Endpoint().Hostname()}, s.Config.ControlPlaneAddrs()...) {
 		endpoints = append(endpoints, k8s.KubePrismEndpoint{Host: host, Port: uint32(s.Config.APIPort())})
+	}
+	if port, err := strconv.ParseUint(cmp.Or(cfg.Cluster().Endpoint().Port(), "443"), 10, 16); err == nil {
+		endpoints[0].Port = uint32(port)
 	}
 	SetSpec(s, "k8s.KubePrismEndpointsController", k8s.NewKubePrismEndpoints(k8s.NamespaceName, k8s.KubePrismEndpointsID),
 		k8s.KubePrismEndpointsSpec{Endpoints: endpoints})
