@@ -16,14 +16,14 @@ var talosctlCommands = []string{
 	"apply-config", "bootstrap", "config endpoint", "config info", "config new", "containers", "cp", "dashboard", "dmesg",
 	"edit machineconfig", "etcd alarm", "etcd defrag", "etcd forfeit-leadership", "etcd members", "etcd remove-member",
 	"etcd snapshot", "gen config", "gen secrets", "get", "kubeconfig", "logs", "memory", "mounts", "netstat",
-	"processes", "read", "reboot", "reset", "service", "time", "upgrade", "usage", "version",
+	"patch", "processes", "read", "reboot", "reset", "service", "time", "upgrade", "usage", "version",
 }
 
 // singleNodeCommands lists the commands that talosctl accepts for only one node, or that must not run on
 // several nodes at once.
 var singleNodeCommands = []string{
 	"bootstrap", "cp", "edit machineconfig", "etcd defrag", "etcd remove-member", "etcd snapshot", "read", "reset",
-	"upgrade",
+	"patch", "upgrade",
 }
 
 // Operators paste commands unchanged, so each command must exist and name its target node.
@@ -36,6 +36,7 @@ func TestHintsAreValidCommands(t *testing.T) {
 			case !slices.Contains(talosctlCommands, command):
 				t.Errorf("%s: %q is not in talosctlCommands: add it if talosctl has it; hint: %q", label, command, hint)
 			case strings.HasPrefix(command, "config "), strings.HasPrefix(command, "gen "): // these commands use only local files
+			case target == "{}" && strings.Contains(hint, "vipctl roll "): // the roll supplies one address
 			case slices.ContainsFunc(nodes, func(s string) bool { _, err := netip.ParseAddr(s); return err != nil }),
 				len(nodes) > 1 && slices.Contains(singleNodeCommands, command):
 				t.Errorf("%s: talosctl %s targets %q; want IP addresses, and only one for a single-node command; hint: %q",

@@ -80,3 +80,11 @@ type EtcdMembership struct {
 // LacksData reports whether Talos found no etcd data, and is waiting to join a cluster or to be bootstrapped. A joining node with
 // a member ID is an interrupted learner, which keeps its data if it has been promoted.
 func (m EtcdMembership) LacksData() bool { return m.Phase == "joining" && m.MemberID == "" }
+
+// TokenSettings are the arguments of a kube-apiserver that decide which service account tokens it accepts.
+type TokenSettings struct {
+	// Issuers has the values of --service-account-issuer. The first one issues new tokens.
+	Issuers []string `json:"issuers"`
+	// Audiences has the entries of --api-audiences.
+	Audiences []string `json:"audiences"`
+}

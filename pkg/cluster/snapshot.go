@@ -252,6 +252,8 @@ type Node struct {
 	// Endpoint is the cluster endpoint in the node's kube-apiserver configuration, such as
 	// https://192.0.2.50:6443.
 	Endpoint Fact[string] `json:"endpoint"`
+	// Tokens holds the settings by which the kube-apiserver validates service account tokens. Since Talos 1.15, it requires os:admin.
+	Tokens Fact[TokenSettings] `json:"tokens,omitzero"`
 	// KubePrism is whether KubePrism, the node-local load balancer for the kube-apiservers, is enabled.
 	KubePrism Fact[bool] `json:"kubePrism"`
 	// PrismServers lists the hosts of KubePrism's upstream servers. Without cluster discovery, it has only

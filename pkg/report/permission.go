@@ -162,11 +162,12 @@ func (p *Permissions) multiNodeAdvice() (lines []string) {
 		lines = append(lines, "Take down one node at a time, and run can-i again before each node.")
 	}
 	if p.Items[0].Action == "shutdown" {
-		names := p.Names()
-		lines = append(lines, "To shut down the whole cluster, back up etcd and shut down all nodes together:",
-			"  $ vipctl etcd backup",
-			"  $ talosctl -n "+text.ShellQuote(strings.Join(names, ","))+" shutdown --force",
-			"Later, power on all nodes together. etcd will resume with its existing data.")
+		lines = append(lines, "To shut down the whole cluster, back up etcd:", "  $ vipctl etcd backup",
+			"Shut down any workers, and then all control plane nodes:")
+		for _, node := range p.Names() { // each node is its own endpoint, because the others may already be off
+			lines = append(lines, fmt.Sprintf("  $ talosctl -n %s -e %[1]s shutdown --force --wait=false", text.ShellQuote(node)))
+		}
+		lines = append(lines, "Later, power on all nodes together. etcd will resume with its existing data.")
 	}
 	return lines
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
@@ -57,4 +59,22 @@ func readAPIServerArg(ctx context.Context, c *connection, name, setting string) 
 		return "", newMissingError(cluster.Unauthorized, "reading the kube-apiserver's --"+name+" argument requires the os:admin role")
 	}
 	return value, nil
+}
+
+func readTokenSettings(ctx context.Context, c *connection) (cluster.TokenSettings, error) {
+	pod, err := safe.StateGetByID[*k8s.StaticPod](acceptRedacted(ctx), c.COSI, k8s.APIServerID)
+	if err != nil {
+		return cluster.TokenSettings{}, err
+	}
+	settings := cluster.TokenSettings{Issuers: podArgValues(pod, "service-account-issuer"), Audiences: []string{}}
+	for _, list := range podArgValues(pod, "api-audiences") {
+		settings.Audiences = append(settings.Audiences, strings.Split(list, ",")...)
+	}
+	switch {
+	case len(settings.Issuers) == 0:
+		return settings, newMissingError(cluster.Absent, "kube-apiserver has no --service-account-issuer argument")
+	case slices.Contains(settings.Issuers, redactedValue):
+		return settings, newMissingError(cluster.Unauthorized, "reading the token issuer requires the os:admin role")
+	}
+	return settings, nil
 }

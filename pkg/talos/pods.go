@@ -103,18 +103,26 @@ func mayOverrideLeaderElection(ctx context.Context, c *connection, component str
 
 // podArg returns the first value of a flag in the command of a static pod.
 func podArg(pod *k8s.StaticPod, name string) (value string, isSet bool) {
+	if values := podArgValues(pod, name); len(values) > 0 {
+		return values[0], true
+	}
+	return "", false
+}
+
+// podArgValues returns each value of an argument that can be repeated.
+func podArgValues(pod *k8s.StaticPod, name string) (values []string) {
 	var manifest struct {
 		Spec struct{ Containers []struct{ Command []string } }
 	}
 	_ = convertViaJSON(pod.TypedSpec().Pod, &manifest) // fields of an unexpected type stay zero
 	for _, container := range manifest.Spec.Containers {
 		for _, arg := range container.Command {
-			if value, isSet = strings.CutPrefix(arg, "--"+name+"="); isSet {
-				return value, true
+			if value, isSet := strings.CutPrefix(arg, "--"+name+"="); isSet {
+				values = append(values, value)
 			}
 		}
 	}
-	return "", false
+	return values
 }
 
 func findPodStatus(statuses []*k8s.StaticPodStatus, name string) (status cluster.APIServerPod, isReported bool) {

@@ -274,6 +274,7 @@ func nodeHealthQueries(n *cluster.Node) []query {
 		factQuery(Complete, &n.Volumes, readVolumes),
 		factQuery(Complete, &n.DiskUsage, readDiskUsage),
 		factQuery(Described, &n.Memory, readMemory),
+		factQuery(Described, &n.Tokens, readTokenSettings),
 		factQuery(Described, &n.StaticPods, readStaticPods),
 		factQuery(Complete, &n.FailingControllers, readFailingControllers),
 		factQuery(Described, &n.NodeIPSubnets,

@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -14,13 +15,16 @@ type ClientEndpoints struct {
 }
 
 // ClusterEndpoint returns the cluster endpoint from the machine configuration, or "" if no node reports one.
-func (e *ClientEndpoints) ClusterEndpoint() string {
+// While the nodes move their endpoint from a node to a VIP, it returns the former.
+func (e *ClientEndpoints) ClusterEndpoint() (endpoint string) {
 	for _, n := range e.cluster.nodes {
-		if n.Endpoint.Value != "" {
+		addr := AddrFromURL(n.Endpoint.Value)
+		if e.IsClusterAddress(addr) && e.cluster.VIP(addr) == nil {
 			return n.Endpoint.Value
 		}
+		endpoint = cmp.Or(endpoint, n.Endpoint.Value)
 	}
-	return ""
+	return endpoint
 }
 
 // IsClusterAddress reports whether the address is a VIP or belongs to a node.
@@ -74,4 +78,14 @@ func CertificateNames(certificate cluster.Certificate) []string {
 		list = append(list, addr.String())
 	}
 	return list
+}
+
+// RejectsTokensOf reports whether the kube-apiserver on a node is known to reject the service account tokens of another.
+func RejectsTokensOf(n, issuing *cluster.Node) bool {
+	own, other := n.Tokens.Value, issuing.Tokens.Value
+	if len(own.Issuers) == 0 || len(other.Issuers) == 0 {
+		return false
+	}
+	sharesAudience := slices.ContainsFunc(other.Audiences, func(audience string) bool { return slices.Contains(own.Audiences, audience) })
+	return !slices.Contains(own.Issuers, other.Issuers[0]) || (len(other.Audiences) > 0 && !sharesAudience)
 }

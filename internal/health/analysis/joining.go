@@ -101,9 +101,9 @@ func (s *Etcd) IsComplete() bool {
 	return size >= quorum.MinVoters && !quorum.HasRedundantVoter(size) && s.Quorum.HealthyVoterCount() == size
 }
 
-// HasOverdueJoin reports whether a node should have joined etcd long ago.
-func (s *Etcd) HasOverdueJoin() bool {
-	return slices.ContainsFunc(s.NonMembers, func(o NonMember) bool { return s.JoinWaitTime(o) > JoiningLimit || HasJoinTimedOut(o.Node) })
+// HasWaitingNode reports whether a node is known to wait for its admission to etcd.
+func (s *Etcd) HasWaitingNode() bool {
+	return slices.ContainsFunc(s.NonMembers, func(o NonMember) bool { return s.JoinWaitTime(o) > JoiningLimit || s.LacksData(o.Node) })
 }
 
 // JoinWaitTime returns how long a node has been waiting to join etcd, or 0 if it is not waiting or the time is unknown.

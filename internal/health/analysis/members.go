@@ -197,7 +197,8 @@ func (s *Etcd) hasStartedEtcd(n *cluster.Node) bool {
 // etcd accepts connections but does not respond (etcd v3.6.12 server/embed/serve.go).
 func (s *Etcd) IsWaitingForQuorum(n *cluster.Node) bool {
 	service := Service(n, "etcd")
-	return service.State == cluster.ServiceRunning && IsUnhealthy(service) && !s.hasLeader && n.LatestEtcd().Reason == cluster.Silent
+	// Talos reports no health until its first check has timed out.
+	return service.State == cluster.ServiceRunning && !service.Healthy && !s.hasLeader && n.LatestEtcd().Reason == cluster.Silent
 }
 
 // CannotReachLeader reports whether the node's etcd has a leader that does not respond. The member list request then

@@ -2,8 +2,10 @@ package analysis
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -24,6 +26,9 @@ func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 		if service := Service(n, id); service.State == cluster.ServiceRunning {
 			consider("the "+id+" service started", service.Since)
 		}
+	}
+	if last == "" && n.StaticPod.Reason == cluster.Absent { // Talos renders the static pods only after etcd is healthy
+		consider("etcd regained quorum", s.quorumStartedAt())
 	}
 	if s.APIServers.IsServing(n) { // the kubelet and the other pods retry with a backoff
 		consider("the kube-apiserver started", n.StaticPod.Value.StartedAt)
@@ -62,4 +67,19 @@ func (s *Nodes) hasFailedComponent(n *cluster.Node) bool {
 		}
 	}
 	return s.CrashLoopingComponent(n) != "" || s.HasPodCrashedRecently(n, n.StaticPod.Value)
+}
+
+// quorumStartedAt returns when the running etcd members first were enough for quorum, or the zero time.
+func (s *Nodes) quorumStartedAt() time.Time {
+	var starts []time.Time
+	for _, n := range s.nodes {
+		if service := Service(n, "etcd"); service.State == cluster.ServiceRunning {
+			starts = append(starts, service.Since)
+		}
+	}
+	slices.SortFunc(starts, time.Time.Compare)
+	if size := quorum.Size(len(s.nodes)); s.hasLeader && size <= len(starts) {
+		return starts[size-1]
+	}
+	return time.Time{}
 }

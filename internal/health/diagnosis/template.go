@@ -48,12 +48,16 @@ func (s *Symptom) ExpandSteps(templates ...string) (steps []remedy.Step) {
 		} else if strings.Contains(command, "{every}") {
 			addresses = s.values("{cluster}")
 		}
-		if isEdit := template == EditConfig || template == EditAllConfigs; isEdit && s.mayRestartEtcd(templates, addresses) {
+		isEdit := template == EditConfig || template == EditAllConfigs
+		if isEdit && s.mayRestartEtcd(templates, addresses) {
 			steps = s.appendEtcdEdit(steps, addresses)
 			continue
 		}
 		for _, address := range addresses {
 			steps = append(steps, s.expandCommand(command, address))
+		}
+		if isEdit && len(addresses) > 1 {
+			steps = append(steps, remedy.Instruction("Edit one node at a time, and run vipctl doctor before the next."))
 		}
 	}
 	return steps

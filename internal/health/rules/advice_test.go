@@ -147,7 +147,7 @@ func TestAdviceFollowsTheEvidence(t *testing.T) {
 		{
 			name:     "add the VIP that the endpoint uses",
 			snapshot: snapshot(t, "../causes/generator-drops-the-vip"),
-			want:     `no node has a VIP configured.*lint --vip 10.5.0.50`,
+			want:     `no node has a VIP configured.*vipctl roll .*10.5.0.50`,
 			reject:   "DNS",
 		},
 		{

@@ -1,6 +1,7 @@
 package rules_test
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,19 @@ func TestAdviceFitsTalosVersion(t *testing.T) {
 	usageUnknown := snap.EditNode(3, func(n *cluster.Node) {
 		n.DiskUsage, n.Volumes = snap.Missing[cluster.DiskUsage](cluster.Silent), snap.Missing[[]cluster.Volume](cluster.Silent)
 	})
+	endpointOnOneNode := func(s *cluster.Snapshot) {
+		endpoint := []string{"https://192.0.2.2:6443"}
+		snap.SetClusterEndpoint(endpoint[0])(s)
+		for _, n := range s.Each() {
+			n.Tokens = cluster.Got(cluster.TokenSettings{Issuers: endpoint, Audiences: endpoint})
+		}
+	}
+	lacksVIP := func(layer string) snap.Change {
+		return snap.EditNode(3, func(n *cluster.Node) {
+			n.VIPs.Value = nil
+			n.Layers = cluster.Got([]cluster.Layered{{Link: "eth0", Layer: layer, Prefix: netip.PrefixFrom(n.Addr, 24)}})
+		})
+	}
 	const (
 		forcedReboot  = "talosctl -n 192.0.2.3 reboot --mode force"
 		powerCycle    = "Power-cycle cp-3"
@@ -50,15 +64,18 @@ func TestAdviceFitsTalosVersion(t *testing.T) {
 		{
 			name:    "endpoint on one node",
 			release: "v1.13.9",
-			changes: []snap.Change{snap.SetClusterEndpoint("https://192.0.2.2:6443")},
-			want:    "cluster.controlPlane.endpoint",
+			changes: []snap.Change{endpointOnOneNode},
+			want:    `"service-account-issuer":"https://192.0.2.2:6443"`,
 			reject:  "KubeClusterConfig",
 		},
 		{
 			name: "endpoint on one node, during an upgrade", release: "v1.13.9",
-			changes: []snap.Change{snap.SetClusterEndpoint("https://192.0.2.2:6443"), snap.SetTalosReleaseOnMetal(2, "v1.14.1")},
-			want:    "cluster.controlPlane.endpoint (or endpoint of KubeClusterConfig)",
+			changes: []snap.Change{endpointOnOneNode, snap.SetTalosReleaseOnMetal(2, "v1.14.1")},
+			want:    "KubeClusterConfig",
 		},
+		{name: "missing VIP with DHCP", release: "v1.11.6", changes: []snap.Change{lacksVIP("operator")}, want: `"eth0","dhcp":true,"vip"`},
+		{name: "missing VIP without DHCP", release: "v1.11.6", changes: []snap.Change{lacksVIP("configuration")}, want: `"eth0","vip"`},
+		{name: "missing VIP", release: "v1.12.0", changes: []snap.Change{lacksVIP("operator")}, want: "Layer2VIPConfig", reject: "dhcp"},
 		{name: "hung reboot", release: "v1.8.4", changes: []snap.Change{rebootHangs}, want: powerCycle, reject: forcedReboot},
 		{name: "hung reboot", release: "v1.11.6", changes: []snap.Change{rebootHangs}, want: powerCycle, reject: forcedReboot},
 		{name: "hung reboot", release: "v1.12.0", changes: []snap.Change{rebootHangs}, want: forcedReboot, reject: powerCycle},

@@ -61,7 +61,7 @@ func (p *Policy) Warnings(action Action, name string) (warnings []string) {
 // quorumWarnings returns the weaknesses of the etcd members that remain without the node.
 func (p *Policy) quorumWarnings(action Action, name string) (warnings []string) {
 	votes, _ := p.etcd.Quorum.VotesWithout(name)
-	unreachable := p.nodes.NamesMatching(analysis.IsUnreachable)
+	unreachable := p.nodes.NamesMatching(func(n *cluster.Node) bool { return analysis.IsUnreachable(n) && p.etcd.MemberOn(n) != nil })
 	if len(unreachable) > 0 && !action.Leaves && votes == p.etcd.Quorum.Voters.QuorumSize() {
 		warnings = append(warnings, text.List(unreachable)+text.SingularOrPlural(unreachable, " is", " are")+" unreachable, so no other node can be taken down")
 	}

@@ -52,6 +52,7 @@ var (
 		Check: MemberListsID, Severity: diagnosis.Fail,
 		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.MemberNeeds | diagnosis.EtcdQuorum | diagnosis.LearnerSlot,
 		Summary: "{nodes} {has|have} not joined etcd yet",
+		Warning: "{nodes} {is|are} waiting to join etcd.",
 		Fix:     []string{"Wait a few minutes for the join to finish."},
 	}
 	joinOverdue = diagnosis.Type{

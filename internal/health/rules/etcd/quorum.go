@@ -238,7 +238,10 @@ func reportLostQuorum(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	case len(missing) == 0:
 		s.FixIfUnexplained = []string{"Check again in a minute, in case the members have just started.", checkPeerNetwork}
 	}
-	s.Fallback = slices.Concat(recoveryOptions(d), lastResort(d, s))
+	if d.Nodes.Any(analysis.IsUnreachable) && d.Nodes.Any(d.Etcd.IsWaitingForQuorum) {
+		s.Fallback = s.ExpandSteps("After a power cut, start the other nodes, and wait. etcd resumes with its data, and needs no reboot or bootstrap.")
+	}
+	s.Fallback = slices.Concat(s.Fallback, recoveryOptions(d), lastResort(d, s))
 }
 
 // recoveryOptions returns a step that states how many members restore quorum, unless all that are down are needed.

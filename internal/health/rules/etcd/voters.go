@@ -156,7 +156,7 @@ func diagnoseVoter(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis.
 		s := found.Add(&memberWithoutNode).With("member", m.Label())
 		s.AddMemberRemoval(m, remedy.OnlyIf("the member's node will never return (a removed member cannot rejoin with its data)"))
 		// etcd rejects new members unless it reaches all voters (mayAddMember in v3.6.12 server/etcdserver/server.go).
-		if d.Etcd.HasOverdueJoin() {
+		if d.Etcd.HasWaitingNode() {
 			s.Severity, s.Breaks = diagnosis.Fail, diagnosis.Votes|diagnosis.LearnerSlot
 		}
 	case analysis.Leaving:

@@ -265,21 +265,31 @@ func adviseOnOfflineNode(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluste
 	if member == nil {
 		if len(d.Etcd.Members) > 0 {
 			s.Summary = "{hosts} {is unreachable and not an etcd member|are unreachable and not etcd members}"
-			s.Fix = []string{
-				"If {nodes} {was|were} retired, remove {addresses} from the talosconfig. Discovery forgets a node within 30 minutes.",
-				"Otherwise, check the power and network of {nodes}.",
-			}
+			s.Fix = retirementFix(d, n)
 		}
 		if d.Etcd.IsComplete() {
 			s.Severity, s.Impact = diagnosis.Warn, "etcd is healthy without {nodes}, and only an etcd member can acquire the VIP."
 		}
 		return
 	}
-	if d.Etcd.HasOverdueJoin() { // etcd rejects new members while a voter is unreachable
+	if d.Etcd.HasWaitingNode() {
 		s.Breaks |= diagnosis.LearnerSlot
+		s.Evidence += " etcd admits no new member while a voting member is unreachable."
 	}
 	offline := d.Nodes.Count(func(n *cluster.Node) bool { return n.Reachable.Reason == cluster.NoConnection })
-	if d.Etcd.HasOverdueJoin() || offline > 1 {
+	if d.Etcd.HasWaitingNode() || offline > 1 {
 		s.AddMemberRemoval(member, remedy.OnlyIf("%s is permanently lost, because etcd rejects the data of a removed member", n.Name))
 	}
+}
+
+// retirementFix returns the steps for an unreachable node that is not an etcd member.
+func retirementFix(d *diagnosis.Diagnosis, n *cluster.Node) []string {
+	steps := []string{
+		"Discovery forgets a node within 30 minutes. If {nodes} {was|were} retired, delete {it|each} from Kubernetes:",
+		"$ kubectl delete node {node}",
+	}
+	if slices.ContainsFunc(d.Snapshot.Endpoints, func(e cluster.Endpoint) bool { return slices.Contains(e.Addresses, n.Addr) }) {
+		steps = append(steps, "Then remove {addresses} from the talosconfig.")
+	}
+	return append(steps, "Otherwise, check the power and network of {nodes}.")
 }

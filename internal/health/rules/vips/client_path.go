@@ -11,14 +11,15 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // checkClientPath reports the first failure on the path from a client to the Kubernetes API, provided
-// that another path works. useVIP holds the steps that switch the client to the VIP.
-func checkClientPath(d *diagnosis.Diagnosis, found *diagnosis.Report, endpoint cluster.Endpoint, useVIP []string) (failed bool) {
+// that another path works. useVIP returns the steps that switch the client to the VIP.
+func checkClientPath(d *diagnosis.Diagnosis, found *diagnosis.Report, endpoint cluster.Endpoint, useVIP switchToVIP) (failed bool) {
 	working := workingServer(d, netip.Addr{})
 	if working == "" {
 		return false
@@ -28,18 +29,21 @@ func checkClientPath(d *diagnosis.Diagnosis, found *diagnosis.Report, endpoint c
 		return checkPortAndCertificates(d, found, endpoint)
 	}
 	addWorkaround(s.With("endpoint", endpoint.Name), working)
-	s.Fallback = append(s.Fallback, s.ExpandSteps(prevention...)...)
+	s.Fallback = append(s.Fallback, prevention...)
 	return true
 }
 
 // diagnoseEndpoint reports an endpoint that does not reach a working kube-apiserver, and returns the symptom with the
 // steps that prevent it. It returns nil for any other endpoint.
-func diagnoseEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report, endpoint cluster.Endpoint, useVIP []string) (s *diagnosis.Symptom, prevention []string) {
+func diagnoseEndpoint(
+	d *diagnosis.Diagnosis, found *diagnosis.Report, endpoint cluster.Endpoint, useVIP switchToVIP,
+) (s *diagnosis.Symptom, prevention []remedy.Step) {
 	if node := d.Nodes.ClientEndpoints.SoleNodeWithAddress(endpoint.Addresses); d.Nodes.APIServers.HasFailed(d.Nodes.Node(node)) {
+		s = found.Add(&endpointBackendDown, node)
 		if len(d.VIPs) == 0 {
-			useVIP = []string{"To survive a node failure, point clients at a VIP, a load balancer, or a DNS name that resolves to all control plane nodes."}
+			return s, s.ExpandSteps("To survive a node failure, point clients at a VIP, a load balancer, or a DNS name that resolves to all control plane nodes.")
 		}
-		return found.Add(&endpointBackendDown, node), useVIP
+		return s, useVIP(d, s)
 	}
 	failure := endpointFailure(d, endpoint)
 	if failure == "" {
@@ -47,8 +51,8 @@ func diagnoseEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report, endpoint 
 	}
 	down := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return !n.APIServer.Value.Answered })
 	if len(down) > 0 && analysis.KubeAPILayerReached(d.Snapshot.EndpointServer) == analysis.PortOpen {
-		return found.Add(&endpointBackendDown, down...),
-			[]string{"Add a health check for port {port} to the load balancer. Until then, remove {nodes} from its backends."}
+		s = found.Add(&endpointBackendDown, down...)
+		return s, s.ExpandSteps("Add a health check for port {port} to the load balancer. Until then, remove {nodes} from its backends.")
 	}
 	s = found.Add(&endpointNotServing).With("error", failure)
 	adviseOnEndpoint(d, s, endpoint)
@@ -68,13 +72,13 @@ func adviseOnEndpoint(d *diagnosis.Diagnosis, s *diagnosis.Symptom, endpoint clu
 	if len(endpoint.Addresses) == 0 {
 		return
 	}
-	subnet, link := analysis.SegmentOf(d.Nodes.Each()[0], endpoint.Addresses[0])
-	s.With("target", endpoint.Addresses[0]).With("link", link)
+	subnet, _ := analysis.SegmentOf(d.Nodes.Each()[0], endpoint.Addresses[0])
+	s.With("target", endpoint.Addresses[0])
 	hasNoVIP := len(d.VIPs) == 0 && configuredVIPs.Required().Evaluate(d).Status == diagnosis.Pass
 	if hasNoVIP && subnet.IsValid() && d.Snapshot.EndpointServer.Value.Reason == cluster.NoConnection {
 		s.Evidence += " {target} is in the nodes' subnet, but no node has a VIP configured."
-		s.AddFix("If a load balancer should have {target}, check that host. Otherwise, add the VIP to each control plane node:",
-			"$ vipctl lint --vip {target} --link {link}")
+		s.AddFix("If a load balancer should have {target}, check that host. Otherwise, add the VIP to each control plane node.")
+		s.Steps = d.AddVIPSteps(endpoint.Addresses[0], d.Nodes.Each())
 		return
 	}
 	s.AddFix("Check the host at {target}. A load balancer must pass TCP through to the kube-apiservers without terminating TLS.")
@@ -108,6 +112,10 @@ func checkPortAndCertificates(d *diagnosis.Diagnosis, found *diagnosis.Report, e
 	for _, n := range d.Nodes.Each() {
 		if listening := fmt.Sprint(n.APIServerPort.Value); isDirect && n.APIServerPort.Known() && listening != port {
 			s := found.Add(&wrongPort).With("host", u.Hostname()).With("used", port).With("listening", listening)
+			s.Steps = s.ExpandSteps(fetchKubeconfig...)
+			if endpoint.Name == d.Nodes.ClientEndpoints.ClusterEndpoint() {
+				s.Steps = d.MoveEndpointSteps(u.Hostname(), listening)
+			}
 			addWorkaround(s, workingServer(d, netip.Addr{}))
 			return true
 		}

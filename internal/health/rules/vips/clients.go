@@ -2,11 +2,14 @@ package vips
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -31,7 +34,7 @@ var UsedCheck = diagnosis.Check{
 		diagnosis.FromAnyNode("kube-apiserver port", func(n *cluster.Node) cluster.Fact[uint16] { return n.APIServerPort }),
 		diagnosis.FromEachNode("KubePrism", func(n *cluster.Node) cluster.Fact[bool] { return n.KubePrism }),
 	},
-	Rules: []diagnosis.Rule{checkKubePrism, checkClusterEndpoint, checkKubeconfigServer},
+	Rules: []diagnosis.Rule{checkKubePrism, checkClusterEndpoint, checkTokenIssuers, checkKubeconfigServer},
 	Details: []string{
 		"If the cluster endpoint is a DNS name, vipctl checks the addresses that it resolves to on this machine. " +
 			"If vipctl finds no problem with them, the result is skip instead of pass, because the name can resolve " +
@@ -77,11 +80,13 @@ var (
 		Summary:  "clients use the wrong kube-apiserver port",
 		Evidence: "Clients connect to port {used} of {host}, but the kube-apiservers listen on port {listening}.",
 		Impact:   "kubectl cannot connect unless another program forwards port {used}.",
-		Fix: append([]string{
-			endpointSideEffect,
-			"Use port {listening} in {endpointSetting} on all nodes, including the workers:",
-			diagnosis.EditAllConfigs,
-		}, fetchKubeconfig...),
+	}
+	issuersDiffer = diagnosis.Type{
+		Check: UsedID, Severity: diagnosis.Warn, IsLatent: true,
+		Summary:  "the kube-apiservers reject each other's service account tokens",
+		Evidence: "The issuer is {issuers}.",
+		Impact:   "Requests from pods fail with HTTP 401, depending on the kube-apiserver that they reach.",
+		Fix:      []string{"Set service-account-issuer and api-audiences back to the earlier value. See " + diagnosis.VIPGuide},
 	}
 	kubeconfigRejected = diagnosis.Type{
 		Check: UsedID, Severity: diagnosis.Fail,
@@ -92,16 +97,42 @@ var (
 	}
 )
 
-const endpointSideEffect = "A new cluster endpoint restarts each kube-apiserver. " +
-	"Unless the configuration has a KubeServiceAccountConfig (as new Talos 1.14 clusters do), it also changes the issuer of service account tokens. " +
-	"Existing tokens are then rejected, so plan to restart the pods that use them."
-
 const endpointLoss = "Clients of {endpoint} fail. The Kubernetes API is still available at {working}."
 
-var (
-	fetchKubeconfig    = []string{"With the os:admin role, fetch a new kubeconfig:", "$ talosctl -n {other} kubeconfig"}
-	pointEndpointAtVIP = []string{endpointSideEffect, "If clients should use the VIP, set {endpointSetting} to https://{server}:", diagnosis.EditAllConfigs}
-)
+var fetchKubeconfig = []string{"With the os:admin role, fetch a new kubeconfig:", "$ talosctl -n {other} kubeconfig"}
+
+// switchToVIP returns the steps that make a client use a VIP.
+type switchToVIP func(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step
+
+var keepUntilVIPWorks = []remedy.Step{remedy.Instruction("Keep the current address until the VIP works, and is configured on every control plane node.")}
+
+func isServing(v *cluster.VIP) bool {
+	return v.APIServer.Value.Answered && v.APIServer.Value.Status < 500
+}
+
+// isReadyForClients reports whether the VIP is known to serve this machine, and can fail over to every node.
+func isReadyForClients(d *diagnosis.Diagnosis, addr netip.Addr) bool {
+	return isServing(d.Snapshot.VIP(addr)) && len(nodesWithVIP(d, addr)) == len(d.Snapshot.Nodes)
+}
+
+func pointEndpointAtVIP(d *diagnosis.Diagnosis, _ *diagnosis.Symptom) []remedy.Step {
+	for _, v := range d.VIPs {
+		if isReadyForClients(d, v.Addr) {
+			return d.MoveEndpointSteps(v.Addr.String(), fmt.Sprint(cluster.APIServerPort(d.Snapshot.Nodes, v.Addr)))
+		}
+	}
+	return keepUntilVIPWorks
+}
+
+// pointKubeconfigAtVIP fetches a kubeconfig, which names the cluster endpoint.
+func pointKubeconfigAtVIP(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
+	for _, addr := range ResolvedClusterEndpoint(d).Addresses {
+		if v := d.Snapshot.VIP(addr); v != nil && !isServing(v) {
+			return []remedy.Step{remedy.Instruction("Keep this kubeconfig until the VIP responds.")}
+		}
+	}
+	return s.ExpandSteps(fetchKubeconfig...)
+}
 
 // requireEndpointAddress skips the check if the cluster endpoint is a DNS name, which can resolve to any address.
 func requireEndpointAddress(d *diagnosis.Diagnosis) diagnosis.Outcome {
@@ -126,8 +157,8 @@ func checkClusterEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			target = "several addresses"
 		}
 		s := found.Add(&bypassesVIP).With("client", "the cluster endpoint").With("target", target).With("endpoint", endpoint.Name)
-		if s.Fix = pointEndpointAtVIP; node == "" { // the host may be a load balancer
-			s.Severity, s.IsExemption, s.Fix = diagnosis.Note, true, nil
+		if s.Steps = pointEndpointAtVIP(d, s); node == "" { // the host may be a load balancer
+			s.Severity, s.IsExemption, s.Steps = diagnosis.Note, true, nil
 		}
 	}
 	mayBeOurs := func(addr netip.Addr) bool { return mayBeClusterAddress(d, addr) }
@@ -136,6 +167,16 @@ func checkClusterEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	for _, addr := range slices.DeleteFunc(slices.Clone(endpoint.Addresses), mayBeOurs) {
 		found.Add(&staleRecord).With("endpoint", endpoint.Name).With("stale", addr)
+	}
+}
+
+func checkTokenIssuers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	first := analysis.FindFirst(d.Nodes.Each(), func(n *cluster.Node) bool { return n.Tokens.Known() })
+	if first != nil && d.Nodes.Any(func(n *cluster.Node) bool {
+		return analysis.RejectsTokensOf(n, first) || analysis.RejectsTokensOf(first, n)
+	}) {
+		issuers := d.Nodes.FormatGroupedBy(func(n *cluster.Node) string { return strings.Join(n.Tokens.Value.Issuers, ",") })
+		found.Add(&issuersDiffer).With("issuers", issuers)
 	}
 }
 
@@ -150,7 +191,7 @@ func checkKubeconfigServer(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	addBypass := func(target string) *diagnosis.Symptom {
 		s := found.Add(&bypassesVIP).With("client", "the kubeconfig").With("target", target).With("endpoint", server.Name)
-		s.Fix = fetchKubeconfig
+		s.Steps = pointKubeconfigAtVIP(d, s)
 		return s
 	}
 	isKnown := func(addr netip.Addr) bool {
@@ -165,7 +206,7 @@ func checkKubeconfigServer(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		}
 		return
 	}
-	if checkClientPath(d, found, server, fetchKubeconfig) || !bypassesVIPs(d, server) {
+	if checkClientPath(d, found, server, pointKubeconfigAtVIP) || !bypassesVIPs(d, server) {
 		return
 	}
 	// A new kubeconfig only helps if the cluster endpoint is a VIP.

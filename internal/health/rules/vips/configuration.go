@@ -24,8 +24,7 @@ var ConfiguredCheck = diagnosis.Check{
 	Evidence: []diagnosis.Evidence{configuredVIPs.Required()},
 	Rules:    []diagnosis.Rule{checkConfiguration},
 	Details: []string{
-		"`vipctl lint --vip VIP --link LINK` prints the configuration to add. Replace LINK with the name of the " +
-			"network interface.",
+		"To add or change a VIP, see [the guide](vip.md).",
 		"The check also fails if no node has a VIP, unless the cluster endpoint appears to use a load balancer, " +
 			"round-robin DNS or anycast.",
 		"*Evidence:* vipctl infers a node's VIPs from the addresses that Talos excludes from etcd's advertised " +
@@ -90,7 +89,11 @@ var (
 		Check: ConfiguredID, Severity: diagnosis.Fail,
 		Summary: "no VIP is configured on any node",
 		Impact:  "Kubernetes clients depend on the address of a single node.",
-		Fix:     []string{"Print the VIP configuration to add to each control plane node:", "$ vipctl lint --vip ADDRESS --link LINK"},
+		Fix: []string{
+			"Choose an ADDRESS in {subnet} that is outside the DHCP range and any load balancer pool. It must not respond:",
+			"$ ping -c 3 ADDRESS",
+			"Add that address as the VIP, which restarts nothing:",
+		},
 	}
 	routedEndpoint = diagnosis.Type{
 		Check: ConfiguredID, Severity: diagnosis.Note,
@@ -100,7 +103,7 @@ var (
 	notConfigured = diagnosis.Type{
 		Check: ConfiguredID, Severity: diagnosis.Fail, Breaks: diagnosis.Candidacy, Needs: diagnosis.ControlPlane,
 		Summary: "{vip} is not configured on {nodes}",
-		Fix:     []string{"If {vip} is the intended address, add the VIP to the machine configuration:", diagnosis.EditConfig},
+		Fix:     []string{"If {vip} is the intended address, add the VIP to the machine configuration."},
 	}
 	notInSubnet = diagnosis.Type{
 		Check: SegmentID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPSubnet,
@@ -203,7 +206,15 @@ func checkMissingVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	s := found.Add(&noVIP)
 	if len(d.Snapshot.Nodes) == 1 && len(d.Etcd.Members) == 1 && len(d.Etcd.MissingAfterRestore()) == 0 {
 		s.Severity, s.Impact, s.Fix = diagnosis.Note, "A VIP helps only if there are other control plane nodes to take it over.", nil
+		return
 	}
+	first := d.Nodes.Each()[0]
+	isPrimary := func(a cluster.Address) bool { return a.Prefix.Addr() == first.Addr && !a.Prefix.IsSingleIP() }
+	if i := slices.IndexFunc(first.Addresses.Value, isPrimary); i >= 0 && !analysis.IsInCloud(first) {
+		s.With("subnet", first.Addresses.Value[i].Prefix.Masked()).Steps = d.AddVIPSteps(netip.Addr{}, d.Nodes.Each())
+		return
+	}
+	s.Fix = []string{"If the nodes share a layer 2 network, add a VIP. Otherwise, use a load balancer or your provider's floating IP. See " + diagnosis.VIPGuide}
 }
 
 // checkNetwork checks the subnet and the interface of a node that owns the VIP or may acquire it.

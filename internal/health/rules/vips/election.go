@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -50,6 +51,13 @@ var (
 			listInterfaces,
 		},
 	}
+	finalizerRemoved = diagnosis.Type{
+		Check: ElectionID, Severity: diagnosis.Warn, IsLatent: true,
+		Summary:  "cannot confirm that {nodes} {is|are} in the election for {vip}",
+		Evidence: "Even the owner lacks the finalizer of its VIP. Removing one of two VIPs from an interface deletes the finalizer that they share.",
+		Impact:   "The nodes probably still campaign, but a shutdown no longer waits until the VIP is released.",
+		Fix:      []string{"A reboot restores the finalizer. Reboot one node at a time, and the owner last. Start with:", "$ vipctl roll {node}"},
+	}
 	electionPending = diagnosis.Type{
 		Check: ElectionID, Severity: diagnosis.Warn, Breaks: diagnosis.Candidacy, Needs: diagnosis.CandidateNeeds,
 		Summary:  "{nodes} {is|are} temporarily out of the election for {vip}",
@@ -77,6 +85,18 @@ func checkCandidate(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.
 		found.Add(&electionPending, n.Name).On(addr).With("reason", reason)
 		return
 	}
+	ownsWithoutFinalizer := func(owner *cluster.Node) bool {
+		isElected := func(a cluster.Layered) bool { return a.Prefix.Addr() == addr && a.Layer == "operator" }
+		return analysis.HasNoCampaigns(owner) && slices.ContainsFunc(owner.Layers.Value, isElected) && WhyNotInElection(d, owner) == ""
+	}
+	if d.Nodes.Any(ownsWithoutFinalizer) {
+		found.Add(&finalizerRemoved, n.Name).On(addr)
+		return
+	}
+	reportNotInElection(d, found, n, addr)
+}
+
+func reportNotInElection(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node, addr netip.Addr) {
 	var up []string
 	for _, l := range n.Links.Value {
 		if l.Type == "ether" && analysis.IsUp(l) {

@@ -13,6 +13,13 @@ import (
 // reportNotConfigured reports a node that lacks a VIP. The fix changes the nodes that differ from the rest, so that it
 // does not spread a mistake.
 func reportNotConfigured(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node, addr netip.Addr) {
+	if isChangingAddress(d) {
+		s := found.Add(&notConfigured, n.Name).On(addr).With("endpoints", d.Nodes.FormatGroupedBy(endpointAddress))
+		s.Severity, s.IsLatent = diagnosis.Warn, true
+		s.Evidence = "A change of the VIP seems to be in progress. The VIP and the endpoint are {endpoints}."
+		s.Fix = []string{"Move the clients to the new address, and then change the remaining nodes. See " + diagnosis.VIPGuide}
+		return
+	}
 	if intendedInsteadOf(d, addr).IsValid() { // reported on the nodes that have the wrong address
 		return
 	}
@@ -30,6 +37,8 @@ func reportNotConfigured(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		s.Fix = []string{"Replace {wrong} with {vip} on {nodes} only:", diagnosis.EditConfig}
 		return
 	}
+	lacksVIP := func(n *cluster.Node) bool { return n.VIPs.Known() && !slices.Contains(n.VIPs.Value, addr) }
+	s.Steps = d.AddVIPSteps(addr, d.Nodes.FilterByNames(d.Nodes.NamesMatching(lacksVIP)))
 	configured := nodesWithVIP(d, addr)
 	isExtra := len(n.VIPs.Value) > 0 && !isClusterEndpoint(d, addr)
 	if isExtra && len(configured) == 1 && len(nodesWithVIP(d, n.VIPs.Value[0])) > 2 {
@@ -79,3 +88,13 @@ func countEndpointUses(d *diagnosis.Diagnosis, addr netip.Addr) int {
 		return analysis.AddrFromURL(n.Endpoint.Value) == addr || (n.Endpoint.Value == resolved.Name && slices.Contains(resolved.Addresses, addr))
 	})
 }
+
+// isChangingAddress reports whether the nodes form two groups, each of which has its own VIP as the cluster endpoint.
+func isChangingAddress(d *diagnosis.Diagnosis) bool {
+	lacksEndpoint := func(n *cluster.Node) bool {
+		return !slices.Contains(n.VIPs.Value, analysis.AddrFromURL(n.Endpoint.Value))
+	}
+	return !d.Nodes.Any(lacksEndpoint) && len(d.Nodes.FormatGroupedBy(endpointAddress)) == 2
+}
+
+func endpointAddress(n *cluster.Node) string { return analysis.AddrFromURL(n.Endpoint.Value).String() }

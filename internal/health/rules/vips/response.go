@@ -218,7 +218,8 @@ func adviseOnPathToOwner(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analys
 		if !facts.ARP.Known() { // this machine may be behind a router
 			s.AddFix("Check whether the router's ARP entry for {vip} points to {nodes}.")
 		}
-		s.AddFix("If the switch or hypervisor enforces port security, allow {nodes} to use {vip} as a source address.")
+		s.AddFix("Check whether a firewall between this machine and the nodes blocks {vip}.",
+			"If the switch or hypervisor enforces port security, allow {nodes} to use {vip} as a source address.")
 	}
 }
 

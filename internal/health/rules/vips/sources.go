@@ -223,9 +223,8 @@ func adviseOnForeignHost(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 		return
 	}
 	if server := facts.APIServer.Value; slices.Contains(server.Certificate.DNSNames, "kubernetes") && describeForeignServer(d, server, "") != "" {
-		s.AddFix("Do not change the other host unless it is a former node of this cluster. Its own cluster needs {vip}.", endpointSideEffect,
-			"Give this cluster another VIP, and update {endpointSetting} on all nodes, including the workers:", diagnosis.EditAllConfigs)
-		s.AddFix(fetchKubeconfig...)
+		s.AddFix("Do not change the other host unless it is a former node of this cluster. Its own cluster needs {vip}.",
+			"Give this cluster another VIP. See "+diagnosis.VIPGuide)
 		addWorkaround(s, workingServer(d, s.VIP))
 		return
 	}
