@@ -36,7 +36,7 @@ func (s *step) recordResult() {
 	s.out.NewOwner, s.out.SplitBrain = t.latest.Owner, t.hadSplitBrain
 	n := t.latest.find(t.node)
 	if n != nil && analysis.TalosAPIResponds(n) {
-		s.caveats = t.describeSideEffects(n)
+		s.caveats = append(t.describeEndpointRisks(n), t.describeSideEffects(n)...)
 		if t.failure != nil && s.mayReinstall() {
 			s.caveats = append(s.caveats, reinstallWarning)
 		}

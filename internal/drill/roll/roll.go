@@ -42,6 +42,8 @@ type Env struct {
 	Roles []string
 	// Collect queries the cluster. The VIP need not have an owner.
 	Collect func(context.Context) (chaos.State, error)
+	// MoveVIP moves a VIP away from a node without disrupting the node, and returns the new owner.
+	MoveVIP func(ctx context.Context, vip netip.Addr, from string) (owner string, err error)
 	// StartCommand starts the command for a node, and terminates the command when ctx is done.
 	StartCommand func(ctx context.Context, node cluster.Node) (exited <-chan error, err error)
 	// SuspendCommand pauses or resumes the running command. It returns false if that is not possible.

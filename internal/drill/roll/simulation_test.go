@@ -249,6 +249,9 @@ func (c *simulation) env() Env {
 			}
 			return chaos.State{Snapshot: a.Snapshot, Owner: a.VIPs[0].Owner}, ctx.Err()
 		},
+		MoveVIP: func(context.Context, netip.Addr, string) (string, error) {
+			return "", errors.New("etcd is unreachable")
+		},
 		StartCommand: c.startCommand,
 		SuspendCommand: func(isSuspended bool) bool {
 			c.isSuspended.Store(isSuspended)

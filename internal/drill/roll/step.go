@@ -159,6 +159,9 @@ func (s *step) send(ctx context.Context, e event) {
 	}
 	s.show(fx.messages...)
 	s.showWait(&s.turn)
+	for _, addr := range fx.moveVIPs {
+		s.handOver(ctx, addr)
+	}
 	if fx.start {
 		s.send(ctx, started{obstacle: s.start(ctx)})
 	}

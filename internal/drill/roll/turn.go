@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -60,6 +61,7 @@ type turn struct {
 
 	exitedAt            time.Time // when the command exited
 	isCommandIncomplete bool      // the command has failed, or one of its calls was refused
+	hasHandedOver       bool      // see handover.go
 	isInterrupted       bool      // the user has pressed Ctrl-C; see awaitReboot
 
 	// failure is the first reason why the target cannot pass. A turn with a failure still waits for the cluster to settle.
@@ -96,8 +98,9 @@ type (
 // effects are what the caller of next must do. The caller also suspends the command while the phase is paused, and
 // terminates the command when the turn has ended.
 type effects struct {
-	start     bool // start the action, and send started as the next event
-	terminate bool // terminate the command
+	start     bool         // start the action, and send started as the next event
+	terminate bool         // terminate the command
+	moveVIPs  []netip.Addr // move these VIPs away from the target
 	verdicts  []verdict
 	messages  []string // progress messages
 }
@@ -181,7 +184,7 @@ func (t turn) next(now time.Time, e event) (turn, effects) {
 // check handles a query in the phase checking.
 func (t *turn) check(queryErr error, fx *effects) {
 	obstacle := t.findObstacle(queryErr)
-	if t.waitFor(obstacle); obstacle == nil {
+	if t.waitFor(obstacle); obstacle == nil && !t.planHandover(fx) { // the next query checks the result of a handover
 		t.before, t.node = t.latest, t.latest.Snapshot.Node(t.target)
 		t.known = t.knownProblems(t.node)
 		fx.start = true
@@ -194,6 +197,12 @@ func (t *turn) observe(queryErr error, fx *effects) {
 	t.watchOtherNodes(queryErr, fx)
 	t.decideCalls(queryErr, fx)
 
+	if queryErr == nil && !t.isRunning() {
+		t.planHandover(fx)
+		for _, risk := range t.describeEndpointRisks(t.latest.find(t.node)) {
+			fx.messages = append(fx.messages, "warning: "+risk)
+		}
+	}
 	unmet := t.evaluate(queryErr)
 	switch {
 	case t.isRunning():

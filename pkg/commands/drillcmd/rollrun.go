@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/recovery"
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/vipmove"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -80,6 +82,9 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 		Save:           func(p runstate.Progress) error { return d.run.KeepRoll(p) },
 		OnOutcome:      func(out chaos.Outcome, caveats []string) { o.recordNode(ctx, d, out, caveats) },
 		Abandon:        d.abandon,
+		MoveVIP: func(ctx context.Context, vip netip.Addr, from string) (string, error) {
+			return vipmove.HandOver(ctx, *d.env.Observer, vip, from)
+		},
 	}
 	if len(o.Command) == 0 || o.RunsOnlyTalosctl() {
 		return nil
