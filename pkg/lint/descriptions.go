@@ -6,12 +6,7 @@ func Describe(id string) string { return descriptions[id] }
 
 // descriptions holds the documentation of each rule, from which docs/lint.md is generated.
 var descriptions = map[string]string{
-	Syntax: "The file must be valid YAML. lint names common causes, including tabs, non-standard spaces, " +
-		"Markdown, template syntax, and values that need quotation marks, such as `>= 100GB`. For other errors, it " +
-		"reports where parsing stopped, which can be one line after the mistake.\n\n" +
-		"This rule also reports input that exceeds a size limit, such as a file larger than 4 MiB. A template that " +
-		"lint cannot read is a syntax error if you name it on the command line, and is skipped if lint finds it in " +
-		"a directory.",
+	Syntax: "The file must be valid YAML, and at most 4 MiB. The reported line can be one after the mistake.",
 
 	Invalid: "The configuration and its patches must pass Talos's own validation, which rejects unknown keys. " +
 		"lint applies the patches, runs the validation code of Talos 1.13, and reports the errors that your " +
@@ -27,15 +22,6 @@ var descriptions = map[string]string{
 		"format that it was created with. |\n" +
 		"| Patch without a configuration | The patch applied to a generated configuration. lint assumes a control " +
 		"plane node unless the patch sets the machine type. |\n\n" +
-		"For a patch without a configuration, the severity depends on whether another file could resolve the " +
-		"problem:\n\n" +
-		"| Problem | Severity |\n" +
-		"|---|---|\n" +
-		"| A value is invalid or out of range, or two values in the patch conflict. | error |\n" +
-		"| A required setting is missing, and no other file mentions the document kind or key. | warning |\n" +
-		"| The patch conflicts with a generated default, as `machine.network.hostname` does from Talos 1.12 on. " +
-		"This is reported only if the patch is the only file. | warning, or usually a note if lint cannot " +
-		"determine the Talos release |\n\n" +
 		"The validation has these limits:\n\n" +
 		"* Errors caused by a variable or by a blank or redacted secret are not reported.\n" +
 		"* Talos's `machine.install` checks do not apply to cloud platforms. A missing install disk is reported " +
@@ -45,51 +31,16 @@ var descriptions = map[string]string{
 		"* lint does not validate the documents that talhelper generates for volumes, firewall rules and extension " +
 		"services.\n" +
 		"* lint examines at most 100 validation errors per machine.\n\n" +
-		"lint warns about two settings that pass validation but can fail at boot:\n\n" +
-		"* `machine.install.disk` or a device in `machine.disks` is not an absolute path. lint ignores " +
-		"`machine.install.disk` if a `diskSelector` overrides it.\n" +
-		"* An entry of `machine.files` or of talhelper's `machineFiles` has `op: create` and a path outside " +
-		"`/var`. Talos exempts only the files in `/etc/kubernetes/manifests`, and " +
-		"`/etc/cri/conf.d/20-customization.part`.\n\n" +
-		"An unknown document kind is an error if it looks like a misspelling of a known kind. Otherwise it is a " +
-		"note, because the kind may be from a later Talos release. The data for Talos 1.15 comes from its pre-release " +
-		"source and is incomplete, so an unknown key is a warning there, unless it looks misspelled or misplaced. For " +
-		"a later [release](#release), every unknown key or kind is a note.\n\n" +
-		"If `talconfig.yaml` or an Omni template refers to a missing patch file, lint reports an error. A missing " +
-		"patch directory produces one error for all its patches. The severity is lower in these cases:\n\n" +
-		"* The finding is a note if `.gitignore` lists the patch, or if a script or task file next to the " +
-		"referring file mentions the patch and may therefore generate it.\n" +
-		"* The finding is a warning if the referring file looks like an unused copy. That is the case if none of " +
-		"its patches exist, but they are next to another file for the same cluster, such as a second " +
-		"`talconfig.yaml`.\n\n" +
-		"talhelper silently ignores unknown keys, so lint reports them. A misspelled or misplaced `controlPlane`, " +
-		"`networkInterfaces`, `nodes` or `patches` key is an error, and so is a misspelled key inside a Talos " +
-		"setting such as an interface. Most other unknown keys are notes. lint also warns if `talconfig.yaml` uses " +
-		"a variable such as `${vip}` while the `talenv` files define only `VIP`.",
+		"lint also reports missing patch files, keys that talhelper would silently ignore, and two settings that fail only at boot: " +
+		"a relative disk path, and a file that `machine.files` creates outside `/var`.",
 
 	"release": "The Talos release must support the configuration's document kinds and Kubernetes version. lint " +
 		"takes the release from `--talos`, from a tool's file such as `talconfig.yaml`, or from the installer " +
 		"image, in that order. It does not detect that an individual key other than `readinessCheck` is too new, and it " +
 		"assumes that the document kinds of Talos 1.10 are available.\n\n" +
-		"Talos also rejects a legacy key, such as `machine.network.hostname`, combined with the document that " +
-		"replaces it. For an Omni template with Talos 1.12 or later, this is a note, because an Omni cluster keeps " +
-		"the configuration format that it was created with.\n\n" +
-		"An unsupported Kubernetes version or a malformed version is an error in `talconfig.yaml`, `topf.yaml` and " +
-		"Omni templates. In a machine configuration, lint reads the Kubernetes version from the image tags.\n\n" +
-		"If the release comes from the installer image, an unsupported Kubernetes version or document kind is a " +
-		"warning. The node may run a later release, because `talosctl upgrade` does not update the installer image " +
-		"in the configuration. Pass `--talos` to get an error instead. In the output of `talosctl get " +
-		"machineconfig`, lint does not compare document kinds with the installer image.\n\n" +
-		"The release also affects the severity of Talos validation errors, which appear under " +
-		"[invalid](#invalid):\n\n" +
-		"* A setting that only a later release rejects is a note.\n" +
-		"* If the files name no release, a setting that some releases since Talos 1.10 accept and others reject is " +
-		"a warning.\n" +
-		"* After Talos 1.14, validation errors are warnings, but values of the wrong type remain errors. After " +
-		"Talos 1.15, the Kubernetes version is not checked.\n\n" +
-		"If a tool's file other than an Omni template names Talos 1.13 or 1.14 and you do not pass `--talos`, lint adds a " +
-		"note that counts the keys that the next release would reject. To list those keys, pass that release to " +
-		"`--talos`.",
+		"Talos also rejects a legacy key, such as `machine.network.hostname`, combined with the document that replaces it.\n\n" +
+		"`talosctl upgrade` does not update the installer image in the configuration, so pass `--talos` for a definite result, " +
+		"or to check the next release. The data for Talos 1.15 is incomplete, and lint has none for later releases.",
 
 	"vip-address": "The VIP must be a plain unicast IP address, without a prefix length. It cannot be a " +
 		"hostname, a loopback or link-local address, or the network or broadcast address of its interface's IPv4 " +
@@ -97,8 +48,7 @@ var descriptions = map[string]string{
 
 	"vip-subnet": "The VIP must be in a subnet of its interface, or covered by a route without a gateway. " +
 		"Otherwise, other hosts cannot reach the VIP. VIPs managed through the Hetzner or Equinix API are exempt. " +
-		"For an IPv6 VIP or an interface with DHCP, the finding is a warning, because the interface can have " +
-		"subnets that the files do not show. lint reports nothing if the files do not indicate the node's subnet.",
+		"lint reports nothing if the files do not indicate the node's subnet.",
 
 	"vip-link": "The VIP must be on the interface that has an address in the VIP's subnet. A common mistake is " +
 		"to put a VLAN's VIP on the parent interface. lint does not report a `deviceSelector` or alias that could " +
@@ -116,12 +66,7 @@ var descriptions = map[string]string{
 		"does not.\n\n" +
 		"The rule does not apply if a platform such as `nocloud`, a Cluster API provider other than Sidero Metal, " +
 		"or an `ip=` kernel argument can assign the address. VIPs managed through the Hetzner or Equinix API are " +
-		"also exempt. The finding is a warning instead of an error in these cases:\n\n" +
-		"* The file is a patch or an incomplete configuration, so another file may set the address.\n" +
-		"* A nearby file, such as a Terraform module or an image schematic, shows such a platform or kernel " +
-		"argument.\n" +
-		"* The machine has no address at all, and either the interface sets `dhcp: false` or the file is the " +
-		"output of `talosctl get machineconfig`.\n\n" +
+		"also exempt.\n\n" +
 		"Pass `--skip vip-link-unaddressed` if the files do not show the source of the address, for example " +
 		"because the kernel argument is in a boot image.",
 
@@ -134,13 +79,11 @@ var descriptions = map[string]string{
 		"**No interface has an address or DHCP.** A document such as a `LinkConfig` for `lo` disables default DHCP " +
 		"on all interfaces, so another document must provide the address. Loopback, dummy and WireGuard addresses " +
 		"do not count. Platforms and kernel arguments that assign an address are exempt, as in " +
-		"[vip-link-unaddressed](#vip-link-unaddressed). The finding is a warning if the address may come from " +
-		"elsewhere, as with a patch or an Omni template.\n\n" +
+		"[vip-link-unaddressed](#vip-link-unaddressed).\n\n" +
 		"**A selector or an interface name cannot match any NIC.** Talos then skips the interface's settings. " +
 		"Talos compares text exactly, including case and whitespace. A selector supports `*` as its only wildcard, " +
 		"and an interface name supports none. lint checks `deviceSelector`, a bond's `deviceSelectors`, and simple " +
-		"comparisons in a `LinkAliasConfig`. The finding is an error if an address or a VIP depends on the " +
-		"interface, and otherwise a warning.\n\n" +
+		"comparisons in a `LinkAliasConfig`.\n\n" +
 		"| Value | Can match | Never matches |\n" +
 		"|---|---|---|\n" +
 		"| MAC address | `bc:24:11:0a:1b:2c`, `bc:24:*` | `BC:24:11:0A:1B:2C`, `bc-24-11-0a-1b-2c`, `bc:24:11` |\n" +
@@ -148,10 +91,8 @@ var descriptions = map[string]string{
 		"| Bus path | `0000:00:1f.6` | `00:1f.6` |\n" +
 		"| Driver | `virtio_net` | `virtio` |\n" +
 		"| Interface name | `eth0`, `enxbc24110a1b2c` | `eth*`, `enxBC24110A1B2C` |\n\n" +
-		"**A bond has no members.** lint reports this error for a tool's file, such as `talconfig.yaml`, and for " +
-		"the output of `talosctl get machineconfig`. It adds a note if a bond has several selectors and one of " +
-		"them uses an exact `hardwareAddr`. A bond changes the MAC addresses of its members, so use " +
-		"`permanentAddr` (Talos 1.9 or later).\n\n" +
+		"**A bond has no members.** A bond changes the MAC addresses of its members, so select them by `permanentAddr` " +
+		"(Talos 1.9 or later).\n\n" +
 		"**A static address is probably wrong.** lint warns if the address is the network or broadcast address of " +
 		"its IPv4 subnet. It also warns if a node without DHCP has a static address in the right subnet, but not " +
 		"the address that a tool connects to, such as talhelper's `ipAddress`.",
@@ -189,23 +130,18 @@ var descriptions = map[string]string{
 		"subnet.",
 
 	"vip-alike": "All control plane nodes must configure the same VIPs. A node without the VIP in its " +
-		"configuration can never acquire it. If a node's patch lacks the VIP, the finding is a warning, because " +
-		"another file may add the VIP.",
+		"configuration can never acquire it.",
 
 	"vip-links-alike": "The VIP should be on the same interface on every control plane node. lint warns if one " +
 		"node has the VIP on a different VLAN while the other nodes, at least two, agree on the VLAN ID.\n\n" +
-		"Different `eth` or `bond` names, such as `eth0` and `eth1`, are a note, because hardware can differ. lint " +
-		"does not compare names such as `enp3s0`, or the name of an interface that has a static address in the " +
-		"VIP's subnet.",
+		"Different interface names are only a note, because hardware can differ.",
 
 	"vlans-alike": "Each VLAN should have the same IPv4 subnet on all machines. lint warns if one machine uses a " +
 		"different subnet for a VLAN, or a different VLAN for a subnet, while the other machines, at least two, " +
 		"agree. Interfaces with a VIP are checked by [vip-links-alike](#vip-links-alike) instead.",
 
 	"vip-on-worker": "Only control plane nodes can own the VIP. On a worker, Talos rejects a VIP under " +
-		"`machine.network.interfaces`, so lint reports an error. A worker silently ignores a document such as " +
-		"`Layer2VIPConfig`, so lint warns about the document, unless it is in a patch that also applies to control " +
-		"plane nodes. If only a file name or hostname suggests a worker, the finding is a warning.",
+		"`machine.network.interfaces`, and silently ignores a document such as `Layer2VIPConfig`.",
 
 	"machine-type": "`machine.type` must be spelled exactly `controlplane` or `worker`. The older types `init` " +
 		"and `join` are also accepted. lint warns if a file whose name starts with `worker` has the `controlplane` " +
@@ -234,8 +170,8 @@ var descriptions = map[string]string{
 	"endpoint-reached": "The cluster endpoint must be an `https://` URL that reaches the control plane nodes, " +
 		"and those nodes must all use the same URL. If the endpoint's host is the VIP, its port must be the " +
 		"kube-apiserver port (6443 by default). lint does not resolve DNS names.\n\n" +
-		"Before Talos 1.14, kube-apiservers with different endpoints reject each other's service account tokens, " +
-		"so a difference is an error. From Talos 1.14 on, it is a warning.\n\n" +
+		"kube-apiservers with different endpoints reject each other's service account tokens, unless " +
+		"`KubeServiceAccountConfig` or the argument `service-account-issuer` sets the issuer.\n\n" +
 		"lint warns if the endpoint is an IP address that is not the VIP, a known node address, or an address that " +
 		"a Service in the files requests. Ignore the warning if a load balancer serves that address. In a cluster " +
 		"without a VIP, this warning is limited to IPv4 addresses in the nodes' subnet. In such a cluster, lint " +
@@ -251,11 +187,7 @@ var descriptions = map[string]string{
 		"requests to `/readyz`.",
 
 	"subnets-only-vip": "If you set etcd's `advertisedSubnets` or the kubelet's `nodeIP.validSubnets`, " +
-		"the list must match a machine address other than the VIP. Otherwise, etcd or the kubelet cannot start.\n\n" +
-		"A list that matches only the VIP is an error. So is a list that matches none of a node's addresses, if " +
-		"the files show all of those addresses. If the node may get more addresses, as with DHCP, lint warns when " +
-		"the VIP or a known address suggests that the node is in another subnet. It can also warn if the etcd and " +
-		"kubelet subnets do not overlap.",
+		"the list must match a machine address other than the VIP. Otherwise, etcd or the kubelet cannot start.",
 
 	"etcd-missing": "A machine with a VIP must run etcd, because Talos elects the VIP owner in etcd. The VIP never comes " +
 		"up in a configuration generated with `--skip-k8s-etcd`, or with an `EtcdCAConfig` but no " +

@@ -53,15 +53,22 @@ func findVIPInFamily(c *model.Cluster, host string) string {
 // endpointSideEffect returns the sentence that follows a finding whose fix changes a cluster endpoint that may be in use.
 func endpointSideEffect(m *model.Machine) string {
 	const restart = ". On a running cluster, a new endpoint restarts each kube-apiserver"
-	hasOwnIssuer := slices.ContainsFunc(m.Documents, func(d *tree.Node) bool { return d.DocumentKind() == "KubeServiceAccountConfig" })
 	switch {
 	case m.Role == schema.Worker:
 		return ""
-	case hasOwnIssuer:
+	case hasOwnIssuer(m):
 		return restart
 	default:
 		return restart + " and invalidates the existing service account tokens"
 	}
+}
+
+// hasOwnIssuer reports whether the issuer of service account tokens is independent of the endpoint. An upgrade to Talos 1.14
+// does not make it so.
+func hasOwnIssuer(m *model.Machine) bool {
+	return slices.ContainsFunc(m.Documents, func(d *tree.Node) bool {
+		return d.DocumentKind() == "KubeServiceAccountConfig" || d.Has("cluster", "apiServer", "extraArgs", "service-account-issuer")
+	})
 }
 
 // checkEndpointsMatch reports cluster endpoints that differ between machines.
@@ -73,7 +80,7 @@ func checkEndpointsMatch(c *model.Cluster, report reportFunc) {
 			continue
 		}
 		severity, impact := finding.Warning, ""
-		if m.Release < schema.KubeDocumentsRelease { // later releases do not derive the service account token issuer from the endpoint
+		if !hasOwnIssuer(m) {
 			severity, impact = finding.Error, ", so the API servers reject each other's service account tokens"
 		}
 		report(m.Endpoint, severity, commonEndpoint, "%s has a different cluster endpoint than the other control plane nodes%s", m.Name, impact)
