@@ -43,7 +43,6 @@ var skippedCommands = []struct{ line, why string }{
 	{"vipctl owner --history", "TestHistory; needs earlier failovers"},
 	{"vipctl etcd --context ", "TestSeveralContexts"},
 	{"vipctl roll ", "TestRoll"},
-	{"vipctl etcd && talosctl ", "needs talosctl"},
 	{"talosctl ", "the lab makes no credentials"},
 	{"minijinja-cli ", "needs minijinja"},
 	{"pveum ", "needs Proxmox VE"},

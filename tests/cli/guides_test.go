@@ -4,6 +4,7 @@ package cli
 
 import (
 	"fmt"
+	"os/exec"
 	"path"
 	"regexp"
 	"slices"
@@ -27,8 +28,8 @@ var disruptiveCommands = map[string]string{
 	"talosctl ":                    "talosctl ",
 }
 
-// nightlyGuides take minutes. The required tests in tests/doctor and tests/roll follow the same procedures.
-var nightlyGuides = []string{"recovery.md", "roll.md"}
+// nightlyGuides take minutes. Required tests in tests/doctor and tests/roll cover rejoining, restoring and rolling.
+var nightlyGuides = []string{"nodes.md", "recovery.md", "roll.md"}
 
 // TestGuides follows the transcripts of each page in a lab of its own, and compares the output.
 func TestGuides(t *testing.T) {
@@ -43,13 +44,20 @@ func TestGuides(t *testing.T) {
 			if slices.Contains(nightlyGuides, path.Base(page)) {
 				testenv.OnlyNightly(t)
 			}
+			for _, program := range []string{"talosctl", "kubectl"} {
+				if _, err := exec.LookPath(program); err != nil && path.Base(page) == "nodes.md" {
+					t.Skip("requires the real", program)
+				}
+			}
 			t.Parallel()
 			flags := []string{"--lease-ttl", "5s", "--boot-time", "500ms"}
 			if m := labFlagsComment.FindStringSubmatch(text); m != nil {
 				flags = append(flags, strings.Fields(m[1])...)
 			}
 			lab := e2etest.NewLab(t, flags...)
-			lab.WaitForNoProblems()
+			if !slices.Contains(flags, "--no-vip") {
+				lab.WaitForNoProblems()
+			}
 			dir := t.TempDir()
 			setUp := fmt.Sprintf("cd %s; export XDG_STATE_HOME=%s PATH=%s:$PATH; ", dir, dir, e2etest.BestTalosctlDir(t))
 			for _, step := range steps {

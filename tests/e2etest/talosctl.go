@@ -39,7 +39,7 @@ func init() {
 	}
 }
 
-func talosctl(args []string) error { //nolint:funlen // one case for each command
+func talosctl(args []string) error { //nolint:funlen,gocyclo // one case for each command
 	flags := pflag.NewFlagSet("talosctl", pflag.ContinueOnError)
 	node := flags.StringP("nodes", "n", "", "")
 	endpoints := flags.StringSliceP("endpoints", "e", nil, "")
@@ -54,6 +54,7 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	mode := flags.StringP("mode", "m", "auto", "")
 	flags.Bool("drain", false, "") // lab nodes have no pods to evict
 	flags.Bool("wait", false, "")
+	flags.Bool("force", false, "")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -68,6 +69,8 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	switch words := flags.Args(); strings.Join(words[:min(2, len(words))], " ") {
 	case "bootstrap":
 		return bootstrap(ctx, c, *recoverFrom, *skipsHashCheck)
+	case "kubeconfig":
+		return saveKubeconfig(ctx, c)
 	case "reboot":
 		return c.Reboot(ctx)
 	case "rollback":
@@ -103,6 +106,14 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 		return manageEtcd(ctx, c, flags.Arg(1), flags.Arg(2))
 	}
 	return nil // a read-only command
+}
+
+func saveKubeconfig(ctx context.Context, c *talosclient.Client) error {
+	data, err := c.Kubeconfig(ctx)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(os.Getenv("KUBECONFIG"), data, 0o600)
 }
 
 // awaitShutdown waits until the node has stopped its API. Without quorum, that takes up to a minute, as it does on Talos.
