@@ -93,6 +93,21 @@ var releasedScripts = []struct {
 			touch repaired
 			vipctl roll --continue last --yes`,
 	},
+	{
+		name: "patch of every node under a timeout", // worked in release 348a035e
+		script: `echo 'cluster: {apiServer: {extraArgs: {v: "2"}}}' >patch.yaml
+			export ALL=$(address $A),$(address $B),$(address $OWNER)
+			vipctl roll $A --yes --no-reboot -- sh -c 'timeout 20 talosctl -n $ALL patch mc --patch @patch.yaml # {}'`,
+	},
+	{
+		name:         "direct repair of a node that would not return", // worked in release 0e4faa28
+		talosVersion: "v1.12.6",
+		script: `echo 'cluster: {etcd: {extraArgs: {no-such-flag: "1"}}}' >bad.yaml
+			echo 'cluster: {etcd: {extraArgs: {$patch: delete}}}' >fix.yaml
+			talosctl -n $(address $A) patch mc --mode no-reboot -p @bad.yaml
+			vipctl roll $A --yes --no-reboot -- talosctl -n {} patch mc --mode reboot -p @fix.yaml`,
+		wantBooted: "$A",
+	},
 }
 
 func TestScriptsOfEarlierReleases(t *testing.T) {

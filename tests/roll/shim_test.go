@@ -140,3 +140,14 @@ func TestRollStopsAtAPromptOfItsCommand(t *testing.T) {
 		t.Errorf("want a stop that names the terminal\n%s", r)
 	}
 }
+
+func TestCommandWithAStoppedProcessSurvivesTheReboot(t *testing.T) {
+	t.Parallel()
+	l := newRollLab(t, lab.Spec{})
+	l.writeFile("maintain.sh", `talosctl -n $1 reboot
+		while vipctl etcd --timeout 1s; do :; done
+		sleep 60 & kill -STOP $!; sleep 8; kill -KILL $!`)
+	if r := l.roll("$A -- sh maintain.sh {}"); r.Code != 0 {
+		t.Errorf("want a pass\n%s", r.Result)
+	}
+}

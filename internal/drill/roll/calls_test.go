@@ -57,8 +57,10 @@ func TestRebootWithNoRebootHasTheBlockersOfAReboot(t *testing.T) {
 		c.during(0, forever, misspelledEtcdFlag(2))
 	}
 	runCases(t, map[string]rollCase{
-		"reboot":      {setUp: setUp, command: reboot, effect: causes(noChange), want: chaos.ResultRefused, wantErr: "electoin-timeout"},
-		"reboot mode": {setUp: setUp, command: patch + " -m reboot", effect: causes(noChange), want: chaos.ResultRefused, wantErr: "electoin-timeout"},
+		"reboot": {setUp: setUp, command: reboot, effect: causes(noChange), want: chaos.ResultRefused, wantErr: "electoin-timeout"},
+		"patch that may be the repair, but is not": {
+			setUp: setUp, command: patch + " -m reboot", effect: causes(noChange), want: chaos.ResultStopped, wantActed: "cp-2", wantErr: "electoin-timeout",
+		},
 	})
 }
 
@@ -102,7 +104,7 @@ func TestObservedCallsDecideWhatWasIntended(t *testing.T) {
 			c.command = rebootsInto(release("v1.12.6"))
 			r := c.newRoll(tt.command)
 			r.All, r.Left = false, []string{"cp-2"}
-			calls := make(chan *PendingCall)
+			calls := make(chan *PendingCall, maxQueuedCalls)
 			r.Env.Calls = calls
 			r.Env.StartCommand = func(ctx context.Context, n cluster.Node) (<-chan error, error) {
 				exited := make(chan error, 1)

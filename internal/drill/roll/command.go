@@ -45,6 +45,7 @@ type Command struct {
 
 	started     *exec.Cmd // the most recent process
 	isSuspended atomic.Bool
+	isProtected atomic.Bool
 	shim        *shim.Shim // nil unless Intercept has succeeded
 }
 
@@ -76,6 +77,7 @@ func (c *Command) Start(ctx context.Context, node cluster.Node) (<-chan error, e
 		return nil, &chaos.RejectedError{Err: err}
 	}
 	c.started = cmd
+	c.isProtected.Store(false)
 	exited := make(chan error, 1)
 	go c.watchForPrompt(ctx, cmd, terminate)
 	go func() {
@@ -102,7 +104,7 @@ func (c *Command) watchForPrompt(ctx context.Context, cmd *exec.Cmd, terminate c
 	const requiredPolls = 3 // a process takes a moment to resume after a pause
 	for polls := 0; pause.For(ctx, pollInterval) == nil; {
 		name := child.StoppedProcess(cmd)
-		if polls++; name == "" || c.isSuspended.Load() {
+		if polls++; name == "" || c.isSuspended.Load() || c.isProtected.Load() {
 			polls = 0
 		}
 		if polls == requiredPolls {
@@ -111,6 +113,9 @@ func (c *Command) watchForPrompt(ctx context.Context, cmd *exec.Cmd, terminate c
 		}
 	}
 }
+
+// Protect implements Env.ProtectCommand for the command that Start has started.
+func (c *Command) Protect() { c.isProtected.Store(true) }
 
 // Suspend pauses or resumes the command that Start has started. It returns false if that is not possible.
 func (c *Command) Suspend(isSuspended bool) (hasSucceeded bool) {

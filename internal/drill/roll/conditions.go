@@ -68,7 +68,7 @@ func (t *turn) findObstacle(queryErr error) *condition {
 	if restart := settle.Describe(t.latest.nodes); restart != "" && t.now.Sub(t.since) < t.maxWait() {
 		return &condition{stage: restart, err: errors.New("the cluster has not settled")}
 	}
-	blockers := t.accepted.Remaining(t.latest.policy.Blockers(t.request(t.action(), t.target)), t.accept)
+	blockers := t.accepted.Remaining(t.plannedBlockers(t.latest, t.target), t.accept)
 	if len(blockers) == 0 {
 		return nil
 	}
@@ -94,6 +94,7 @@ func (t *turn) evaluate(queryErr error) *condition {
 	return cmp.Or(
 		t.requireNoNewFailure(n),
 		t.requireExit(),
+		t.requireNoHeldCall(),
 		t.requireNewBoot(n),
 		t.requireServing(n),
 		t.requireCurrentPods(n),

@@ -5,6 +5,7 @@ package roll
 //   - A call that takes down another control plane node is refused.
 //   - A call that takes down the target, or may restart another node, runs once the safety policy allows that.
 //   - Only one node changes at a time. A call waits until the other nodes that the command has changed have settled.
+//   - A change that runs under timeout(1) waits only for etcd, because its caller would give up during a longer wait.
 //   - A change to the target may be its repair. It lifts the target's own blockers that preceded the command.
 
 import (
@@ -72,11 +73,16 @@ func (t *turn) findCallObstacle(call heldCall, queryErr error) *condition {
 	for _, change := range t.changesExcept(t.namesOf(call)...) {
 		// A script calls talosctl again as soon as the change was accepted, so the effects may lag behind the call.
 		elapsed := min(t.now.Sub(call.since), t.now.Sub(change.From))
-		if err := t.checkSettled(change.Node, elapsed >= t.effectDelayOn(change.Node)); err != nil {
+		if err := t.checkSettled(change.Node, elapsed >= t.effectDelayOn(change.Node), call.isUrgent()); err != nil {
 			return &condition{stage: change.Node + " has settled", limit: t.timeout, err: err}
 		}
 	}
 
+	return t.findPolicyObstacle(call, isRetry)
+}
+
+// findPolicyObstacle returns the blockers of a call as a condition, or nil.
+func (t *turn) findPolicyObstacle(call heldCall, isRetry bool) *condition {
 	var blockers, earlier []checks.Blocker
 	if call.TakesNodeDown() {
 		blockers, earlier = t.blockersOfDisruption(call, isRetry)
@@ -84,6 +90,9 @@ func (t *turn) findCallObstacle(call heldCall, queryErr error) *condition {
 	for _, name := range call.others {
 		blockers = append(blockers, t.blockersOfChange(name)...)
 		earlier = append(earlier, t.before.policy.Blockers(t.request(safety.Reconfigure, name))...)
+	}
+	if call.isUrgent() {
+		blockers = slices.DeleteFunc(blockers, func(b checks.Blocker) bool { return b.ID != checks.BlockerQuorum })
 	}
 	if len(blockers) == 0 {
 		return nil
@@ -169,9 +178,14 @@ func (t *turn) effectDelayOn(name string) time.Duration {
 
 // checkSettled returns an error unless a changed node has had the time to begin any restart, has finished that restart, and
 // works at least as well as before the command.
-func (t *turn) checkSettled(name string, hasHadTime bool) error {
+func (t *turn) checkSettled(name string, hasHadTime, onlyEtcd bool) error {
 	was := t.before.Snapshot.Node(name)
-	if n := t.latest.find(was); n == nil || t.latest.nodes.IsRestarting(n) || t.hasNewFailure(was) {
+	n := t.latest.find(was)
+	isSettled := n != nil && !t.latest.nodes.IsRestarting(n) && !t.hasNewFailure(was)
+	if n != nil && onlyEtcd {
+		isSettled = isSettled || t.latest.etcd.HasHealthyMember(n)
+	}
+	if !isSettled {
 		return withDoctorHint(fmt.Errorf("%s has not recovered from the command's change", name))
 	}
 	if !hasHadTime {
@@ -182,7 +196,7 @@ func (t *turn) checkSettled(name string, hasHadTime bool) error {
 
 // checkChange is checkSettled for a change that must be at least stablePeriod old.
 func (t *turn) checkChange(change checks.Restart) error {
-	return t.checkSettled(change.Node, t.now.Sub(change.From) >= stablePeriod)
+	return t.checkSettled(change.Node, t.now.Sub(change.From) >= stablePeriod, false)
 }
 
 func isAboutImage(b checks.Blocker) bool { return b.ID == safety.Upgrade.Name && b.Certain }

@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -22,13 +23,19 @@ type script struct {
 	calls chan *PendingCall
 	ran   []string // the verbs of the calls that reached talosctl
 
-	memberDownUntil time.Time
+	memberDownUntil  time.Time
+	timeout          time.Duration // of each call
+	isTimeoutVisible bool
 }
 
 // talosctl makes a call, and applies its effect unless the roll refuses the call.
 func (s *script) talosctl(args string, effects ...func()) {
 	call := talosctl.Parse(strings.Fields(args))
-	if submit(s.calls, newPendingCall(s.ctx, call, call.Nodes)).refusal != nil {
+	ctx, cancel := context.WithTimeout(s.ctx, cmp.Or(s.timeout, forever))
+	defer cancel()
+	pending := newPendingCall(ctx, call, call.Nodes)
+	pending.args, pending.hasDeadline = strings.Fields(args), s.isTimeoutVisible
+	if submit(s.calls, pending).refusal != nil || ctx.Err() != nil {
 		return
 	}
 	s.mu.Lock()
@@ -63,6 +70,14 @@ func (s *script) changeEtcd(i int) {
 	})
 }
 
+// patchAPIServers changes the kube-apiserver of each node, and gives up on a call after 10s.
+func (s *script) patchAPIServers(nodes ...int) {
+	s.timeout = 10 * time.Second
+	for _, i := range nodes {
+		s.talosctl("patch mc -n "+snap.NodeName(i), func() { s.patchAPIServer(i, time.Second) })
+	}
+}
+
 func calling(args string) func(*script) { return func(s *script) { s.rebootWith(args) } }
 
 var (
@@ -84,6 +99,18 @@ var gateTests = map[string]struct {
 
 	wantRan, wantError, wantCaveat string
 }{
+	"the caller gives up": {
+		run: func(s *script) { s.patchAPIServers(2, 3) }, noReboot: true,
+		wantRan: "patch", wantError: "never ran for cp-3",
+	},
+	"the caller gives up, and repeats the call": {
+		run: func(s *script) { s.patchAPIServers(3, 2); time.Sleep(time.Minute); s.patchAPIServers(2) }, noReboot: true,
+		wantRan: "patch patch", wantCaveat: "also changed",
+	},
+	"the calls have a visible deadline": {
+		run: func(s *script) { s.isTimeoutVisible = true; s.patchAPIServers(1, 2, 3) }, noReboot: true,
+		wantRan: "patch patch patch", wantCaveat: "also changed",
+	},
 	"second node":     {run: calling("-n cp-2,cp-3 reboot"), wantError: "would take down cp-3 while cp-2"},
 	"another address": {run: calling("-n fd00::3 shutdown"), fault: secondAddress, wantError: "would take down cp-3"},
 	"VIP":             {run: calling("-n " + snap.TestVIP.String() + " patch mc -m reboot"), wantError: "would take down cp-1"},
@@ -261,7 +288,7 @@ func TestRollChecksEachCall(t *testing.T) {
 			if tt.fault != nil {
 				c.during(0, forever, tt.fault)
 			}
-			s := &script{simulation: c, calls: make(chan *PendingCall)}
+			s := &script{simulation: c, calls: make(chan *PendingCall, maxQueuedCalls)}
 			r := c.newRoll("./script {}", tt.accept...)
 			r.All, r.Left, r.NoReboot, r.Env.Calls = false, []string{"cp-2"}, tt.noReboot, s.calls
 			r.Env.StartCommand = func(ctx context.Context, _ cluster.Node) (<-chan error, error) {

@@ -3,6 +3,7 @@ package roll
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -24,6 +26,11 @@ type heldCall struct {
 	others      []string // the other control plane nodes that the call targets
 }
 
+// isUrgent reports whether the call is a change that its caller would abandon if it were held during a restart.
+func (c heldCall) isUrgent() bool {
+	return c.source.hasDeadline && c.MayRestart() && !c.TakesNodeDown()
+}
+
 // verdict is the response to a call. A call runs unless it is refused or must be split.
 type verdict struct {
 	call      *PendingCall
@@ -33,6 +40,22 @@ type verdict struct {
 
 // hold responds to a new call, or keeps the call until a query allows a verdict.
 func (t *turn) hold(pending *PendingCall, fx *effects) {
+	call := t.resolveCall(pending)
+	switch {
+	case call.TakesNodeDown() && len(call.others) > 0:
+		t.respond(call, t.describeOtherTargets(call), fx)
+	case call.MayRestart() && pending.isDivisible && len(t.namesOf(call)) > 1:
+		t.unsent = t.namesOf(call)
+		fx.verdicts = append(fx.verdicts, verdict{call: pending, mustSplit: true})
+	case t.needsCheck(call):
+		t.held = append(slices.Clip(t.held), call)
+	default:
+		t.respond(call, nil, fx)
+	}
+}
+
+// resolveCall determines the control plane nodes that a call targets.
+func (t *turn) resolveCall(pending *PendingCall) heldCall {
 	call := heldCall{Call: pending.Call, source: pending, since: t.now}
 	for _, n := range t.nodesOf(pending) {
 		if n == t.node {
@@ -44,16 +67,7 @@ func (t *turn) hold(pending *PendingCall, fx *effects) {
 			call.NoReboot = false
 		}
 	}
-	switch {
-	case call.TakesNodeDown() && len(call.others) > 0:
-		t.respond(call, t.describeOtherTargets(call), fx)
-	case call.MayRestart() && pending.isDivisible && len(t.namesOf(call)) > 1:
-		fx.verdicts = append(fx.verdicts, verdict{call: pending, mustSplit: true})
-	case t.needsCheck(call):
-		t.held = append(slices.Clip(t.held), call)
-	default:
-		t.respond(call, nil, fx)
-	}
+	return call
 }
 
 // decideCalls responds to the held calls that the latest query can decide.
@@ -82,6 +96,11 @@ func (t *turn) respond(call heldCall, refusal error, fx *effects) {
 		fx.messages = append(fx.messages, "Refused the command's call of talosctl "+string(call.Verb))
 		return
 	}
+	t.unsent = text.Without(t.unsent, t.namesOf(call)...)
+	t.dropped = slices.DeleteFunc(slices.Clone(t.dropped), func(earlier heldCall) bool { return slices.Equal(earlier.source.args, call.source.args) })
+	if call.isUrgent() && len(t.changesExcept(t.namesOf(call)...)) > 0 {
+		fx.messages = append(fx.messages, "warning: talosctl runs under a timeout, so several kube-apiservers can restart at once")
+	}
 	if call.isForTarget {
 		t.observed = append(slices.Clip(t.observed), call.Call)
 	}
@@ -108,10 +127,38 @@ func describeOtherChange(call heldCall) string {
 	return warning
 }
 
-// withdraw forgets a call whose caller has exited.
-func (t *turn) withdraw(call *PendingCall, fx *effects) {
-	t.held = slices.DeleteFunc(slices.Clone(t.held), func(held heldCall) bool { return held.source == call })
-	fx.verdicts = append(fx.verdicts, verdict{call: call, refusal: context.Canceled})
+// withdraw records a call that never ran, because its caller has exited.
+func (t *turn) withdraw(pending *PendingCall, fx *effects) {
+	if i := slices.IndexFunc(t.held, func(held heldCall) bool { return held.source == pending }); i >= 0 {
+		t.held = slices.Delete(slices.Clone(t.held), i, i+1)
+		fx.verdicts = append(fx.verdicts, verdict{call: pending, refusal: context.Canceled})
+	}
+	if call := t.resolveCall(pending); len(t.namesOf(call)) > 0 {
+		t.dropped = append(slices.Clip(t.dropped), call)
+	}
+}
+
+// failIfCallsWereDropped fails a turn whose command has exited without repeating a dropped call.
+func (t *turn) failIfCallsWereDropped() {
+	if len(t.dropped) == 0 || t.isRunning() {
+		return
+	}
+	var missed []string
+	for _, call := range t.dropped {
+		missed = text.AppendUnique(missed, t.namesOf(call)...)
+	}
+	err := fmt.Errorf("talosctl %s never ran for %s, because the command gave up while the call was held",
+		t.dropped[0].Verb, text.List(text.AppendUnique(missed, t.unsent...)))
+	t.isCommandIncomplete = true
+	t.failure = cmp.Or(t.failure, usererr.WithHint(err, "pass only the node in progress to talosctl, or increase the command's timeout"))
+}
+
+// requireNoHeldCall waits for the calls that the command has left in the background.
+func (t *turn) requireNoHeldCall() *condition {
+	if len(t.held) == 0 {
+		return nil
+	}
+	return &condition{stage: "Waiting to run a held talosctl call", err: withTimeoutHint(errors.New("a held talosctl call never ran"))}
 }
 
 // refuseHeldCalls refuses the calls that still await a verdict when the turn ends.

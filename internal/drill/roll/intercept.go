@@ -6,15 +6,19 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 
 	"github.com/vipctl/vipctl/internal/drill/shim"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/util/child"
 )
 
 // PendingCall is a talosctl call that may change this cluster, and waits for the roll's permission.
 type PendingCall struct {
 	talosctl.Call
 	hosts       []string        // the names and addresses of the call's nodes; nil if unknown
+	args        []string        // identifies a repetition of the call
+	hasDeadline bool            // the call runs under timeout(1)
 	isDivisible bool            // the shim can make the call once for each node
 	ctx         context.Context // done when the caller has exited
 	verdict     chan verdict    // has room for the verdict
@@ -23,6 +27,9 @@ type PendingCall struct {
 func newPendingCall(ctx context.Context, call talosctl.Call, hosts []string) *PendingCall {
 	return &PendingCall{Call: call, hosts: hosts, ctx: ctx, verdict: make(chan verdict, 1)}
 }
+
+// maxQueuedCalls lets a call reach the roll even if its caller exits during a query.
+const maxQueuedCalls = 100
 
 var errNodeFinished = errors.New("the roll has finished with the node for which the command was started")
 
@@ -35,7 +42,7 @@ func MayOmitPlaceholder(command []string) bool {
 // Intercept installs a shim for the command's talosctl, and returns the calls that need the roll's permission. After an
 // error, the command runs without a shim. The caller must call Close in either case.
 func (c *Command) Intercept() (<-chan *PendingCall, error) {
-	calls := make(chan *PendingCall)
+	calls := make(chan *PendingCall, maxQueuedCalls)
 	original := c.findTalosctl()
 	if original == "" { // with a shim, a script would find a program that is missing
 		return calls, errors.New("talosctl is not in PATH")
@@ -73,6 +80,8 @@ func handleCall(ctx context.Context, invocation shim.Invocation, own talosContex
 		}
 	}
 	pending := newPendingCall(ctx, call, resolveHosts(ctx, call, selected))
+	pending.args = invocation.Args
+	pending.hasDeadline = slices.ContainsFunc(child.Ancestors(invocation.PID), func(name string) bool { return name == "timeout" || name == "gtimeout" })
 	pending.isDivisible = len(parts) > 1 && len(parts) == len(nodes)
 
 	v := submit(calls, pending)
@@ -89,8 +98,16 @@ func handleCall(ctx context.Context, invocation shim.Invocation, own talosContex
 func submit(calls chan<- *PendingCall, call *PendingCall) verdict {
 	select {
 	case calls <- call:
-		return <-call.verdict
+	default:
+		return verdict{refusal: errors.New("too many talosctl calls are waiting")}
+	}
+	select {
+	case v := <-call.verdict:
+		return v
 	case <-call.ctx.Done():
+	}
+	if len(call.verdict) > 0 { // the roll refused the call as it ended
+		return <-call.verdict
 	}
 	if call.TakesNodeDown() {
 		return verdict{refusal: errNodeFinished}

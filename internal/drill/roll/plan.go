@@ -59,10 +59,7 @@ func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blo
 
 // blockers returns the reasons why the roll cannot act on a node, once it has repaired the given nodes.
 func (r *Roll) blockers(node string, repairs ...string) []checks.Blocker {
-	task := r.task()
-	request := task.request(task.action(), node)
-	request.Repairs = repairs
-	return r.latest.policy.Blockers(request)
+	return r.task().plannedBlockers(r.latest, node, repairs...)
 }
 
 // expectedBlockers returns the blockers of a node, except those that may be resolved before the roll reaches the node.

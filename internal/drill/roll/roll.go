@@ -48,6 +48,8 @@ type Env struct {
 	StartCommand func(ctx context.Context, node cluster.Node) (exited <-chan error, err error)
 	// SuspendCommand pauses or resumes the running command. It returns false if that is not possible.
 	SuspendCommand func(isSuspended bool) (hasSucceeded bool)
+	// ProtectCommand keeps the command running even if one of its processes is stopped, because it may have to uncordon the node.
+	ProtectCommand func()
 	// Calls receives the command's talosctl calls before they run. It is nil if the roll has no command.
 	Calls <-chan *PendingCall
 	// Save stores the progress for --continue.

@@ -252,7 +252,8 @@ func (c *simulation) env() Env {
 		MoveVIP: func(context.Context, netip.Addr, string) (string, error) {
 			return "", errors.New("etcd is unreachable")
 		},
-		StartCommand: c.startCommand,
+		ProtectCommand: func() {},
+		StartCommand:   c.startCommand,
 		SuspendCommand: func(isSuspended bool) bool {
 			c.isSuspended.Store(isSuspended)
 			return true

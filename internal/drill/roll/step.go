@@ -152,7 +152,13 @@ func (s *step) send(ctx context.Context, e event) {
 		s.saveProgress(previous)
 	}
 	for _, v := range fx.verdicts {
-		v.call.verdict <- v
+		isTooLate := v.refusal == nil && v.call.ctx.Err() != nil
+		if v.call.verdict <- v; isTooLate {
+			s.send(ctx, withdrawn{call: v.call})
+		}
+	}
+	if s.turn.isRunning() && !s.turn.mayStillDisrupt() {
+		s.Env.ProtectCommand()
 	}
 	if _, isQuery := e.(queried); isQuery && s.turn.phase == paused {
 		s.show(describePause(s.canSuspend))

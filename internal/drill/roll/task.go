@@ -44,6 +44,17 @@ func (t task) request(action checks.Action, node string) checks.Request {
 	return checks.Request{Action: action, Procedure: checks.Roll, Node: node, VIPs: t.vips, Restarts: t.restarts}
 }
 
+// plannedBlockers returns the blockers of the planned action on a node, once the given nodes are repaired. A change to the
+// configuration may be the repair of a node that would not return, as the gate assumes for the calls of a script.
+func (t task) plannedBlockers(now *state, node string, repairs ...string) []checks.Blocker {
+	request := t.request(t.action(), node)
+	request.Repairs = repairs
+	mayRepair := t.runsOnlyTalosctl() && t.plannedCalls().appliesConfigIn("reboot")
+	return slices.DeleteFunc(now.policy.Blockers(request), func(b checks.Blocker) bool {
+		return mayRepair && b.ID == checks.BlockerReturn && b.Overridable && slices.Equal(b.Nodes(), []string{node})
+	})
+}
+
 // RunsOnlyTalosctl reports whether the command is a single call of talosctl.
 func (r *Roll) RunsOnlyTalosctl() bool { return r.task().runsOnlyTalosctl() }
 

@@ -51,11 +51,13 @@ type turn struct {
 	known  checks.Scope  // the problems in before
 
 	waitingFor *condition               // the first condition that the latest query did not meet, or nil
-	waited     map[string]time.Duration // the total wait, by the stage of the condition
+	waited     map[string]time.Duration // the total wait since the last milestone, by the stage of the condition
 	hazard     error                    // the failure of another node that awaits confirmation by a second query
 	incidents
 
 	held         []heldCall       // the talosctl calls that await a verdict
+	dropped      []heldCall       // the calls that never ran, and that the command has not repeated
+	unsent       []string         // the nodes that the last split call has yet to reach
 	changes      []checks.Restart // the calls that may have restarted a node
 	reconfigured []string         // the other nodes whose configuration the command has changed
 
@@ -84,7 +86,7 @@ type (
 	started struct{ obstacle *condition }
 	// called is a talosctl call of the command, which waits for a verdict.
 	called struct{ call *PendingCall }
-	// withdrawn means that the caller has exited before the verdict.
+	// withdrawn means that the caller has exited before it received a verdict.
 	withdrawn struct{ call *PendingCall }
 	// exited is the result of the command.
 	exited struct{ err error }
@@ -136,12 +138,16 @@ func newTurn(task task, target string, earlier *runstate.Attempt, now time.Time)
 //  1. The turn ends at the first event at or after its deadline, in any phase.
 //  2. No call that takes down another control plane node is allowed.
 //  3. The target never passes if etcd lost quorum during the turn, unless the user has accepted the blocker quorum.
+//  4. The target never passes after a call was dropped, unless the command has repeated that call.
 func (t turn) next(now time.Time, e event) (turn, effects) {
 	var fx effects
 	if t.phase == ended {
 		return t, fx
 	}
 	t.advanceClock(now)
+	if t.isMilestone(e) {
+		t.waited = nil
+	}
 	switch e := e.(type) {
 	case queried:
 		t.latest = cmp.Or(e.state, t.latest)
@@ -171,6 +177,7 @@ func (t turn) next(now time.Time, e event) (turn, effects) {
 	case abandoned:
 		t.end(&condition{err: errAbandoned, isOutage: true})
 	}
+	t.failIfCallsWereDropped()
 	if t.phase != ended && !now.Before(t.deadline) {
 		fx.start = false
 		t.end(cmp.Or(t.waitingFor, t.describeTimeout()))
@@ -297,6 +304,20 @@ func (t *turn) isCommandComplete() bool { return !t.exitedAt.IsZero() && !t.isCo
 
 // isRunning reports whether the command has started and has not exited.
 func (t *turn) isRunning() bool { return t.phase == acting || t.phase == paused }
+
+// isMilestone reports whether the event is the exit of the command, or the first sign of the target's new boot. An earlier wait
+// must not use up the limit of the same wait afterward.
+func (t *turn) isMilestone(e event) bool {
+	hasBooted := func(s *state) bool {
+		n := s.find(t.node)
+		return n != nil && n.BootedSince(t.node)
+	}
+	if query, isQuery := e.(queried); isQuery {
+		return t.phase != checking && query.state != nil && hasBooted(query.state) && !hasBooted(t.latest)
+	}
+	_, isExit := e.(exited)
+	return isExit
+}
 
 // advanceClock adds the time since the previous event to the current wait.
 func (t *turn) advanceClock(now time.Time) {

@@ -37,3 +37,20 @@ func TestRefusalAfterThePlanNamesItsBlocker(t *testing.T) {
 		}
 	})
 }
+
+func TestLongDrainDoesNotUseUpTheWaitAfterTheReboot(t *testing.T) {
+	simulate(t, "the kubelet is stopped during the drain", func(t *testing.T, c *simulation) {
+		c.commandTime = chaos.RebootLimit + time.Minute
+		c.during(5*time.Second, c.commandTime, snap.SetKubeletState(2, "Finished"))
+		c.command = func(c *simulation, i int) error {
+			c.reboot(i)
+			c.during(time.Minute, 65*time.Second, snap.SetVIPResponse(snap.APIServerResponse(1, 500)))
+			return nil
+		}
+		r := c.newRoll("./drain-and-reboot {}")
+		r.All, r.Left, r.NodeTimeout = false, []string{"cp-2"}, time.Hour
+		if result, err := c.run(t.Context(), r); result != chaos.ResultPass {
+			t.Errorf("result = %s, %v; want a pass", result, err)
+		}
+	})
+}

@@ -36,6 +36,7 @@ type walk struct {
 	undecided  map[*PendingCall]bool
 	mustStart  bool
 	lostQuorum bool
+	hasDropped bool // a held call never ran
 }
 
 func pick[T any](w *walk, choices ...T) T { return choices[w.random.IntN(len(choices))] }
@@ -59,6 +60,7 @@ func (w *walk) newCall() event {
 	nodes := pick(w, "cp-2", "cp-2", "cp-2", "192.0.2.2", "cp-2", "worker-1", "cp-3", "cp-2,cp-1", "192.0.2.3")
 	call := talosctl.Parse(strings.Fields(verb + " -n " + nodes))
 	pending := newPendingCall(w.t.Context(), call, call.Nodes)
+	pending.args, pending.hasDeadline = []string{fmt.Sprint(w.random.Int())}, w.oneIn(4)
 	w.undecided[pending] = isDisruptive && slices.Contains([]string{"cp-3", "cp-2,cp-1", "192.0.2.3"}, nodes)
 	return called{call: pending}
 }
@@ -71,6 +73,8 @@ func (w *walk) nextEvent() event {
 		return pick[event](w, interrupted{}, interrupted{}, abandoned{})
 	case w.oneIn(15):
 		return pick[event](w, ticked{}, queryDelayed{}, queried{err: errInjected})
+	case len(w.turn.held) > 0 && w.oneIn(5):
+		return withdrawn{call: w.turn.held[0].source}
 	case w.turn.isRunning() && w.oneIn(4):
 		return w.newCall()
 	case w.turn.isRunning() && w.oneIn(6):
@@ -113,6 +117,7 @@ func (w *walk) step() {
 func (w *walk) apply(v verdict) {
 	takesDownOther, isUndecided := w.undecided[v.call]
 	delete(w.undecided, v.call)
+	w.hasDropped = w.hasDropped || v.refusal != nil
 	switch {
 	case !isUndecided:
 		w.t.Errorf("second verdict on %+v", v.call.Call)
@@ -142,6 +147,9 @@ func TestRandomWalkKeepsTheInvariants(t *testing.T) {
 			}
 			if w.turn.result == chaos.ResultPass && w.lostQuorum && len(r.Accept) == 0 {
 				t.Error("the node passed although etcd lost quorum")
+			}
+			if w.turn.result == chaos.ResultPass && w.hasDropped {
+				t.Error("the node passed although a call never ran")
 			}
 			results[cmp.Or(w.turn.result, "none")]++
 		})

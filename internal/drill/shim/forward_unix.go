@@ -75,21 +75,21 @@ func containsThisProgram(directory string) bool {
 	return selfErr == nil && err == nil && os.SameFile(self, found)
 }
 
-// report sends the call to the roll, and returns the response. The response is empty if the roll has been killed.
+// report sends the call to the roll, and returns the response. The response is empty if the roll was killed before the call.
 func report(directory string) response {
 	conn, err := net.Dial("unix", filepath.Join(directory, socketName))
 	if err != nil {
 		return response{}
 	}
 	defer conn.Close()
-	call := Invocation{Args: os.Args[1:], Env: map[string]string{}, PipedTalosconfig: readPipedTalosconfig(os.Args[1:])}
+	call := Invocation{Args: os.Args[1:], PID: os.Getpid(), Env: map[string]string{}, PipedTalosconfig: readPipedTalosconfig(os.Args[1:])}
 	call.Directory, _ = os.Getwd() // a deleted directory contains no talosconfig
 	for _, name := range []string{"TALOSCONFIG", "TALOS_HOME", "HOME"} {
 		call.Env[name] = os.Getenv(name)
 	}
 	var result response
 	if gob.NewEncoder(conn).Encode(call) != nil || gob.NewDecoder(conn).Decode(&result) != nil {
-		return response{}
+		return response{Refusal: "the roll exited while it was holding the call"}
 	}
 	return result
 }

@@ -2,7 +2,8 @@
 //
 // The shim is a shell script named talosctl that runs this program. On a file system that is mounted noexec, it is a symbolic
 // link instead. A process that was started through the shim sends its arguments to the roll, and then replaces itself with the
-// real talosctl. If the roll is unreachable, the call runs unchecked. The shim catches mistakes, and is no security boundary.
+// real talosctl. If the roll is unreachable, the call runs unchecked, but a call that has reached the roll needs a verdict.
+// The shim catches mistakes, and is no security boundary.
 package shim
 
 import (
@@ -43,6 +44,7 @@ const acceptRetryDelay = 50 * time.Millisecond
 // Invocation is one call of talosctl.
 type Invocation struct {
 	Args      []string // without the program name
+	PID       int      // the ID of the calling process
 	Directory string   // the working directory
 	// Env has the variables that select a talosconfig.
 	Env map[string]string

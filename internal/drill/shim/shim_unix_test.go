@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -201,5 +202,16 @@ echo "$1 $(cat "${2#@}" "$3")"; test "$1" != fails`)
 		if got := shell(t, script, s.Path(), original); got != want {
 			t.Errorf("%s: output = %q; want %q", script, got, want)
 		}
+	}
+}
+
+func TestHeldCallDoesNotRunWithoutAVerdict(t *testing.T) {
+	original := writeTalosctl(t, "#!/bin/sh\necho rebooted")
+	s := install(t, original, func(context.Context, Invocation) ([][]string, error) {
+		runtime.Goexit() // closes the connection, as SIGKILL does
+		return nil, nil
+	})
+	if got := shell(t, "talosctl reboot", s.Path(), original); !strings.Contains(got, "refused") || strings.Contains(got, "rebooted") {
+		t.Errorf("result = %q; want a refusal", got)
 	}
 }

@@ -14,3 +14,6 @@ func Kill(cmd *exec.Cmd) error { return cmd.Process.Kill() }
 
 // StoppedProcess returns "", because this system does not stop processes.
 func StoppedProcess(*exec.Cmd) string { return "" }
+
+// Ancestors returns nil, because vipctl does not read the process table of this system.
+func Ancestors(int) []string { return nil }

@@ -4,6 +4,7 @@ package child
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 	"slices"
 	"syscall"
@@ -91,4 +92,17 @@ func processesOf(cmd *exec.Cmd) (found []process) {
 		hasGrown = len(found) > known
 	}
 	return found
+}
+
+// Ancestors returns the names of the processes between the given process and this one.
+func Ancestors(id int) (names []string) {
+	byID := map[int]process{}
+	for _, p := range listProcesses() {
+		byID[p.id] = p
+	}
+	for p := byID[byID[id].parent]; p.id != 0 && p.id != os.Getpid(); p = byID[p.parent] {
+		names = append(names, p.name)
+		delete(byID, p.id) // a reused ID could form a cycle
+	}
+	return names
 }

@@ -79,6 +79,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 		Collect:        d.env.CollectState,
 		StartCommand:   command.Start,
 		SuspendCommand: command.Suspend,
+		ProtectCommand: command.Protect,
 		Save:           func(p runstate.Progress) error { return d.run.KeepRoll(p) },
 		OnOutcome:      func(out chaos.Outcome, caveats []string) { o.recordNode(ctx, d, out, caveats) },
 		Abandon:        d.abandon,
