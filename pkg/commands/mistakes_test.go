@@ -63,3 +63,13 @@ func TestVersionInPlaceOfAnImageIsCorrected(t *testing.T) {
 		}
 	}
 }
+
+func TestTemplateThatCannotWorkIsRejectedBeforeTheDisruption(t *testing.T) {
+	for _, command := range []string{"failover-test", "roll --all", "failover"} {
+		for _, template := range []string{"{result}", "{.result}{end}"} {
+			if _, stderr, code := vipctl(t, command+" --yes -o jsonpath="+template); code != cli.ExitUsage || !strings.Contains(stderr, "JSONPath") {
+				t.Errorf("%s with %s: exit code %d, %q; want the template's error", command, template, code, stderr)
+			}
+		}
+	}
+}

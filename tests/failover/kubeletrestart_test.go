@@ -51,6 +51,9 @@ func TestKubeletRestartIsCompleted(t *testing.T) {
 				lab.Shell(fmt.Sprintf("kill -%d $(cat %s)", tt.signal, pidFile))
 			}
 			result := run.Wait()
+			if tt.name == "failover is interrupted" && !strings.Contains(result.Stderr, "moved from "+owner) {
+				t.Errorf("want the result of the move\n%s", result)
+			}
 			if tt.signal == syscall.SIGKILL {
 				waitForKubeletState(lab, owner, cluster.ServiceFinished)
 				result = lab.Start(run.StateDir, "recover", "--wait", "1m").Wait()

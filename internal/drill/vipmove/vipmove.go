@@ -173,14 +173,28 @@ const (
 	moveSettleTime = 2 * time.Second
 )
 
-// Execute moves the VIP. Once it has begun to change a node, it finishes that change even if ctx is canceled.
+// Execute moves the VIP. Once it has begun to change a node, it finishes the move and returns its result even if ctx is canceled.
 func (m *Move) Execute(ctx context.Context, opts Options) (Result, error) {
-	releasing, cancel := detach.Until(ctx, opts.Abandon)
+	moving, cancel := detach.Until(ctx, opts.Abandon)
 	defer cancel()
-	return m.measure(ctx, func() error {
-		defer context.AfterFunc(ctx, func() { opts.Logf("Interrupted. Waiting for %s to finish (press Ctrl-C again to exit now)", m.From) })()
-		return m.forceRelease(releasing, opts.Logf)
+	defer context.AfterFunc(ctx, func() { opts.Logf("Interrupted. Waiting for %s to finish (press Ctrl-C again to exit now)", m.From) })()
+	hasBegun := false
+	done, err := m.measure(moving, func() error {
+		if hasBegun = ctx.Err() == nil; !hasBegun {
+			return ctx.Err()
+		}
+		return m.forceRelease(moving, opts.Logf)
 	})
+	switch {
+	case err == nil || ctx.Err() == nil:
+	case !hasBegun:
+		opts.Logf("%s was not moved.", m.VIP.Addr())
+	case moving.Err() != nil:
+		opts.Logf(`%s may have moved. Run "vipctl recover" to start any stopped kubelet, and then "vipctl owner".`, m.VIP.Addr())
+	default: // the caller reports only the interrupt
+		opts.Logf("The move of %s failed: %v", m.VIP.Addr(), err)
+	}
+	return done, err
 }
 
 // measure calls release, waits until the VIP is reachable on another node, and measures the downtime. If this

@@ -3,6 +3,7 @@ package jsonpath
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -30,7 +31,7 @@ func Parse(source string) (*Template, error) {
 		return nil, templateError{errors.New("the jsonpath format requires a template")}
 	}
 	path := jsonpath.New("output").AllowMissingKeys(true)
-	if err := path.Parse(source); err != nil {
+	if err := cmp.Or(path.Parse(source), checkKeywords(source)); err != nil {
 		return nil, templateError{fmt.Errorf("invalid JSONPath template %q: %w", source, err)}
 	}
 	return &Template{source: source, path: path}, nil
@@ -47,4 +48,30 @@ func (t *Template) Apply(document []byte) ([]byte, error) {
 		return nil, templateError{fmt.Errorf("cannot apply the JSONPath template %q: %w", t.source, err)}
 	}
 	return out.Bytes(), nil
+}
+
+// checkKeywords finds the mistakes that fail for every document, but that the parser accepts.
+func checkKeywords(source string) error {
+	parsed, err := jsonpath.Parse("output", source)
+	if err != nil {
+		return err
+	}
+	openRanges := 0
+	for _, expression := range parsed.Root.Nodes {
+		list, isList := expression.(*jsonpath.ListNode)
+		for i := 0; isList && i < len(list.Nodes); i++ {
+			switch keyword, isKeyword := list.Nodes[i].(*jsonpath.IdentifierNode); {
+			case !isKeyword:
+			case keyword.Name == "range":
+				openRanges++
+			case keyword.Name != "end":
+				return fmt.Errorf("a field needs a leading period, as in .%s", keyword.Name)
+			case openRanges == 0:
+				return errors.New("end has no matching range")
+			default:
+				openRanges--
+			}
+		}
+	}
+	return nil
 }

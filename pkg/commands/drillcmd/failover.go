@@ -151,6 +151,10 @@ func executeMoves(ctx context.Context, f *factory.Factory, moves []*vipmove.Move
 			return cmp.Or(ctx.Err(), err)
 		}
 		doc.Moves = append(doc.Moves, report.Move(done))
+		if ctx.Err() != nil { // scripts expect an error document after an interrupt
+			f.Streams.Errorf("%s moved from %s to %s.", done.VIP, done.From, done.To)
+			return ctx.Err()
+		}
 	}
 	flush()
 	return f.WriteDocument(doc)
