@@ -2,6 +2,8 @@ package observer
 
 import (
 	"context"
+	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,6 +60,23 @@ func (o *Observer) recordVIPHistory(ctx context.Context, assessment *checks.Asse
 		snap.VIPs[i].Moved = recentMoves(v.Addr, logs, snap.TakenAt)
 		for _, move := range vip.Moves(v.Addr, v.Owner, logs, time.Duration(o.Settings.LeaseTTL), snap.TakenAt) {
 			snap.VIPs[i].History = append(snap.VIPs[i].History, cluster.VIPMove(move))
+			if slices.ContainsFunc(snap.VIPs[i].Moved, move.At.Equal) && wasRequested(v.Addr, move, logs) {
+				snap.VIPs[i].RequestedMoves = append(snap.VIPs[i].RequestedMoves, move.At)
+			}
 		}
 	}
+}
+
+// wasRequested reports whether the lease of the running owner was revoked, and not by an agent.
+func wasRequested(addr netip.Addr, move vip.Move, logs []vip.Log) (wasRevoked bool) {
+	isNear := func(at time.Time) bool { return at.Sub(move.At).Abs() < 10*time.Second }
+	for _, log := range logs {
+		if slices.ContainsFunc(log.AgentMoves, func(m vip.AgentMove) bool { return m.VIP == addr && isNear(m.At) }) {
+			return false
+		}
+		if log.Node == move.From {
+			wasRevoked = slices.ContainsFunc(log.Turns, func(t vip.Turn) bool { return t.VIP == addr && t.Replaced && isNear(t.At) })
+		}
+	}
+	return wasRevoked
 }

@@ -86,9 +86,12 @@ func IsConclusive(s *cluster.Snapshot) bool {
 
 // WhyAt describes the past event that affected the cluster around the given time, or returns "" if none is
 // known. It requires the Past fact of the nodes.
-func (a *Assessment) WhyAt(at time.Time) string {
+func (a *Assessment) WhyAt(at time.Time) string { return a.EventAffecting("", at) }
+
+// EventAffecting is like WhyAt, but ignores the events that cannot have affected the given node.
+func (a *Assessment) EventAffecting(node string, at time.Time) string {
 	// A kube-apiserver also restarts after an etcd outage, so its restart counts last.
-	return cmp.Or(etcd.DescribeEventAt(a.diagnosis, at), kubernetes.DescribeRestartNear(a.diagnosis, at))
+	return cmp.Or(etcd.DescribeEventAt(a.diagnosis, node, at), kubernetes.DescribeRestartNear(a.diagnosis, node, at))
 }
 
 // NodeClockOffset returns the median node clock minus this machine's clock. The offset is positive if the nodes

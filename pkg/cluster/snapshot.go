@@ -145,6 +145,8 @@ type VIP struct {
 	// Moved lists the times at which nodes acquired the VIP within the last hour, according to their logs. It
 	// is nil if the logs were not read.
 	Moved []time.Time `json:"moved,omitempty"`
+	// RequestedMoves is the part of Moved in which something other than an agent, such as vipctl failover, revoked the lease.
+	RequestedMoves []time.Time `json:"requestedMoves,omitempty"`
 	// History lists the moves that the node logs show, oldest first. Node.VIPLogSince tells whether the logs were read.
 	History []VIPMove `json:"history,omitempty"`
 	// Elections holds each etcd member's view of the VIP election. It is empty if the election was not

@@ -107,6 +107,8 @@ func coverageGrid(coverage []checks.LogCoverage, allNodes []string) Grid {
 	for _, r := range rows {
 		g.addRow(r.log, formatNodeSet(nodes[r], allNodes)+": "+r.coverage)
 	}
+	g.addFooter("The timeline shows only what the nodes recorded. It cannot see a hung kube-apiserver, or a network fault between " +
+		`clients and the VIP. To record those, run "vipctl monitor".`)
 	return g
 }
 

@@ -62,7 +62,7 @@ func TestHistoryIgnoresUnrelatedEvents(t *testing.T) {
 	moved := s.TakenAt.Add(-time.Hour)
 	bystander := s.Node("cp-3")
 	bystander.BootTime = cluster.Got(moved.Add(-100 * time.Hour))
-	bystander.Past = cluster.Got([]cluster.Event{{What: cluster.EtcdEnded, From: moved.Add(-time.Minute), To: moved.Add(-time.Minute)}})
+	bystander.Past = cluster.Got([]cluster.Event{{What: cluster.EtcdEnded, From: moved.Add(-time.Second), To: moved.Add(-time.Second)}})
 	if checks.Assess(s).WhyAt(moved) == "" {
 		t.Fatal("the snapshot has no event shortly before the move")
 	}

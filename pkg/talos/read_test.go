@@ -302,7 +302,7 @@ func TestReadEverything(t *testing.T) {
 			Clock:     cluster.Got(cluster.Clock{Ahead: -89, Error: 1}), // the response took 2s
 
 			EtcdDatabase:   cluster.Got(false),
-			Tokens:         cluster.Got(cluster.TokenSettings{Issuers: []string{"https://10.5.0.50:6443"}}),
+			Tokens:         cluster.Got(cluster.TokenSettings{Issuers: []string{"https://10.5.0.50:6443"}, Audiences: []string{}}),
 			EtcdMembership: cluster.Fact[cluster.EtcdMembership]{Reason: cluster.Absent, Detail: "the Talos resource does not exist on the node yet"},
 			TimeSync:       cluster.Got(cluster.TimeSync{Servers: []string{"192.0.2.1"}}),
 			EtcdTook:       cluster.Got(1.5),

@@ -26,14 +26,20 @@ func IsPodOutdated(pod cluster.StaticPod) bool {
 	return pod.Status.StartedAt.Before(changedAt) && pod.Status.Ended.StartedAt.Before(changedAt)
 }
 
-// IsNearPlannedRestart reports whether a node's kubelet or kube-apiserver was restarted on purpose within a minute of
-// the given time. Talos reports only the last restart of each.
-func IsNearPlannedRestart(n *cluster.Node, at time.Time) bool {
-	isNear := func(event time.Time) bool { return event.Sub(at).Abs() < time.Minute }
-	wasReplaced := func(pod cluster.StaticPod) bool { return pod.Name == "kube-apiserver" && isNear(pod.ChangedAt) }
+// LastPlannedRestart returns when a node last booted, or its kubelet or kube-apiserver was restarted on purpose.
+func LastPlannedRestart(n *cluster.Node) time.Time {
+	restarts := []time.Time{n.BootTime.Value}
+	for _, pod := range n.StaticPods.Value {
+		if pod.Name == "kube-apiserver" {
+			restarts = append(restarts, pod.ChangedAt)
+		}
+	}
 	kubelet := Service(n, "kubelet")
-	hasCrashed := n.StaticPod.Value.Ended.Reason == cluster.ContainerUnknown || slices.ContainsFunc(kubelet.EndedAt.List(), isNear)
-	return slices.ContainsFunc(n.StaticPods.Value, wasReplaced) || (isNear(kubelet.Since) && !hasCrashed)
+	precedesStart := func(exit time.Time) bool { return kubelet.Since.Sub(exit).Abs() < time.Minute }
+	if !slices.ContainsFunc(kubelet.EndedAt.List(), precedesStart) {
+		restarts = append(restarts, kubelet.Since)
+	}
+	return slices.MaxFunc(restarts, time.Time.Compare)
 }
 
 // RecentExits returns the number of unexpected exits of a service in the last minute.

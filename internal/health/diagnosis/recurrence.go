@@ -45,8 +45,21 @@ func (d *Diagnosis) RecurrenceOf(times []time.Time) (r Recurrence) {
 	return r
 }
 
+// RecurrenceUpTo returns the recurrence of an event of which only the count and the last time are known, as for a container's
+// restarts. It assumes the worst: if the last event is recent, all are.
+func (d *Diagnosis) RecurrenceUpTo(count int, last time.Time) Recurrence {
+	r := Recurrence{Count: count, Last: last}
+	if d.Snapshot.TakenAt.Sub(last) < RecurrencePeriod {
+		r.RecentCount = count
+	}
+	return r
+}
+
 // HasStopped reports whether the event has not happened for several of its own intervals, and for the given time.
 func (r Recurrence) HasStopped(now time.Time, minQuiet time.Duration) bool {
+	if r.First.IsZero() { // the interval is unknown
+		return now.Sub(r.Last) > max(minQuiet, RecurrencePeriod)
+	}
 	interval := r.Last.Sub(r.First) / time.Duration(max(1, r.Count-1))
 	return now.Sub(r.Last) > max(minQuiet, quietIntervals*interval)
 }
@@ -89,18 +102,6 @@ func (r *Report) Quotes(message evidence.Group) bool {
 		line := s.selectLogLine()
 		return line != nil && line.IsSameMessage(message)
 	})
-}
-
-// checkForSharedCause points to what the nodes share, if a merged event recurs on all of them at the same times.
-func (s *Symptom) checkForSharedCause() {
-	if !s.IsRecurring() || len(s.lastEvents) < 2 || len(s.Nodes) < len(s.d.Snapshot.Nodes) {
-		return
-	}
-	first, last := slices.MinFunc(s.lastEvents, time.Time.Compare), slices.MaxFunc(s.lastEvents, time.Time.Compare)
-	if last.Sub(first) <= IncidentLength {
-		s.Evidence = joinSentences([]string{s.Evidence, "It last happened on {nodes} at the same time."})
-		s.Fix = slices.Concat([]string{"Check what the nodes share, such as the network, storage, a host or a backup job."}, s.Fix)
-	}
 }
 
 // dropHistoryDuringFailure removes the notes about events that have stopped, which would distract from a failure.

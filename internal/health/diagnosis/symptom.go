@@ -60,6 +60,8 @@ type Type struct {
 	Fix []string
 	// FixIfUnexplained precedes Fix, unless the failing component's own error is known.
 	FixIfUnexplained []string
+	// Shared names what can cause the symptom on all nodes at once.
+	Shared string
 }
 
 // The actions that a symptom can block, named as in "vipctl can-i".
@@ -136,13 +138,17 @@ type Symptom struct {
 // Symptoms are the symptoms of one snapshot, in the order in which they were found.
 type Symptoms []*Symptom
 
-// Period is a range of time on this machine's clock.
-type Period struct{ From, To time.Time }
+// Period is the time of an event on this machine's clock.
+type Period struct {
+	From, To time.Time
+	// Nodes lists the nodes that the event affected. It is empty if the event affected the whole cluster.
+	Nodes []string
+}
 
-// MayExplain reports whether an event in the period can have caused an outage at the given time. etcd takes up to 30s to
-// detect a lost peer, and an outage can last until a lease expires.
+// MayExplain reports whether the event was in effect when an outage began. etcd takes up to 30s to detect a lost peer, and a
+// restarted component takes a moment to serve again.
 func (p Period) MayExplain(at time.Time) bool {
-	return at.After(p.From.Add(-30*time.Second)) && at.Before(p.To.Add(2*time.Minute))
+	return at.After(p.From.Add(-30*time.Second)) && at.Before(p.To.Add(15*time.Second))
 }
 
 // Report collects the symptoms that rules find.
@@ -187,7 +193,7 @@ func (s *Symptom) On(vip netip.Addr) *Symptom {
 
 // At marks the symptom as a past event.
 func (s *Symptom) At(t time.Time) *Symptom {
-	s.Past = []Period{{From: t, To: t}}
+	s.Past = []Period{{From: t, To: t, Nodes: slices.Clone(s.Nodes)}}
 	return s
 }
 

@@ -26,6 +26,8 @@ var (
 	runtimeCrash        = text.LazyRegexp(runtimeCrashPattern)
 	pullFailure         = text.LazyRegexp(pullFailurePattern)
 	networkFault        = text.LazyRegexp(networkFaultPattern)
+	// failedRequest matches the messages of a kube-apiserver that each stand for a request which it did not serve.
+	failedRequest = text.LazyRegexp(`Unable to authenticate the request|failing closed|Timeout or abort while handling|Handler timeout|failed to decrypt`)
 	// routineDelay matches the warning about a request that took less than a second, which every etcd logs now and then.
 	routineDelay = text.LazyRegexp(`(took too long|took=|time spent=).*\dms\b`)
 )
@@ -124,11 +126,12 @@ type Fault string
 
 // The faults of the control plane, its disks and its network.
 const (
-	SlowSync     Fault = "slow disk syncs"
-	DiskFault    Fault = "a disk error"
-	NetworkFault Fault = "a network fault"
-	OOMKill      Fault = "an OOM kill"
-	FatalError   Fault = "a fatal error"
+	SlowSync       Fault = "slow disk syncs"
+	DiskFault      Fault = "a disk error"
+	NetworkFault   Fault = "a network fault"
+	OOMKill        Fault = "an OOM kill"
+	FatalError     Fault = "a fatal error"
+	FailedRequests Fault = "failed client requests"
 )
 
 // Fault returns the fault that the message shows, or "" if a healthy cluster could also log the message.
@@ -136,6 +139,8 @@ func (g Group) Fault() Fault {
 	switch {
 	case networkFault().MatchString(g.Line):
 		return NetworkFault
+	case g.Log == "kube-apiserver" && g.lastHourCount >= logline.ManyErrors && failedRequest().MatchString(g.Line):
+		return FailedRequests
 	case !g.isCritical():
 		return ""
 	case SlowDisk.rank(g) >= 0:

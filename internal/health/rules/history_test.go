@@ -363,7 +363,7 @@ func TestPastEvents(t *testing.T) {
 
 	var reasons strings.Builder
 	for _, tt := range cases {
-		reason := etcd.DescribeEventAt(rules.Diagnose(tt.snapshot), began.Add(5*s))
+		reason := etcd.DescribeEventAt(rules.Diagnose(tt.snapshot), "", began.Add(5*s))
 		reasons.WriteString(tt.name + "\n  " + cmp.Or(reason, "-") + "\n")
 	}
 	golden.Compare(t, "testdata/outage-reasons.txt", reasons.String())
@@ -390,7 +390,7 @@ func TestDescribeEventAt(t *testing.T) {
 		5 * s:      "etcd on cp-1 exited",
 		85 * s:     "etcd held an election after losing contact with its leader on cp-1",
 	} {
-		if got := etcd.DescribeEventAt(d, at.Add(after)); !strings.HasPrefix(got, want) || (want == "" && got != "") {
+		if got := etcd.DescribeEventAt(d, "cp-1", at.Add(after)); !strings.HasPrefix(got, want) || (want == "" && got != "") {
 			t.Errorf("%v later: %q; want %q", after, got, want)
 		}
 	}

@@ -73,7 +73,17 @@ func TestIntermittentFaults(t *testing.T) {
 			snapshot: snap.Healthy(3, movedMinutesAgo(6, 5, 4, 3, 2, 1)),
 			problems: "warn vip-one-owner [cp-1]",
 		},
-		{name: "the VIP moved for an upgrade of each node", snapshot: snap.Healthy(3, movedMinutesAgo(50, 30, 9, 5, 1)), problems: ""},
+		{name: "the VIP moves every 15 minutes", snapshot: snap.Healthy(3, movedMinutesAgo(35, 20, 5)), problems: "warn vip-one-owner [cp-1]"},
+		{
+			name: "the VIP moved for an upgrade of each node",
+			snapshot: snap.Healthy(3, movedMinutesAgo(50, 9, 8, 7, 6), snap.EditNode(2, func(n *cluster.Node) {
+				n.BootTime = cluster.Got(snap.TestTime.Add(-5 * time.Minute))
+			})),
+		},
+		{
+			name:     "the VIP moved on request",
+			snapshot: snap.Healthy(3, movedMinutesAgo(4, 3, 2, 1), snap.EditVIP(func(v *cluster.VIP) { v.RequestedMoves = v.Moved })),
+		},
 		{
 			name:     "etcd waits for its disk",
 			snapshot: snap.Healthy(3, snap.SetEtcdResponseTime(2, 0.4), slowWrites),

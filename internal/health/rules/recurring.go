@@ -102,12 +102,15 @@ func reportMessage(d *diagnosis.Diagnosis, found *diagnosis.Report, message evid
 		if isFault || message.IsOngoing(d.Snapshot.TakenAt) {
 			s.With("logs", "keeps logging")
 		}
+		if message.Fault() == evidence.FailedRequests {
+			s.Impact, s.Shared = "Some clients cannot use the Kubernetes API.", "a recent configuration change"
+		}
 		if !isFault {
 			s.Severity, s.Impact = diagnosis.Note, ""
 		}
 		if strings.Contains(message.Line, "invalid bearer token") {
 			s.Fix = []string{"Service account tokens become invalid when the cluster endpoint changes. " +
-				"If it has changed, restart the kubelet on each node, and then the pods that still fail."}
+				"If it has changed, recreate the pods that fail, or restore the old issuer. See " + diagnosis.VIPGuide}
 		}
 	}
 }

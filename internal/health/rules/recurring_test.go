@@ -49,7 +49,7 @@ func recurringCases(t *testing.T) []doctorCase {
 		{
 			name:     "ready kube-apiservers reject every token",
 			snapshot: snapshot(t, "../causes/new-vip-invalidates-tokens"),
-			problems: "note apiserver-ready [cp-1 cp-2 cp-3]",
+			problems: "warn apiserver-ready [cp-1 cp-2 cp-3]",
 		},
 		{name: "one link flaps", snapshot: running(loggedEvery(2, cluster.KernelLog, linkDown, 5, 8*m, 6*m)), problems: "warn nodes-up [cp-2]"},
 		{name: "one link flapped this morning", snapshot: running(loggedEvery(2, cluster.KernelLog, linkDown, 5, 8*m, 5*h)), problems: "note nodes-up [cp-2]"},

@@ -48,6 +48,8 @@ type explanation struct {
 	// comparisons.
 	created, began, ended time.Time
 	reported              bool
+	// observedReason describes the cause without the help of logs.
+	observedReason string
 	// settled is when the cause became final, or zero. The reason can still change.
 	settled time.Time
 }
@@ -158,20 +160,31 @@ func (ex *explainer) reportCause(x *explanation, owner monitor.Owner) {
 	if x.reported && (owner.Name == "" || !x.settled.IsZero()) {
 		cause = x.Cause
 	}
-	past := ""
-	if !cause.IsCertain() && owner.StaleNeighbors == "" {
-		past = ex.lastPoll.WhyAt(*x.StartedAt)
+	if !x.reported || cause != x.Cause {
+		x.observedReason = reason
 	}
-	if x.reported && cause == x.Cause && (past == "" || past == x.Reason) {
+	logged := ""
+	if !cause.IsCertain() && owner.StaleNeighbors == "" {
+		logged = ex.lastPoll.EventAffecting(x.OldOwner, *x.StartedAt)
+	}
+	reason = combineReasons(cause, cmp.Or(x.observedReason, reason), logged)
+	if x.reported && cause == x.Cause && (logged == "" || reason == x.Reason) {
 		return
 	}
-	reason = cmp.Or(past, reason)
 	if x.reported {
 		x.Type = monitor.CauseUpdate
 	}
 	ex.recordDisconnection(x, owner.Booted || !owner.Reachable)
 	x.reported, x.Cause, x.Reason = true, cause, reason
 	ex.record(x.Event)
+}
+
+// combineReasons adds a logged event to the reason of an outage. A log never replaces what was observed on the owner.
+func combineReasons(cause monitor.Cause, observed, logged string) string {
+	if logged == "" || cause == monitor.Unknown {
+		return cmp.Or(logged, observed)
+	}
+	return observed + "; " + logged
 }
 
 // recordOutagesWithUnknownCause records the outages that ended before the given time with an unknown cause,

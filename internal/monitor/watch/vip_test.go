@@ -200,3 +200,30 @@ func TestPrivateVIPIsProbedOnlyAfterItHasResponded(t *testing.T) {
 		t.Errorf("a VIP that has responded is untestable: %s", v.untestable)
 	}
 }
+
+func TestLoggedEventNeverReplacesTheObservedCause(t *testing.T) {
+	const hang = "kube-apiserver on cp-1 was not serving requests"
+	for name, tt := range map[string]struct {
+		exitedBefore map[string]time.Duration
+		want         string
+	}{
+		"standby, earlier": {map[string]time.Duration{"cp-2": 45 * time.Second}, hang},
+		"standby":          {map[string]time.Duration{"cp-2": 0}, hang},
+		"owner, earlier":   {map[string]time.Duration{"cp-1": 45 * time.Second, "cp-2": 0}, hang},
+		"owner":            {map[string]time.Duration{"cp-1": 0}, hang + "; etcd on cp-1 exited and restarted"},
+		"both standbys":    {map[string]time.Duration{"cp-2": 0, "cp-3": 0}, hang + "; etcd on cp-2 and cp-3 exited and restarted"},
+	} {
+		s, began := snap.Healthy(3), snap.TestTime.Add(-time.Minute)
+		for node, lead := range tt.exitedBefore {
+			s.Node(node).BootTime = cluster.Got(began.Add(-100 * time.Hour))
+			s.Node(node).Past = cluster.Got([]cluster.Event{{What: cluster.EtcdEnded, From: began.Add(-lead), To: began.Add(-lead)}})
+		}
+		tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
+		tracker.lastPoll.Assessment = checks.Assess(s)
+		x := &explanation{addr: theVIP, Event: monitor.Event{OldOwner: "cp-1", NewOwner: "cp-1", StartedAt: &began}}
+		tracker.explainer.reportCause(x, monitor.Owner{Name: "cp-1", Reachable: true, NotServing: true})
+		if got := tracker.records[0].Reason; got != tt.want {
+			t.Errorf("%s: reason = %q; want %q", name, got, tt.want)
+		}
+	}
+}

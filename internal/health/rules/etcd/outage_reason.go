@@ -15,25 +15,50 @@ type incident struct {
 	summary string
 }
 
-// DescribeEventAt describes the past event that can have caused an outage at the given time, or returns "" if there is
-// none. If several events match, the event that began last wins.
-func DescribeEventAt(d *diagnosis.Diagnosis, at time.Time) string {
+// DescribeEventAt describes the past event that can have caused an outage of a VIP owner at the given time, or returns "" if
+// there is none. The owner is "" if it is unknown. If several events match, the event that began last wins.
+func DescribeEventAt(d *diagnosis.Diagnosis, owner string, at time.Time) string {
 	var incidents []incident
 	for _, e := range groupEventsIntoEpisodes(d) {
 		incidents = append(incidents, describeEpisode(d, &e))
 	}
 	for _, s := range d.Symptoms() {
-		for _, period := range s.Past {
-			incidents = append(incidents, incident{Period: period, summary: s.Expand(s.Summary)})
-		}
+		incidents = append(incidents, incidentAt(d, *s, at))
 	}
 	var last incident
 	for _, i := range incidents {
-		if i.summary != "" && i.MayExplain(at) && i.From.After(last.From) {
+		affectsOwner := owner == "" || len(i.Nodes) == 0 || slices.Contains(i.Nodes, owner)
+		if i.summary != "" && affectsOwner && i.MayExplain(at) && i.From.After(last.From) {
 			last = i
 		}
 	}
 	return last.summary
+}
+
+// incidentAt returns the part of a symptom's past that was in effect at the given time. Its summary is empty if no part was.
+func incidentAt(d *diagnosis.Diagnosis, s diagnosis.Symptom, at time.Time) (i incident) {
+	s.Nodes = nil
+	for _, period := range s.Past {
+		if period.MayExplain(at) {
+			s.Nodes = text.AppendUnique(s.Nodes, period.Nodes...)
+			i = incident{Period: period, summary: s.Expand(s.Summary)}
+		}
+	}
+	i.Nodes = s.Nodes
+	if costsQuorum := 2*len(s.Nodes) >= len(d.Snapshot.Nodes); costsQuorum {
+		i.Nodes = nil
+	}
+	return i
+}
+
+// impact returns the period of an episode, with the nodes that were isolated or had no leader.
+func (e *episode) impact(d *diagnosis.Diagnosis) diagnosis.Period {
+	period := e.period()
+	period.Nodes = e.nodesLeaderlessFor(electionTime)
+	if slices.ContainsFunc(e.events, pastEvent.isPeerLoss) {
+		period.Nodes = text.AppendUnique(period.Nodes, e.nodesInEveryPeerLoss(d)...)
+	}
+	return period
 }
 
 // LastDisruption describes the last unplanned election or loss of contact between etcd members within the last day.
@@ -51,7 +76,7 @@ func LastDisruption(d *diagnosis.Diagnosis) (summary string, ended time.Time) {
 func describeEpisode(d *diagnosis.Diagnosis, e *episode) incident {
 	hasCertificateError := slices.ContainsFunc(e.events, func(event pastEvent) bool { return event.Why != "" })
 	if common := e.nodesInEveryPeerLoss(d); hasCertificateError && len(common) == 1 {
-		return incident{Period: e.period(), summary: fmt.Sprintf("etcd peer connections of %s failed certificate validation", common[0])}
+		return incident{Period: e.impact(d), summary: fmt.Sprintf("etcd peer connections of %s failed certificate validation", common[0])}
 	}
 	if len(e.nodesBootedSince(d, e.from.Add(-detectionSkew))) > 0 {
 		booted := e.nodesBootedSince(d, e.from)
@@ -64,9 +89,9 @@ func describeEpisode(d *diagnosis.Diagnosis, e *episode) incident {
 	e = e.withoutRestartEvents(d)
 	switch {
 	case slices.ContainsFunc(e.events, pastEvent.isPeerLoss):
-		return incident{Period: e.period(), summary: describeLostPeers(d, e)}
+		return incident{Period: e.impact(d), summary: describeLostPeers(d, e)}
 	case len(e.events) > 0:
-		return incident{Period: e.period(), summary: describeLostLeader(d, e)}
+		return incident{Period: e.impact(d), summary: describeLostLeader(d, e)}
 	default:
 		return incident{}
 	}

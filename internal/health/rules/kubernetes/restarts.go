@@ -71,7 +71,7 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 // isOOMKilled reports whether the node's kube-apiserver is down after an OOM kill, or was killed repeatedly.
 func isOOMKilled(d *diagnosis.Diagnosis, n *cluster.Node) bool {
 	pod := n.StaticPod.Value
-	isRepeated := pod.Restarts >= analysis.CrashLoopRestarts && d.Nodes.Clocks.Since(n, pod.Ended.At) < time.Hour
+	isRepeated := d.RecurrenceUpTo(pod.Restarts, d.Nodes.Clocks.ToLocalTime(n, pod.Ended.At)).IsOngoing(d.Snapshot.TakenAt)
 	if kill := d.LastKill(n, "kube-apiserver"); kill != nil && pod.Ended.Reason != cluster.ContainerOOMKilled {
 		return (!pod.Ready && kill.IsCurrent) || (isRepeated && kill.Line.Count > 1)
 	}
@@ -94,15 +94,17 @@ func describeKill(d *diagnosis.Diagnosis, s *diagnosis.Symptom, kill *diagnosis.
 	s.Fix = []string{"To reduce the memory use of the kube-apiserver, remove unused CRDs and objects, and check which requests are frequent:", countRequests}
 }
 
-// DescribeRestartNear describes a restart of a kube-apiserver that can have caused an outage at the given time, or returns
-// "" if there was none. A start soon after the boot or after the start of etcd, which waits for the bootstrap, is not a restart.
-func DescribeRestartNear(d *diagnosis.Diagnosis, at time.Time) string {
+// DescribeRestartNear describes a restart of the owner's kube-apiserver that can have caused an outage at the given time, or
+// returns "" if there was none. The owner "" matches every node. A start soon after the boot or after the start of etcd, which
+// waits for the bootstrap, is not a restart.
+func DescribeRestartNear(d *diagnosis.Diagnosis, owner string, at time.Time) string {
 	restarted := d.Nodes.NamesMatching(func(n *cluster.Node) bool {
 		pod := n.StaticPod.Value
 		started := d.Nodes.Clocks.ToLocalTime(n, pod.StartedAt)
 		followsBoot := !n.BootTime.Known() || started.Sub(n.BootTime.Value) <= analysis.CrashLoopWindow
 		followsEtcd := pod.Restarts == 0 && pod.StartedAt.Sub(analysis.Service(n, "etcd").Since).Abs() <= analysis.CrashLoopWindow
-		return pod.Ready && !followsBoot && !followsEtcd && diagnosis.Period{From: started, To: started}.MayExplain(at)
+		mayBeOwner := owner == "" || owner == n.Name
+		return mayBeOwner && pod.Ready && !followsBoot && !followsEtcd && diagnosis.Period{From: started, To: started}.MayExplain(at)
 	})
 	if len(restarted) == 0 {
 		return ""

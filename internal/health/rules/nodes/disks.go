@@ -8,11 +8,13 @@ import (
 	"github.com/vipctl/vipctl/internal/health/evidence"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 var diskFailure = diagnosis.Type{
 	Check: UpID, Severity: diagnosis.Fail,
 	Breaks: diagnosis.AllOfNode &^ diagnosis.Network, MayBlock: diagnosis.WithBoot, Logs: evidence.Disk,
+	Shared:      diagnosis.SharedStorage,
 	Summary:     "{nodes} {has|have} a disk error",
 	Evidence:    "On {node}, these services are down: {services}.",
 	Impact:      "If the error is on the system disk, {nodes} may not boot again.",
@@ -55,7 +57,21 @@ func checkDisks(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s.AddFix("Back up etcd first:", diagnosis.BackUpEtcd)
 		}
 		if hasServiceError {
-			s.AddDisruptiveSteps(remedy.OnlyIf("the disk has no errors and only its file system was shut down"), diagnosis.ForcedRebootSteps(n)...)
+			adviseOnRemount(d, s, n)
 		}
 	}
+}
+
+// adviseOnRemount adds the forced reboot that remounts a file system which the kernel has shut down.
+func adviseOnRemount(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
+	condition, steps := remedy.OnlyIf("the disk has no errors and only its file system was shut down"), diagnosis.ForcedRebootSteps(n)
+	hasError := func(n *cluster.Node) bool {
+		_, found := analysis.StorageError(n)
+		return found
+	}
+	if d.Nodes.Count(hasError) > 1 {
+		condition = remedy.OnlyIf("the storage works again")
+		steps = append(steps, "Each of the nodes needs this, one at a time. Get the command for the next node:", "$ vipctl doctor")
+	}
+	s.AddDisruptiveSteps(condition, steps...)
 }

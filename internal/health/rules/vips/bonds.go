@@ -11,6 +11,7 @@ import (
 var bondMemberDown = diagnosis.Type{
 	Check: LinkID, Severity: diagnosis.Warn, IsLatent: true,
 	Summary: "{bond} member {link} on {nodes} is down",
+	Shared:  diagnosis.SharedNetwork,
 	Impact:  "If the remaining members of {bond} fail, the bond goes down.",
 	Fix:     []string{"Check the cable and the switch port, and that the bond has link monitoring (miimon)."},
 }

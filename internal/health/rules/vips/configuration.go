@@ -137,6 +137,7 @@ var (
 	linkDown = diagnosis.Type{
 		Check: LinkID, Severity: diagnosis.Fail, Breaks: diagnosis.LinkUp,
 		Summary:  "interface {link} on {nodes} is not up",
+		Shared:   diagnosis.SharedNetwork,
 		Evidence: "Its state is {state}.",
 		Fix:      []string{"Check the interface, any bond or VLAN, and the {uplink}:", listInterfaces},
 	}

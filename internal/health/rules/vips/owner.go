@@ -32,7 +32,7 @@ var OwnerCheck = diagnosis.Check{
 		"If two nodes own the VIP, one of them usually has a leftover address, has the VIP as a static address, " +
 			"or runs a separate etcd cluster. Two nodes with the same hostname can also both own the VIP. A VIP " +
 			"without an owner is usually the consequence of another problem, which doctor reports first.",
-		"The check warns if the VIP has made four or more unplanned moves in the last ten minutes. It also warns " +
+		"The check warns if the VIP keeps moving without a reboot or a requested failover. It also warns " +
 			"if a node's addresses cannot be read, because that node could be a second owner.",
 	},
 }
@@ -70,11 +70,12 @@ var (
 	}
 	flapping = diagnosis.Type{
 		Check: OwnerID, Severity: diagnosis.Warn,
-		Needs:   diagnosis.Machine | diagnosis.EtcdQuorum | diagnosis.Leases | diagnosis.LocalEtcd | diagnosis.PeerLinks | diagnosis.Readiness,
-		Logs:    evidence.VIP,
-		Summary: "{vip} moved {moves} times in the last ten minutes",
-		Impact:  "Clients lose their connections each time the VIP moves.",
-		Fix:     []string{"Check why the VIP moved:", "$ vipctl owner --history"},
+		Needs:    diagnosis.Machine | diagnosis.EtcdQuorum | diagnosis.Leases | diagnosis.LocalEtcd | diagnosis.PeerLinks | diagnosis.Readiness,
+		Logs:     evidence.VIP,
+		Summary:  "{vip} keeps moving",
+		Evidence: "It has moved {frequency}.",
+		Impact:   "Clients lose their connections each time the VIP moves.",
+		Fix:      []string{"Check why the VIP moved:", "$ vipctl owner --history"},
 	}
 )
 
@@ -208,21 +209,16 @@ func formatLease(d *diagnosis.Diagnosis) string {
 	return text.Seconds(cmp.Or(d.Nodes.Timing().Lease, vip.DefaultLease))
 }
 
-const (
-	// minFlappingMoves is the number of unplanned VIP moves within flappingWindow that counts as flapping. A drill
-	// causes fewer moves.
-	minFlappingMoves = 4
-	flappingWindow   = 10 * time.Minute
-)
-
+// checkFlapping counts the moves since the last maintenance. Talos reports only the last restart of each component, so an
+// earlier move may have been planned too. The checks of the nodes report repeated crashes.
 func checkFlapping(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	isOldOrPlanned := func(at time.Time) bool {
-		isPlanned := func(n *cluster.Node) bool { return analysis.IsNearPlannedRestart(n, at) }
-		return d.Snapshot.TakenAt.Sub(at) > flappingWindow || d.Nodes.Any(isPlanned)
-	}
 	for i, v := range d.Snapshot.VIPs {
-		if moves := len(slices.DeleteFunc(slices.Clone(v.Moved), isOldOrPlanned)); moves >= minFlappingMoves {
-			found.Add(&flapping, d.VIPs[i].SoleOwnerAsList()...).On(v.Addr).With("moves", moves)
+		mayBePlanned := func(at time.Time) bool {
+			wasRestarted := func(n *cluster.Node) bool { return at.Sub(analysis.LastPlannedRestart(n)) < time.Minute }
+			return slices.ContainsFunc(v.RequestedMoves, at.Equal) || d.Nodes.Any(wasRestarted)
+		}
+		if moves := d.RecurrenceOf(slices.DeleteFunc(slices.Clone(v.Moved), mayBePlanned)); moves.IsOngoing(d.Snapshot.TakenAt) {
+			found.AddRecurring(&flapping, moves, d.VIPs[i].SoleOwnerAsList()...).On(v.Addr)
 		}
 	}
 }
