@@ -157,7 +157,22 @@ func (d Drill) formatDowntime() string {
 	if d.isUndisrupted() {
 		return "none"
 	}
+	if d.isFailoverHiddenByBounds() {
+		return d.Outage.formatShort() + " observed, at most " + text.Seconds(roundUpForDisplay(*d.Downtime.UpperSeconds))
+	}
 	return d.downtime().outage().String()
+}
+
+// isFailoverHiddenByBounds reports whether the failover was measured and is the longest outage that was seen, but unobserved
+// time could hold a longer one.
+func (d Drill) isFailoverHiddenByBounds() bool {
+	hasOnlyBounds := d.Downtime != nil && d.Downtime.Seconds == nil && d.Downtime.UpperSeconds != nil
+	if !hasOnlyBounds || d.NewOwner == d.OldOwner || !d.Outage.isMeasured() {
+		return false
+	}
+	explained := *d.Outage.UpperSeconds + d.ResolutionSeconds
+	isPrecise := *d.Outage.UpperSeconds-d.Outage.LowerSeconds <= outage.Apart.Seconds()
+	return isPrecise && d.Downtime.outages().Longest().Length().Seconds() <= explained
 }
 
 // isUndisrupted reports whether the VIP stayed on its owner, and the API was seen to stay up.

@@ -106,6 +106,8 @@ func (l *RunList) Grids(wide bool) []Grid {
 			}
 			if d.isUndisrupted() {
 				downtime = "none"
+			} else if d.isFailoverHiddenByBounds() {
+				downtime = d.formatDowntime()
 			}
 			g.addRow(r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, downtime, expected, result)
 		}

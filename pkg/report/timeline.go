@@ -41,7 +41,7 @@ func (d Drill) disruptions() outage.Spans {
 }
 
 // timeline returns the timeline from shortly before the fault until shortly after the failover and the longest
-// disruption.
+// outage.
 func (d Drill) timeline() timeline {
 	owners, end := d.ownerSegments(), 0.0
 	for _, p := range d.Probes {
@@ -52,7 +52,10 @@ func (d Drill) timeline() timeline {
 			end = max(end, w.end())
 		}
 	}
-	end = max(end, d.disruptions().Outages().Longest().To.Seconds())
+	end = max(end, d.downtime().outages().Longest().To.Seconds())
+	if len(owners) > 1 {
+		end = max(end, owners[1].From)
+	}
 	for i, o := range owners[1:] { // include any period with two owners
 		if before := owners[i]; before.To > o.From {
 			end = max(end, min(before.To, o.To, d.Phases[len(d.Phases)-1].AtSeconds))

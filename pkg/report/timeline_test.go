@@ -53,3 +53,19 @@ func TestDrawingsShowTheDowntimeOfTheBusyConnection(t *testing.T) {
 		t.Errorf("%d drawings; want the drill and its failover", len(drawings))
 	}
 }
+
+func TestEnlargedDrawingIncludesTheNewOwner(t *testing.T) {
+	for _, unobserved := range [][]Period{nil, {{FromAtSeconds: 44, ToAtSeconds: 50}}} {
+		d := Drill{
+			FaultAt: &Instant{}, OldOwner: "cp-1", NewOwner: "cp-2", Outage: &Outage{}, Downtime: &Downtime{Unobserved: unobserved},
+			Phases: []Phase{
+				{Name: chaos.AddressGone, Node: "cp-1", AtSeconds: 0.3},
+				{Name: chaos.AddressAdded, Node: "cp-2", AtSeconds: 0.31},
+				{Name: chaos.ClusterWhole, AtSeconds: 60},
+			},
+		}
+		if all := newDrawings(d); len(all) != 2 || all[1].To <= 0.31 {
+			t.Errorf("%d drawings, the last until %gs; want an enlargement that includes the move", len(all), all[len(all)-1].To)
+		}
+	}
+}

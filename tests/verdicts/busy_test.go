@@ -39,6 +39,9 @@ func TestBusyHostReportsTheFailover(t *testing.T) {
 			if doc.Result != tt.want {
 				t.Errorf("result = %s (%s); want %s", doc.Result, doc.Drills[0].Doubt, tt.want)
 			}
+			if got := render(t, report.Table, doc); !strings.Contains(got, "0.4s observed, at most ") {
+				t.Errorf("the row lacks the failover or its bound:\n%s", got)
+			}
 			for _, format := range []string{report.Table, report.Wide, report.Markdown, report.HTML, report.JUnit} {
 				if got := render(t, format, doc); firstFigure(got, "The failover took") != "0.4s" || !strings.Contains(got, "not observed") {
 					t.Errorf("%s lacks the failover or the unobserved time:\n%s", format, got)
