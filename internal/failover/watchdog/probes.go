@@ -149,7 +149,7 @@ func (w *Watchdog) probeOwnerOverOtherPaths(ctx context.Context, v *vip) {
 		return
 	}
 	owner := w.nodeByName(v.queue[0].Hostname)
-	if owner == nil || owner.observed.TCP.FailingSince == 0 || owner.isProbingIndirectly {
+	if owner == nil || owner.observed.TCP.FailingSince == 0 || w.continueIndirectProbes(owner) {
 		return
 	}
 	known := max(owner.observed.Indirect.LastSuccess, owner.observed.Indirect.LastFailure)
@@ -160,6 +160,7 @@ func (w *Watchdog) probeOwnerOverOtherPaths(ctx context.Context, v *vip) {
 	c, addr, began := w.cluster, owner.Addr, w.clock.Now()
 	limit := min(max(indirectTimeout, began-owner.observed.TCP.FailingSince), maxIndirectTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
+	owner.endIndirectProbes = cancel
 	reached, timeouts := make(chan bool, len(w.nodes)), make(chan time.Duration, 2*len(w.nodes))
 	go func() {
 		result, _ := probe.TCP{Addr: apiServerAddr(c, addr)}.Probe(ctx)
@@ -195,6 +196,22 @@ func (w *Watchdog) probeOwnerOverOtherPaths(ctx context.Context, v *vip) {
 			owner.observed.Indirect.Add(began, isReached)
 		}
 	}()
+}
+
+// continueIndirectProbes reports whether a round of indirect probes is in progress. It ends a round that began without a
+// reachable peer, or lost its last one, as soon as a peer returns, because that round cannot confirm a failure.
+func (w *Watchdog) continueIndirectProbes(owner *node) (isInProgress bool) {
+	hadPeer := owner.hasReachablePeer
+	owner.hasReachablePeer = false
+	for _, n := range w.nodes {
+		if n != owner && n.observed.TCP.IsUp() {
+			owner.hasReachablePeer = true
+		}
+	}
+	if owner.isProbingIndirectly && owner.hasReachablePeer && !hadPeer {
+		owner.endIndirectProbes()
+	}
+	return owner.isProbingIndirectly
 }
 
 // probeOwnerEtcdPort checks whether etcd has exited on the owner of a VIP that is down.

@@ -115,6 +115,9 @@ type node struct {
 	// indirect probes are in flight.
 	isQuerying, isProbingIndirectly bool
 	etcdProbedAt                    time.Duration // when etcd's client port was last probed
+
+	endIndirectProbes context.CancelFunc
+	hasReachablePeer  bool // when the indirect probes were last considered
 }
 
 // New returns a watchdog that is idle until Run and SetTargets are called. The watchdog calls report for every

@@ -668,3 +668,26 @@ func TestOwnerEtcdExits(t *testing.T) {
 		t.Errorf("action = %+v; want the lease of cp-1 revoked because etcd is down", got)
 	}
 }
+
+func TestRoundWithoutPeersEndsWhenAPeerReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		owner, peer := &node{observed: failover.Node{Name: "cp-1"}}, &node{} // probes of the zero address fail without a socket
+		w := &Watchdog{clock: probe.Clock{Start: time.Now()}, nodes: map[netip.Addr]*node{{}: owner, netip.IPv6Loopback(): peer}}
+		v := &vip{queue: []cluster.Candidate{{Hostname: "cp-1"}}}
+		evaluate := func() {
+			w.mu.Lock()
+			w.probeOwnerOverOtherPaths(t.Context(), v)
+			w.mu.Unlock()
+			synctest.Wait()
+		}
+		owner.observed.RecordTCPProbe(time.Second, false)
+		time.Sleep(time.Minute)
+		if evaluate(); !owner.isProbingIndirectly {
+			t.Fatal("no round is in progress")
+		}
+		peer.observed.RecordTCPProbe(time.Minute, true)
+		if evaluate(); owner.isProbingIndirectly {
+			t.Error("the round still blocks the next one")
+		}
+	})
+}
