@@ -143,9 +143,7 @@ func (opts *lintOptions) run(f *factory.Factory, args []string) error {
 	hasUncheckedFile := slices.ContainsFunc(result.Left, func(l lint.Left) bool { return l.Why != "" })
 	mayHaveMissedVIP := hasSyntaxError || hasInvalidFile || hasUncheckedFile
 	if len(result.VIPs) == 0 && !mayHaveMissedVIP {
-		f.Streams.Errorf("note: no VIP is configured in these files")
-		f.Streams.Errorf("hint: the VIP belongs in a control plane machine configuration. To generate a patch that adds a VIP, run:")
-		f.Streams.Errorf("  $ vipctl lint --vip ADDRESS --link INTERFACE")
+		explainMissingVIP(f.Streams, input.findSkippedVIP(result.Left))
 	}
 	result.Skip(opts.Skip...)
 	doc := report.NewLint(result)
@@ -160,6 +158,19 @@ func (opts *lintOptions) run(f *factory.Factory, args []string) error {
 		return cli.Exit(cli.ExitProblemFound)
 	}
 	return nil
+}
+
+// explainMissingVIP names the skipped file that seems to set the VIP. If that is "", it explains how to add a VIP.
+func explainMissingVIP(streams *cli.Streams, skippedFile string) {
+	if skippedFile != "" {
+		streams.Errorf("note: %s seems to set a VIP, but lint cannot check that file", skippedFile)
+		streams.Errorf("hint: check the rendered machine configuration, or that of a running node:")
+		streams.Errorf("  $ talosctl -n NODE get machineconfig -o yaml | vipctl lint -")
+		return
+	}
+	streams.Errorf("note: no VIP is configured in these files")
+	streams.Errorf("hint: the VIP belongs in a control plane machine configuration. To generate a patch that adds a VIP, run:")
+	streams.Errorf("  $ vipctl lint --vip ADDRESS --link INTERFACE")
 }
 
 // warnAboutSkippedFiles warns about the files that were not checked. Files with the same reason share one warning, and

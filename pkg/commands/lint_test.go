@@ -80,7 +80,7 @@ func TestLint(t *testing.T) {
 			wantCode:   3,
 			wantStdout: "vip-on-two-of-three/cp-1.yaml:5:9: error: ",
 		},
-		{line: patchCase, wantCode: 0, wantStdout: "2 files, but no VIP", wantStderr: "$ vipctl lint --vip "},
+		{line: patchCase, wantCode: 0, wantStdout: "2 files, but no VIP", wantStderr: "vip seems to set a VIP"},
 		{
 			line:       patchCase + " --config-patch-control-plane @" + patchCase + "/vip",
 			wantCode:   0,
@@ -358,6 +358,22 @@ func TestLintIgnoresTheOrderOfArguments(t *testing.T) {
 	for _, args := range []string{patch + " " + dir, dir + " " + patch} {
 		if out, _, code := vipctl(t, "lint "+args); code != cli.ExitProblemFound {
 			t.Errorf("vipctl lint %s = exit code %d; want %d\n%s", args, code, cli.ExitProblemFound, out)
+		}
+	}
+}
+
+func TestLintNamesASkippedFileThatSetsAVIP(t *testing.T) {
+	for _, tt := range []struct{ name, content, want string }{
+		{"terragrunt.hcl", "inputs = {\n  vip = \"10.5.0.50\"\n}", "terragrunt.hcl seems to set a VIP"},
+		{"values.yaml", "controlPlaneVip: 10.5.0.50", "values.yaml seems to set a VIP"},
+		{"old.tfvars", `# vip = "10.5.0.50"`, "a patch that adds a VIP"},
+	} {
+		dir := filepath.Dir(factorytest.WriteTempFile(t, "time.yaml", "machine: {time: {servers: [time.example]}}"))
+		if err := os.WriteFile(filepath.Join(dir, tt.name), []byte(tt.content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, stderr, code := vipctl(t, "lint "+dir); code != 0 || !strings.Contains(stderr, tt.want) {
+			t.Errorf("%s: exit code %d, %q; want 0 and %q", tt.name, code, stderr, tt.want)
 		}
 	}
 }

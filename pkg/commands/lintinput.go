@@ -23,7 +23,8 @@ type lintInput struct {
 	streams *cli.Streams
 	files   []lint.File
 	seen    map[string]bool
-	err     error // the first failure to read a file that the user named
+	ignored []string // the files of other types in the directories
+	err     error    // the first failure to read a file that the user named
 }
 
 // addArguments adds the files in args, and every possible configuration file in the directories in args. Each file is
@@ -88,6 +89,8 @@ func (in *lintInput) addDirectory(dir string) error {
 				return fmt.Errorf("too many files in %s (the limit is %d)", dir, maxFiles)
 			}
 			in.addRegularFile(path, true)
+		case entry.Type().IsRegular() && filepath.Ext(path) != ".md" && len(in.ignored) < maxFiles:
+			in.ignored = append(in.ignored, path)
 		}
 		return nil
 	})
@@ -188,4 +191,22 @@ func mayBeConfiguration(path string) bool {
 	name := strings.ToLower(filepath.Base(path))
 	return lint.IsTemplate(name) || slices.Contains([]string{".yaml", ".yml", ".json", ".patch"}, filepath.Ext(name)) ||
 		slices.Contains([]string{"talosconfig", "kubeconfig"}, name)
+}
+
+// vipSetting matches a line of any language that assigns an IP address to a name such as cluster_vip, except in a comment.
+var vipSetting = text.LazyRegexp(`(?im)^[^#/\n]*(vip|virtual_?ip|shared_?ip)\w*["']?[ \t]*[:?]?[:=][^#\n]*(\d+(\.\d+){3}|[\da-f]::[\da-f])`)
+
+// findSkippedVIP returns a file that lint did not check, but that seems to set a VIP. It returns "" if there is none.
+func (in *lintInput) findSkippedVIP(skipped []lint.Left) string {
+	paths := slices.Clone(in.ignored)
+	for _, file := range skipped {
+		paths = append(paths, file.Name)
+	}
+	for _, path := range paths {
+		data, _ := readRegularFile(path) // an unreadable file shows nothing
+		if isText := bytes.IndexByte(data, 0) < 0; isText && vipSetting().Match(data) {
+			return path
+		}
+	}
+	return ""
 }
