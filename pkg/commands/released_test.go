@@ -32,6 +32,7 @@ import (
 //   - e9ebaf6a: a failing controller in the snapshot, and the downtime in a run
 //   - 0e4faa28: leader Leases in the snapshot, and an accepted fault in a roll, which a NOSPACE alarm on cp-1 stopped at cp-2
 //   - 348a035e: etcd membership in the snapshot, and a talosctl call in a roll that was killed while cp-2 rebooted
+//   - 58f0108c: a roll that stopped because its command would have rebooted a second node
 const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.
@@ -132,6 +133,19 @@ func TestReleasedRollNeedsRecovery(t *testing.T) {
 	for _, line := range []string{"runs list", "runs show last"} {
 		if out, errs, _ := vipctl(t, line); !strings.Contains(out+errs, "vipctl recover "+id) {
 			t.Errorf("vipctl %s\n%s\n%s\nwant a hint to recover %s", line, out, errs, id)
+		}
+	}
+}
+
+func TestReleasedRollWithARefusedCall(t *testing.T) {
+	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+	xdg.StateHome = t.TempDir()
+	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+"58f0108c/roll")); err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]string{"runs show last": "start a new roll", "runs list": "STOPPED"} {
+		if out, errs, _ := vipctl(t, line); !strings.Contains(out, want) {
+			t.Errorf("vipctl %s\n%s\n%s\nwant %q", line, out, errs, want)
 		}
 	}
 }
