@@ -167,7 +167,7 @@ func (p *Permissions) multiNodeAdvice() (lines []string) {
 		for _, node := range p.Names() { // each node is its own endpoint, because the others may already be off
 			lines = append(lines, fmt.Sprintf("  $ talosctl -n %s -e %[1]s shutdown --force --wait=false", text.ShellQuote(node)))
 		}
-		lines = append(lines, "Later, power on all nodes together. etcd will resume with its existing data.")
+		lines = append(lines, "Later, power on these nodes together, and then the workers. etcd will resume with its existing data.")
 	}
 	return lines
 }

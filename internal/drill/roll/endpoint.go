@@ -17,7 +17,10 @@ func (t *turn) describeEndpointRisks(n *cluster.Node) (risks []string) {
 	if n == nil {
 		return nil
 	}
-	if analysis.RejectsTokensOf(n, t.node) {
+	hasSameIssuers := func(other *cluster.Node) bool {
+		return slices.Equal(other.Tokens.Value.Issuers, n.Tokens.Value.Issuers)
+	}
+	if isFirst := t.latest.nodes.Count(hasSameIssuers) == 1; isFirst && analysis.RejectsTokensOf(n, t.node) {
 		risks = append(risks, fmt.Sprintf("%s now rejects the existing service account tokens, whose issuer is %s. See %s",
 			n.Name, t.node.Tokens.Value.Issuers[0], diagnosis.VIPGuide))
 	} else if others := t.latest.nodes.NamesMatching(func(other *cluster.Node) bool { return analysis.RejectsTokensOf(other, n) }); len(others) > 0 {

@@ -81,7 +81,11 @@ func (p *Policy) quorumWarnings(action Action, name string) (warnings []string) 
 
 func (p *Policy) nodeWarnings(action Action, n *cluster.Node) (warnings []string) {
 	if endpoint := vips.ResolvedClusterEndpoint(p.diagnosis); p.nodes.ClientEndpoints.SoleNodeWithAddress(endpoint.Addresses) == n.Name {
-		warnings = append(warnings, "clients of the cluster endpoint "+endpoint.Name+" lose the Kubernetes API while "+n.Name+" is down")
+		until := "while " + n.Name + " is down"
+		if action.Name == Reset.Name {
+			until = "until " + n.Name + " is reinstalled, so move the endpoint first"
+		}
+		warnings = append(warnings, "clients of the cluster endpoint "+endpoint.Name+" lose the Kubernetes API "+until)
 	}
 	if action.Name == Reset.Name && analysis.IsEtcdStopped(n) {
 		warnings = append(warnings, "etcd is not running on "+n.Name+", so talosctl reset requires --graceful=false")

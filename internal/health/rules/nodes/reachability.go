@@ -238,6 +238,9 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	case cluster.Refused:
 		s.MayBlock = diagnosis.OnlyReset
 		s.BlockReason = "the node's data may be intact on a disk that Talos cannot unlock, so check its console first"
+		if member == nil && d.Etcd.IsComplete() { // as at the end of a reset
+			adviseOnOfflineNode(d, s, n)
+		}
 	case cluster.Expired:
 		s.Fix = wrongClockFix(d)
 	case cluster.NoConnection:
@@ -285,7 +288,7 @@ func adviseOnOfflineNode(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluste
 // retirementFix returns the steps for an unreachable node that is not an etcd member.
 func retirementFix(d *diagnosis.Diagnosis, n *cluster.Node) []string {
 	steps := []string{
-		"Discovery forgets a node within 30 minutes. If {nodes} {was|were} retired, delete {it|each} from Kubernetes:",
+		"If {nodes} {was|were} retired, this clears within 30 minutes. Delete {it|each} from Kubernetes, unless you already have:",
 		"$ kubectl delete node {node}",
 	}
 	if slices.ContainsFunc(d.Snapshot.Endpoints, func(e cluster.Endpoint) bool { return slices.Contains(e.Addresses, n.Addr) }) {
