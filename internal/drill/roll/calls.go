@@ -9,9 +9,6 @@ import (
 // callList holds the talosctl calls of the command for one node.
 type callList []talosctl.Call
 
-// plannedCalls returns the calls that are written out in the command. They are the basis of decisions before the command runs.
-func (t task) plannedCalls() callList { return talosctl.Find(t.command) }
-
 // calls returns the calls for the node in progress. The planned calls complete the observed calls unless those explain a
 // reboot, because a command can bypass the shim.
 func (t task) calls() callList {
@@ -19,7 +16,7 @@ func (t task) calls() callList {
 	if observed.has(talosctl.Call.Reboots) || observed.does(talosctl.Upgrade) {
 		return observed
 	}
-	return slices.Concat(observed, t.plannedCalls())
+	return slices.Concat(observed, t.planned)
 }
 
 func (l callList) has(matches func(talosctl.Call) bool) bool { return slices.ContainsFunc(l, matches) }

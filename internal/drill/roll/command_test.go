@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -35,7 +34,6 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == killedRoll {
 		rollAndDie(os.Args[2:])
 	}
-	debug.SetGCPercent(800) // the tests create many short-lived snapshots
 	os.Exit(testenv.Run(m.Run))
 }
 

@@ -68,7 +68,7 @@ func (l callList) requestedImage() (want safety.Image) {
 func (r *Roll) Image() string { return r.task().image() }
 
 func (t task) image() string {
-	calls := t.plannedCalls()
+	calls := t.planned
 	if images := calls.images(); len(images) == 1 && !strings.ContainsAny(images[0], "${") {
 		return images[0]
 	}
@@ -107,7 +107,7 @@ func (t task) bootsNewImage(calls callList) bool {
 
 // action returns what the roll plans to do to each node. A script can skip a reboot, and can select other credentials.
 func (t task) action() checks.Action {
-	calls, isCertain := t.plannedCalls(), t.runsOnlyTalosctl()
+	calls, isCertain := t.planned, t.runsOnlyTalosctl()
 	switch {
 	case t.bootsNewImage(calls):
 		upgrade := safety.Upgrade

@@ -68,7 +68,7 @@ func (t task) selectsImage() bool {
 // runsRollbackTask reports whether the command is a script or task whose own name begins with "rollback", as in
 // "task talos:rollback". Such a script may downgrade by running an older talosctl without --image.
 func (t task) runsRollbackTask() bool {
-	return len(t.plannedCalls()) == 0 && slices.ContainsFunc(strings.Fields(strings.Join(t.command, " ")), func(word string) bool {
+	return len(t.planned) == 0 && slices.ContainsFunc(strings.Fields(strings.Join(t.command, " ")), func(word string) bool {
 		name := word[strings.LastIndexAny(word, `/\:`)+1:]
 		return strings.HasPrefix(name, "rollback") && !strings.HasPrefix(word, "-")
 	})

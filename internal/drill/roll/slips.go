@@ -17,7 +17,7 @@ func (t task) leavesNodeDown() bool { return t.calls().has(talosctl.Call.LeavesN
 
 // describeSlips returns the likely mistakes in the command.
 func (r *Roll) describeSlips() (warnings []string) {
-	calls := r.task().plannedCalls()
+	calls := r.task().planned
 	mayReboot := calls.has(talosctl.Call.Reboots)
 	avoidsReboot := calls.does(talosctl.Upgrade) || calls.appliesConfigIn(talosctl.ModeNoReboot, talosctl.ModeStaged, talosctl.ModeTry)
 	reconfigured := r.plannedOtherTargets(talosctl.Call.ChangesConfig)
