@@ -198,13 +198,14 @@ var vipSetting = text.LazyRegexp(`(?im)^[^#/\n]*(vip|virtual_?ip|shared_?ip)\w*[
 
 // findSkippedVIP returns a file that lint did not check, but that seems to set a VIP. It returns "" if there is none.
 func (in *lintInput) findSkippedVIP(skipped []lint.Left) string {
+	const maxSourceSize = 64 << 10 // larger files are rarely written by hand, and slow to search
 	paths := slices.Clone(in.ignored)
 	for _, file := range skipped {
 		paths = append(paths, file.Name)
 	}
 	for _, path := range paths {
 		data, _ := readRegularFile(path) // an unreadable file shows nothing
-		if isText := bytes.IndexByte(data, 0) < 0; isText && vipSetting().Match(data) {
+		if isSource := len(data) < maxSourceSize && bytes.IndexByte(data, 0) < 0; isSource && vipSetting().Match(data) {
 			return path
 		}
 	}
