@@ -229,7 +229,12 @@ func TestMonitorRestartsDuringAnOutage(t *testing.T) {
 	}
 }
 
-func TestMain(m *testing.M) { os.Exit(testenv.Run(m.Run)) }
+func TestMain(m *testing.M) {
+	os.Exit(testenv.Run(func() int {
+		_ = os.Setenv("GOGC", "100") // keeps the monitor from slowing down the whole test process
+		return m.Run()
+	}))
+}
 
 func newHarness(t *testing.T) *factorytest.Harness {
 	t.Helper()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"net"
+	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -27,7 +28,7 @@ import (
 // watchClusters watches the clusters until ctx is canceled or stdout is closed by its reader. If listener is not
 // nil, watchClusters also serves the status page and metrics.
 func watchClusters(ctx context.Context, clusters []watch.Cluster, rec *recorder, listener net.Listener, opts *monitorOptions) error {
-	if len(clusters) < 10 { // with so little garbage, more frequent collection is cheap and saves 10% of memory
+	if len(clusters) < 10 && os.Getenv("GOGC") == "" { // with so little garbage, more frequent collection is cheap and saves 10% of memory
 		debug.SetGCPercent(20)
 	}
 	reading, stop := factory.CancelOnClosedOutput(ctx, rec.streams)
