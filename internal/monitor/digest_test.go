@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package monitor
 
 import (
@@ -10,9 +12,6 @@ import (
 )
 
 func TestDigestPreservesTheRecords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds records from 120,000 events")
-	}
 	const (
 		day     = 24 * time.Hour
 		outages = 10_000

@@ -6,11 +6,14 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -108,4 +111,19 @@ func TestURLEndpointIsCorrected(t *testing.T) {
 	if err := o.explainWrongPort(t.Context(), snap); err != nil {
 		t.Errorf("explainWrongPort = %v behind a proxy; want nil", err)
 	}
+}
+
+// The monitor assesses its clusters concurrently, and several goroutines read each assessment. This package runs with -race.
+func TestConcurrentAssessmentsAgree(t *testing.T) {
+	shared := checks.Assess(snap.Healthy(3, snap.PoweredOff(2)))
+	var group sync.WaitGroup
+	for range 4 {
+		group.Go(func() {
+			own, _ := checks.Assess(snap.Healthy(3, snap.PoweredOff(2))).InOrder(checks.Reboot)
+			if got, _ := shared.InOrder(checks.Reboot); !reflect.DeepEqual(got, own) {
+				t.Errorf("permissions = %+v; want %+v", got, own)
+			}
+		})
+	}
+	group.Wait()
 }

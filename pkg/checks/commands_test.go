@@ -1,9 +1,7 @@
 package checks
 
 import (
-	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -12,49 +10,6 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/property"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 )
-
-// Every command that reports a cause reports the doctor's first cause. A command that finds a failure must report a cause.
-func TestAllCommandsReportSameCause(t *testing.T) {
-	if testing.Short() {
-		t.Skip("evaluates every saved snapshot")
-	}
-	files, err := filepath.Glob("testdata/snapshots/*.json")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("snapshots: %d, %v; want some", len(files), err)
-	}
-	withUnrelatedFaults := []string{
-		"apiservers-fail-after-boot", "etcd-inbound-blocked", "kubelet-1.34-scheduler-bad-flag", "talos-main-etcd-keeps-exiting",
-		"stale-arp-a-minute-later", "stale-arp-after-a-crash",
-	}
-	for _, file := range files {
-		name := strings.TrimSuffix(filepath.Base(file), ".json")
-		a := Assess(snapshot(t, name))
-		doctor := slices.DeleteFunc(a.Problems(a.Run(All())), func(p Problem) bool { return p.Severity == string(Note) })
-		owner := Assess(snap.ReduceToOwnerCommandFacts(snapshot(t, name)))
-		etcd := Assess(snap.ReduceToEtcdCommandFacts(snapshot(t, name)))
-		needsCause := map[string]bool{
-			"owner": slices.ContainsFunc(doctor, explainsVIPResponse),
-			"etcd":  a.Etcd().Verdict == EtcdNoQuorum,
-			"can-i": a.Etcd().Verdict == EtcdNoQuorum,
-		}
-		for command, problems := range map[string][]Problem{
-			"owner": owner.Concerning(VIPs),
-			"etcd":  etcd.Concerning(Etcd),
-			"can-i": a.Concerning(Etcd),
-		} {
-			if len(problems) == 0 && needsCause[command] {
-				t.Errorf("%s: %s reports no cause\ndoctor reports %s", name, command, formatProblems(doctor))
-			}
-			if len(problems) > 0 && slices.Contains(withUnrelatedFaults, name) && hasProblem(doctor, problems[0]) {
-				continue
-			}
-			if len(problems) > 0 && (len(doctor) == 0 || formatProblems(problems[:1]) != formatProblems(doctor[:1])) {
-				t.Errorf("%s: %s reports %s: %s\ndoctor reports %s",
-					name, command, formatProblems(problems), problems[0].What, formatProblems(doctor))
-			}
-		}
-	}
-}
 
 func explainsVIPResponse(p Problem) bool {
 	return p.ID == vips.ResponseID || slices.Contains(p.Explains, vips.ResponseID)

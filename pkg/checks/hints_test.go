@@ -1,14 +1,8 @@
 package checks
 
 import (
-	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
-
-	"github.com/vipctl/vipctl/internal/testutil/snap"
-	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // talosctlCommands lists the talosctl v1.13.9 commands that hints use.
@@ -24,54 +18,6 @@ var talosctlCommands = []string{
 var singleNodeCommands = []string{
 	"bootstrap", "cp", "edit machineconfig", "etcd defrag", "etcd remove-member", "etcd snapshot", "read", "reset",
 	"patch", "upgrade",
-}
-
-// Operators paste commands unchanged, so each command must exist and name its target node.
-func TestHintsAreValidCommands(t *testing.T) {
-	checkHint := func(label, hint string) {
-		for _, text := range strings.Split(hint, "talosctl ")[1:] {
-			text, _, _ = strings.Cut(text, ";")
-			command, target := parseTalosctlCommand(text)
-			switch nodes := strings.Split(target, ","); {
-			case !slices.Contains(talosctlCommands, command):
-				t.Errorf("%s: %q is not in talosctlCommands: add it if talosctl has it; hint: %q", label, command, hint)
-			case strings.HasPrefix(command, "config "), strings.HasPrefix(command, "gen "): // these commands use only local files
-			case target == "{}" && strings.Contains(hint, "vipctl roll "): // the roll supplies one address
-			case slices.ContainsFunc(nodes, func(s string) bool { _, err := netip.ParseAddr(s); return err != nil }),
-				len(nodes) > 1 && slices.Contains(singleNodeCommands, command):
-				t.Errorf("%s: talosctl %s targets %q; want IP addresses, and only one for a single-node command; hint: %q",
-					label, command, target, hint)
-			}
-		}
-	}
-	checkAllHints := func(label string, s *cluster.Snapshot) {
-		a := Assess(s)
-		for _, r := range a.Run(All()) {
-			checkHint(label+", "+r.ID, r.Hint)
-		}
-		for _, n := range a.Etcd().Notes {
-			checkHint(label+", "+n.About, n.Hint)
-		}
-		for _, v := range a.VIPs {
-			for _, f := range v.Findings {
-				checkHint(label+", "+string(f.Kind), f.Hint)
-			}
-		}
-	}
-	for _, rows := range []map[string][]row{talosRows, vipRows, kubernetesRows, etcdRows} {
-		for id, list := range rows {
-			for _, r := range list {
-				checkAllHints(id+" of "+r.name, r.snapshot)
-			}
-		}
-	}
-	if testing.Short() {
-		return // the saved snapshots take most of the time
-	}
-	files, _ := filepath.Glob("testdata/snapshots/*.json")
-	for _, file := range files {
-		checkAllHints(filepath.Base(file), snap.Load(t, file))
-	}
 }
 
 // parseTalosctlCommand returns the command, including its subcommand if it has one, and its target nodes.

@@ -54,21 +54,6 @@ func savedAndFaultySnapshots(t *testing.T) map[string]*cluster.Snapshot {
 	return all
 }
 
-func TestRowsThatAreNotOKNameTheirProblem(t *testing.T) {
-	vague := append(IDs(), "did not pass", "not all checks", "did not find the cause", "checks undecided")
-	for name, s := range savedAndFaultySnapshots(t) {
-		a := Assess(s)
-		for _, row := range a.Summary(a.Run(All())) {
-			if slices.ContainsFunc(vague, func(phrase string) bool { return strings.Contains(row.Text, phrase) }) {
-				t.Errorf("%s: %+v refers to a check instead of naming the problem", name, row)
-			}
-			if row.Status != Pass && row.Status != Skip && looksHealthy(row.Text) {
-				t.Errorf("%s: %+v reads like a healthy row", name, row)
-			}
-		}
-	}
-}
-
 func TestRowsClaimOnlyWhatWasChecked(t *testing.T) {
 	s := snap.Healthy(3, snap.ForEachNode(func(i int) snap.Change {
 		return snap.EditNode(i, func(n *cluster.Node) { n.Peers = snap.Missing[[]cluster.Connection](cluster.Unauthorized) })

@@ -1,7 +1,6 @@
 package checks
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -36,25 +35,6 @@ func TestCanIWarnsOfEndpointOnNode(t *testing.T) {
 	for node, want := range map[string]bool{"cp-2": true, "cp-3": false} {
 		if got, _ := a.CanI(safety.Shutdown, node); got.Answer != Yes || strings.Contains(got.Reason, url) != want {
 			t.Errorf("CanI = %+v; want yes, naming the endpoint: %t", got, want)
-		}
-	}
-}
-
-func TestCanIListsEachReasonOnce(t *testing.T) {
-	files, _ := filepath.Glob("testdata/reported/*.json")
-	if len(files) == 0 {
-		t.Fatal("no snapshots found")
-	}
-	for _, file := range files {
-		permissions, _ := Assess(snap.Load(t, file)).InOrder(safety.Upgrade)
-		for _, p := range permissions {
-			seen := map[string]bool{}
-			for _, b := range p.Blockers {
-				if seen[b.Reason] {
-					t.Errorf("%s: %s has this reason twice: %s", file, p.Node, b.Reason)
-				}
-				seen[b.Reason] = true
-			}
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -533,8 +532,6 @@ func TestMain(m *testing.M) {
 	if os.Args[0] == "vipctl" { // a command has started a child process
 		os.Exit(Main())
 	}
-	// The tests run thousands of commands. At the default setting, garbage collection takes a third of their CPU time.
-	debug.SetGCPercent(400)
 	os.Exit(testenv.Run(m.Run))
 }
 

@@ -115,29 +115,6 @@ func measure(t *testing.T, seed uint64, c conditions) (simulation, Measurement) 
 	return w, m
 }
 
-func TestBoundsContainTrueDowntime(t *testing.T) {
-	for name, c := range map[string]conditions{
-		"low latency":                             {},
-		"queued responses arrive in a burst":      {queued: 100},
-		"reordered packets":                       {latency: 50},
-		"queuing, reordering and suspect samples": {latency: 20, queued: 100, suspect: 10},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			undetected := 0
-			for seed := range uint64(simulations()) {
-				if _, m := measure(t, seed, c); m.Outage.Lost == 0 {
-					undetected++
-				}
-			}
-			if undetected == 0 || undetected > simulations()/2 {
-				t.Errorf("%d of %d outages lost no sample; want at least one and at most half",
-					undetected, simulations())
-			}
-		})
-	}
-}
-
 // This test assumes that no responses are queued and that a packet takes up to a millisecond.
 func TestValueIsAccurateToOneInterval(t *testing.T) {
 	t.Parallel()

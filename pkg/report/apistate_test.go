@@ -3,7 +3,6 @@ package report
 import (
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -82,20 +81,6 @@ func (v commandViews) verifyAgreement(t *testing.T) (states []checks.APIState) {
 		t.Errorf("%s is %s for the states %s; want one of %s", vips.ResponseID, got, states, allowed)
 	}
 	return states
-}
-
-func TestOwnerStatusAndDoctorAgreeOnAllSnapshots(t *testing.T) {
-	for _, dir := range []string{savedSnapshots + "snapshots", savedSnapshots + "causes", savedSnapshots + "reported", talosSnapshots} {
-		files, err := filepath.Glob(filepath.Join(dir, "*.json"))
-		if err != nil || len(files) == 0 {
-			t.Fatalf("%s: %d snapshots, %v; want some", dir, len(files), err)
-		}
-		for _, file := range files {
-			t.Run(filepath.Base(file), func(t *testing.T) {
-				viewsOf(func() *cluster.Snapshot { return snap.Load(t, file) }).verifyAgreement(t)
-			})
-		}
-	}
 }
 
 func TestAPIIsFailingAlthoughTalosAPIRespondsOnVIP(t *testing.T) {

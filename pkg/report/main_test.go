@@ -2,7 +2,6 @@ package report
 
 import (
 	"os"
-	"runtime/debug"
 	"testing"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 // TestMain sets the time zone before any goroutine can read it.
 // The zone differs from UTC, so that the golden files show where local time is used.
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // the tests create many short-lived snapshots
 	os.Exit(testenv.Run(func() int {
 		time.Local = time.FixedZone("", 3600)
 		return m.Run()

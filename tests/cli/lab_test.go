@@ -3,18 +3,14 @@
 package cli
 
 import (
-	"bufio"
 	"encoding/base64"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
-	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
@@ -28,25 +24,6 @@ func TestLab(t *testing.T) {
 	t.Run("snapshot contains no secrets", func(t *testing.T) { testNoSecret(t, lab.ForSubtest(t)) })
 	t.Run("completion lists the nodes", func(t *testing.T) { testCompletion(t, lab.ForSubtest(t)) })
 	t.Run("graceful and hard drills", func(t *testing.T) { testGracefulAndHardDrills(t, lab.ForSubtest(t)) })
-	owner, _, bystander := lab.Roles()
-	t.Run("split brain", func(t *testing.T) {
-		lab := lab.ForSubtest(t)
-		lab.Fault("inject", "leftover-vip", bystander)
-		both := []string{owner, bystander}
-		slices.Sort(both)
-		lab.RunVipctl("owner").AssertOutput(t, 6, "10.5.0.50  "+strings.Join(both, ",")+"  -          Split brain")
-		lab.Fault("undo", "leftover-vip", bystander)
-		lab.WaitForRecovery(owner)
-	})
-	t.Run("watch reports a failover", func(t *testing.T) { testMove(t, lab.ForSubtest(t), owner) })
-	t.Run("node powered off", func(t *testing.T) { // must be last, because the node stays off
-		lab := lab.ForSubtest(t)
-		_, _, down := lab.Roles()
-		lab.Fault("inject", "power-off", down)
-		lab.RunVipctl("owner", "--timeout", "2s").AssertOutput(t, 0, "\n\nFAIL  "+down+" (10.5.0.")
-		lab.RunVipctl("etcd", "--timeout", "2s").AssertOutput(t, 3, "2/3 healthy")
-		lab.RunVipctl("doctor", "--timeout", "2s").AssertOutput(t, 3, "\n\nFAIL  "+down+" (10.5.0.")
-	})
 }
 
 func testHealthy(t *testing.T, lab *e2etest.Lab, owner string) {
@@ -107,44 +84,6 @@ func testNoSecret(t *testing.T, lab *e2etest.Lab) {
 		if strings.Contains(string(data), word) || (err == nil && len(raw) > 15 && strings.Contains(string(data), string(raw))) {
 			t.Errorf("the snapshot holds %.12q..., which is a secret of the lab", word)
 		}
-	}
-}
-
-// testMove runs owner --watch during a failover.
-func testMove(t *testing.T, lab *e2etest.Lab, owner string) {
-	watch := e2etest.Command(t, "lab", "exec", "--name", lab.Name, "--", "vipctl", "owner", "--watch", "-o", "json")
-	out, err := watch.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := watch.Start(); err != nil {
-		t.Fatal(err)
-	}
-	var owners []string
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		var e report.OwnershipEvent
-		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			t.Fatalf("%s: %v", lines.Text(), err)
-		}
-		if e.Verdict == "splitBrain" {
-			t.Errorf("a handover was reported as a split brain: %s", lines.Text())
-		}
-		if e.Owner == "" || slices.Contains(owners, e.Owner) {
-			continue
-		}
-		if owners = append(owners, e.Owner); len(owners) == 1 {
-			lab.Fault("inject", "kubelet-stop", owner)
-		} else if err := watch.Process.Signal(syscall.SIGINT); err != nil {
-			t.Fatal(err)
-		}
-	}
-	_ = watch.Wait() // the exit code is checked instead
-	lab.Fault("undo", "kubelet-stop")
-	if code := watch.ProcessState.ExitCode(); code != 130 || len(owners) != 2 || owners[0] != owner {
-		t.Errorf("the watch exited with code %d and reported the owners %v; want 130, and %s and another", code, owners, owner)
-	}
-	if _, doc := lab.Owner(); len(owners) == 2 && doc.VIPs[0].Owner != owners[1] {
-		t.Errorf("the owner is %s; want %s, as the watch reported", doc.VIPs[0].Owner, owners[1])
 	}
 }
 

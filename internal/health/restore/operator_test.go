@@ -14,10 +14,11 @@ import (
 	"github.com/vipctl/vipctl/internal/health/restore"
 	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
-var seeds = flag.Int("seeds", 600, "the number of random clusters in which the obedient operator follows the advice")
+var seeds = flag.Int("seeds", testenv.Count(400, 5000), "the number of random clusters in which the obedient operator follows the advice")
 
 // operator runs every printed command whose condition is true, even after the previous command has failed.
 type operator struct {

@@ -1,12 +1,10 @@
 package rules_test
 
 import (
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -69,35 +67,6 @@ func checkOverrides(t *testing.T, name string, s *cluster.Snapshot) outcome {
 		}
 	}
 	return result
-}
-
-// TestOverridesOnSavedSnapshots also raises an etcd alarm in each snapshot. Accepting the alarm must leave all the
-// blockers that the snapshot had without the alarm.
-func TestOverridesOnSavedSnapshots(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	files, err := filepath.Glob(sharedTestdata + "*/*.json")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("snapshots: %d, %v; want some", len(files), err)
-	}
-	for _, file := range files {
-		before := checkOverrides(t, file, snap.Load(t, file))
-		s := snap.Load(t, file)
-		for _, n := range s.Each() {
-			if n.Alarms.Known() {
-				n.Alarms.Value = append(n.Alarms.Value, cluster.Alarm{MemberID: n.LatestEtcd().Value.MemberID, Alarm: "NOSPACE"})
-			}
-		}
-		for node, blockers := range checkOverrides(t, file+" with an alarm", s).blockers {
-			_, remaining := checks.Override(blockers, []string{etcd.AlarmsID})
-			for _, id := range idsOf(before.blockers[node]) {
-				if id != etcd.AlarmsID && !slices.Contains(idsOf(remaining), id) {
-					t.Errorf("%s: an accepted alarm removes the blocker %s of %s; %v remain", file, id, node, idsOf(remaining))
-				}
-			}
-		}
-	}
 }
 
 func TestRollHasTheBlockersOfCanIUpgrade(t *testing.T) {

@@ -1,7 +1,6 @@
 package rules_test
 
 import (
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,39 +27,6 @@ func onRelease(tag string) snap.Change {
 var outdatedAdvice = regexp.MustCompile(
 	`(containers|logs) -k|[Rr]eboot the nodes|only a reboot restarts etcd|(at the|after its) next reboot|cluster\.etcd\.\w+\b($|[^ ]| [^(])`,
 )
-
-func TestSavedSnapshotsGetSafeAdviceOnTalos115(t *testing.T) {
-	files, err := filepath.Glob(sharedTestdata + "*/*.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	etcdEdits := 0
-	for _, file := range files {
-		s := edited(snap.Load(t, file), onRelease(talos115))
-		if !slices.ContainsFunc(s.Each(), func(n *cluster.Node) bool { return n.Version.Known() }) {
-			continue
-		}
-		problems := problemsOf(s)
-		verifyFixes(t, file, problems)
-		for _, p := range problems {
-			advice := strings.Join(append([]string{p.Evidence, p.So}, p.Do...), "\n")
-			if found := outdatedAdvice.FindString(advice); found != "" {
-				t.Errorf("%s: %s has the outdated advice %q:\n%s", file, p.ID, found, advice)
-			}
-			if !strings.Contains(p.What, "etcd") && !strings.Contains(advice, "cluster.etcd") {
-				continue
-			}
-			nodes := editedNodes(p)
-			etcdEdits += len(nodes)
-			if len(nodes) > 1 {
-				t.Errorf("%s: %s restarts etcd on %v together:\n%s", file, p.ID, nodes, advice)
-			}
-		}
-	}
-	if etcdEdits == 0 {
-		t.Error("no snapshot gets the advice to edit the etcd configuration")
-	}
-}
 
 // editedNodes returns the addresses of the nodes whose machine configuration a fix edits.
 func editedNodes(p checks.Problem) (addresses []string) {

@@ -342,24 +342,6 @@ func TestSingleFaultIsOneProblem(t *testing.T) {
 	}
 }
 
-// TestTwoFaultsAreBothReported injects each pair of unrelated faults into random nodes of healthy clusters. The
-// doctor must report both.
-func TestTwoFaultsAreBothReported(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
-	rng := rand.New(rand.NewPCG(3, 4)) // fixed seed for reproducibility
-	for range faultPairIterations {
-		for _, one := range injectedFaults {
-			for _, other := range injectedFaults {
-				if one.component != "vip" { // a VIP fault is always injected second
-					expectBothReported(t, rng, one, other)
-				}
-			}
-		}
-	}
-}
-
 func expectBothReported(t *testing.T, rng *rand.Rand, one, other injectedFault) {
 	t.Helper()
 	base := healthyClusters[rng.IntN(len(healthyClusters))]

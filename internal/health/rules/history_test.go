@@ -3,7 +3,6 @@ package rules_test
 import (
 	"cmp"
 	"os"
-	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +16,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // the tests create many short-lived snapshots
 	os.Exit(testenv.Run(m.Run))
 }
 

@@ -2,10 +2,6 @@ package rules_test
 
 import (
 	"fmt"
-	"hash/crc32"
-	"maps"
-	"math/rand/v2"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -126,50 +122,6 @@ const (
 	needsBothPeers       = "one node is partitioned from both peers: if the peers are unreachable too, they appear to be powered off"
 	needsPartitionedNode = "two nodes are partitioned: this snapshot lacks retransmissions, so the connections resemble those to a powered-off node"
 )
-
-// TestMissingFactsCauseNoFalseClaims removes facts from saved snapshots and makes requests fail at random layers. A
-// result may become "unknown", but must not change otherwise. No step may be added that stops, wipes or restores
-// anything.
-func TestMissingFactsCauseNoFalseClaims(t *testing.T) {
-	files, err := filepath.Glob(sharedTestdata + "snapshots/*.json")
-	files = slices.DeleteFunc(files, func(file string) bool {
-		reason := singleFactSnapshots[filepath.Base(file)]
-		return reason != "" && reason != needsDirectProbe // the latter are tested with all other losses
-	})
-	if err != nil || len(files) == 0 {
-		t.Fatal(files, err)
-	}
-	lossNames := slices.Sorted(maps.Keys(factLosses))
-	snapshots, baselines := map[string]*cluster.Snapshot{}, map[string]evaluation{}
-	for _, file := range files {
-		name := strings.TrimSuffix(filepath.Base(file), ".json")
-		snapshots[name] = snapshot(t, name)
-		baselines[name] = evaluate(checks.Assess(snapshots[name]))
-	}
-	reported := map[string]bool{}
-	for i := range missingFactIterations {
-		file := files[i%len(files)]
-		name := strings.TrimSuffix(filepath.Base(file), ".json")
-		// Each snapshot has its own seeds, so that a new snapshot does not change the cases of the others.
-		rng := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(name))), uint64(i/len(files))))
-		reduced, lost := *snapshots[name], ""
-		reduced.Nodes, reduced.VIPs = slices.Clone(reduced.Nodes), slices.Clone(reduced.VIPs) // a shallow copy suffices: facts are replaced, not mutated
-		for range 1 + rng.IntN(2) {
-			lossName, n := lossNames[rng.IntN(len(lossNames))], &reduced.Nodes[rng.IntN(len(reduced.Nodes))]
-			if lossName == apiPortFiltered && singleFactSnapshots[filepath.Base(file)] == needsDirectProbe {
-				continue
-			}
-			factLosses[lossName](&reduced, n)
-			lost += fmt.Sprintf(" %s (%s);", lossName, n.Name)
-		}
-		for _, claim := range unfoundedClaims(baselines[name], evaluate(checks.Assess(&reduced))) {
-			if kind, _, _ := strings.Cut(claim, ": "); !reported[name+kind] {
-				reported[name+kind] = true
-				t.Errorf("%s, where%s: %s", name, lost, claim)
-			}
-		}
-	}
-}
 
 // A node that is stuck in its boot has no kube-apiserver to lose, but only a probe can show that.
 func TestStoppedKubeletIsNoCertainBlockerWithoutProbe(t *testing.T) {

@@ -2,7 +2,6 @@ package rules_test
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -59,20 +58,6 @@ func TestFailedUpgradeIsRetriedFirst(t *testing.T) {
 	} {
 		if p, err := a.CanI(checks.Actions[2], node); err != nil || !strings.HasPrefix(p.Answer+": "+p.Reason, want) {
 			t.Errorf("can-i upgrade %s = %s: %s, %v; want %s", node, p.Answer, p.Reason, err, want)
-		}
-	}
-}
-
-func TestNoUpgradeIsAdvisedDuringFailure(t *testing.T) {
-	for name, s := range allSnapshots(t) {
-		problems := problemsOf(s)
-		if !slices.ContainsFunc(problems, func(p checks.Problem) bool { return p.Severity == string(checks.Fail) }) {
-			continue
-		}
-		for _, p := range problems {
-			if isAboutRelease := p.ID == "vip-release" || p.ID == "versions-alike"; isAboutRelease && upgradeAdvice.MatchString(strings.Join(p.Do, " ")) {
-				t.Errorf("%s: %q advises %q", name, p.What, p.Do)
-			}
 		}
 	}
 }

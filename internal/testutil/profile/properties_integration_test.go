@@ -4,14 +4,12 @@ package profile
 
 import (
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"testing"
 )
 
 // TestProperties verifies that a profile alone never blocks a command, and that a profile never hides a fault.
 func TestProperties(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the snapshots are short-lived
 	found, alone := map[Violation]string{}, map[string]objections{}
 	for _, p := range append(slices.Clone(All), Perfect) {
 		alone[p.Name] = evaluate(p, together(), together(), nil)

@@ -4,11 +4,13 @@ package testenv
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -44,6 +46,7 @@ func Run(tests func() int) int {
 	if os.Getenv(isolatedVariable) != "" {
 		return tests()
 	}
+	debug.SetGCPercent(600) // most test data is short-lived, and its collection would take a third of the time
 	root, err := os.MkdirTemp("", "vipctl-test-")
 	if err == nil {
 		defer func() { _ = os.RemoveAll(root) }()
@@ -85,6 +88,12 @@ func isolate(root string) error {
 	}
 	xdg.Reload()
 	return nil
+}
+
+// RunWaiting is like Run, for parallel tests that mostly wait for timeouts. They need no CPU of their own.
+func RunWaiting(tests func() int) int {
+	_ = flag.Set("test.parallel", "6") // a value on the command line is parsed later, and takes precedence
+	return Run(tests)
 }
 
 // Go returns a go command that has the developer's environment, and therefore the build and module caches.

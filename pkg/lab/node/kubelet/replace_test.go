@@ -24,7 +24,7 @@ func TestTerminationTime(t *testing.T) {
 		{name: "real server", cfg: node.Config{KubeAPIServer: "/kube-apiserver"}, args: limited, want: 30 * time.Second},
 	} {
 		k := New(&services.Runtime{Config: tt.cfg}, "one", nil)
-		if _, got := k.terminationSettings(&podSpec{args: tt.args}); got != tt.want {
+		if _, got := k.terminationSettings(&podSpec{settings: node.APIServerSettings{Args: tt.args}}); got != tt.want {
 			t.Errorf("%s: termination takes %s; want %s", tt.name, got, tt.want)
 		}
 	}
