@@ -39,7 +39,7 @@ func init() {
 	}
 }
 
-func talosctl(args []string) error { //nolint:funlen,gocyclo // one case for each command
+func talosctl(args []string) error { //nolint:funlen // one case for each command
 	flags := pflag.NewFlagSet("talosctl", pflag.ContinueOnError)
 	node := flags.StringP("nodes", "n", "", "")
 	endpoints := flags.StringSliceP("endpoints", "e", nil, "")

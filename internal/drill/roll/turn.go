@@ -148,13 +148,27 @@ func (t turn) next(now time.Time, e event) (turn, effects) {
 	if t.isMilestone(e) {
 		t.waited = nil
 	}
+	t.handle(now, e, &fx)
+	t.failIfCallsWereDropped()
+	if t.phase != ended && !now.Before(t.deadline) {
+		fx.start = false
+		t.end(cmp.Or(t.waitingFor, t.describeTimeout()))
+	}
+	if t.phase == ended {
+		t.refuseHeldCalls(&fx)
+	}
+	return t, fx
+}
+
+// handle applies an event to a turn that has not ended.
+func (t *turn) handle(now time.Time, e event, fx *effects) {
 	switch e := e.(type) {
 	case queried:
 		t.latest = cmp.Or(e.state, t.latest)
 		if t.phase == checking {
-			t.check(e.err, &fx)
+			t.check(e.err, fx)
 		} else {
-			t.observe(e.err, &fx)
+			t.observe(e.err, fx)
 		}
 	case queryDelayed:
 		t.setPaused(t.failure == nil && t.mayStillDisrupt())
@@ -163,9 +177,9 @@ func (t turn) next(now time.Time, e event) (turn, effects) {
 			t.enter(acting)
 		}
 	case called:
-		t.hold(e.call, &fx)
+		t.hold(e.call, fx)
 	case withdrawn:
-		t.withdraw(e.call, &fx)
+		t.withdraw(e.call, fx)
 	case exited:
 		t.exitedAt, t.failure = now, cmp.Or(t.failure, e.err)
 		t.isCommandIncomplete = t.isCommandIncomplete || e.err != nil
@@ -177,15 +191,6 @@ func (t turn) next(now time.Time, e event) (turn, effects) {
 	case abandoned:
 		t.end(&condition{err: errAbandoned, isOutage: true})
 	}
-	t.failIfCallsWereDropped()
-	if t.phase != ended && !now.Before(t.deadline) {
-		fx.start = false
-		t.end(cmp.Or(t.waitingFor, t.describeTimeout()))
-	}
-	if t.phase == ended {
-		t.refuseHeldCalls(&fx)
-	}
-	return t, fx
 }
 
 // check handles a query in the phase checking.

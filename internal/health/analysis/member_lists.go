@@ -132,31 +132,35 @@ func (s *Etcd) findNonMembers() {
 		if len(s.Members) == 0 || hasMember[n] {
 			continue
 		}
-		o := NonMember{Node: n, Detail: n.LatestEtcd().Value.MemberID}
-		listsOthers := len(n.Members.Value) > 0 && !slices.ContainsFunc(n.Members.Value, func(m cluster.Member) bool { return s.Member(m.ID) != nil })
-		isStoppedDuringBoot := IsEtcdStopped(n) && (n.Stage.Value.Stage == cluster.StageBooting || IsRequestFailure(n.Stage))
-		switch state := Service(n, "etcd").State; {
-		case !n.Reachable.Known():
-			o.State = Outside
-		case s.Member(o.Detail) != nil:
-			o.State = Copied
-		case o.Detail != "" && listsOthers, CauseInError(n.EtcdError.Value) == ForeignClusterData:
-			o.State = OwnCluster
-		case CauseInError(n.EtcdError.Value) == RemovedMemberData && state != cluster.ServiceFinished: // Talos deletes the data when a node leaves
-			o.State = Removed
-		case n.LatestEtcd().Value.Learner, MayAwaitEtcdCluster(n):
-			o.State = Joining
-		case n.EtcdDatabase.Value && !s.Boots.IsInTransition(n): // a node with data never joins
-			o.State = Outside
-		case state == cluster.ServicePreparing, isStoppedDuringBoot:
-			o.State = Joining
-		case state == cluster.ServiceFinished:
-			o.State = Left
-		default:
-			o.State = Outside
-		}
-		s.NonMembers = append(s.NonMembers, o)
+		s.NonMembers = append(s.NonMembers, s.classifyNonMember(n))
 	}
+}
+
+func (s *Etcd) classifyNonMember(n *cluster.Node) NonMember {
+	o := NonMember{Node: n, Detail: n.LatestEtcd().Value.MemberID}
+	listsOthers := len(n.Members.Value) > 0 && !slices.ContainsFunc(n.Members.Value, func(m cluster.Member) bool { return s.Member(m.ID) != nil })
+	isStoppedDuringBoot := IsEtcdStopped(n) && (n.Stage.Value.Stage == cluster.StageBooting || IsRequestFailure(n.Stage))
+	switch state := Service(n, "etcd").State; {
+	case !n.Reachable.Known():
+		o.State = Outside
+	case s.Member(o.Detail) != nil:
+		o.State = Copied
+	case o.Detail != "" && listsOthers, CauseInError(n.EtcdError.Value) == ForeignClusterData:
+		o.State = OwnCluster
+	case CauseInError(n.EtcdError.Value) == RemovedMemberData && state != cluster.ServiceFinished: // Talos deletes the data when a node leaves
+		o.State = Removed
+	case n.LatestEtcd().Value.Learner, MayAwaitEtcdCluster(n):
+		o.State = Joining
+	case n.EtcdDatabase.Value && !s.Boots.IsInTransition(n): // a node with data never joins
+		o.State = Outside
+	case state == cluster.ServicePreparing, isStoppedDuringBoot:
+		o.State = Joining
+	case state == cluster.ServiceFinished:
+		o.State = Left
+	default:
+		o.State = Outside
+	}
+	return o
 }
 
 // AddrFromURL returns the IP address in a URL such as https://192.0.2.1:2380, or the zero value if the host is a
