@@ -83,7 +83,7 @@ func (d *Diagnosis) MoveEndpointSteps(host, port string) []remedy.Step {
 	if !isKnown || len(nodes) == 0 {
 		return []remedy.Step{
 			remedy.Instruction("The cluster endpoint should be " + endpoint + ", but changing only that setting can invalidate every service account token."),
-			remedy.Instruction("To get a safe patch, run vipctl doctor with the os:admin role while all nodes are up, or see " + VIPGuide),
+			remedy.Instruction("doctor prints a safe patch if it has the os:admin role, and all nodes are up and share one issuer. See " + VIPGuide),
 		}
 	}
 	names := fmt.Sprintf("%q", strings.Trim(host, "[]"))
