@@ -36,7 +36,7 @@ func resetService(n *cluster.Node, id string, state cluster.Service) {
 
 var (
 	serviceQueryPattern = regexp.MustCompile(`(?m)do talosctl -n (\S+) (logs|service) (etcd|kubelet)$`)
-	pastEtcdPattern     = regexp.MustCompile(`etcd backup|etcd has lost quorum|etcd back up|is down until etcd regains`)
+	pastEtcdPattern     = regexp.MustCompile(`etcd backup[^"]|etcd has lost quorum|etcd back up|is down until etcd regains`)
 )
 
 // isNotLaunched reports whether a service's status shows that the service has no process and no log.

@@ -54,9 +54,12 @@ func lastResort(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
 		return s.With("locked", locked).ExpandSteps(
 			"Do not reset any node. The etcd data is still on {locked}, where Talos cannot unlock the disk yet.", backUpForRestore, diagnosis.BackUpEtcd)
 	}
-	isAboutToChange := func(n *cluster.Node) bool { return analysis.IsShuttingDown(n) || d.Nodes.Boots.IsStarting(n) }
+	isAboutToChange := func(n *cluster.Node) bool {
+		return analysis.IsShuttingDown(n) || (d.Nodes.Boots.IsStarting(n) && !d.Etcd.IsWaitingForQuorum(n))
+	}
 	mayHaveStableData := func(n *cluster.Node) bool {
-		return analysis.TalosAPIResponds(n) && !isAboutToChange(n) && !d.Nodes.LacksData(n)
+		mayHaveData := n.EtcdDatabase.Value || (!d.Nodes.HasEtcdNeverRun() && !d.Nodes.LacksData(n))
+		return analysis.TalosAPIResponds(n) && !isAboutToChange(n) && mayHaveData
 	}
 	if !d.Nodes.Any(mayHaveStableData) {
 		return nil

@@ -33,6 +33,7 @@ var UsedCheck = diagnosis.Check{
 		diagnosis.EtcdMembers.If(usesOtherHost),
 		diagnosis.FromAnyNode("kube-apiserver port", func(n *cluster.Node) cluster.Fact[uint16] { return n.APIServerPort }),
 		diagnosis.FromEachNode("KubePrism", func(n *cluster.Node) cluster.Fact[bool] { return n.KubePrism }),
+		diagnosis.FromEachNode("token issuer", func(n *cluster.Node) cluster.Fact[cluster.TokenSettings] { return n.Tokens }).If(endpointsDiffer),
 	},
 	Rules: []diagnosis.Rule{checkKubePrism, checkClusterEndpoint, checkTokenIssuers, checkKubeconfigServer},
 	Details: []string{
@@ -241,4 +242,10 @@ func bypassesVIPs(d *diagnosis.Diagnosis, endpoint cluster.Endpoint) bool {
 func mayBeClusterAddress(d *diagnosis.Diagnosis, addr netip.Addr) bool {
 	mayHaveAddress := func(n *cluster.Node) bool { return !n.Addresses.Known() || analysis.HasAddress(n, addr) }
 	return d.Snapshot.VIP(addr) != nil || d.Nodes.Any(mayHaveAddress)
+}
+
+// endpointsDiffer reports whether the nodes have several cluster endpoints, and thus by default several token issuers.
+func endpointsDiffer(d *diagnosis.Diagnosis) bool {
+	common := d.Nodes.ClientEndpoints.ClusterEndpoint()
+	return d.Nodes.Any(func(n *cluster.Node) bool { return n.Endpoint.Known() && n.Endpoint.Value != common })
 }
