@@ -30,9 +30,9 @@ var keptVariable = regexp.MustCompile(
 	`^(?i:(TMPDIR|TMP|TEMP|SystemRoot|GOTMPDIR|GOCOVERDIR|GORACE|GOTRACEBACK|RAPID_\w+|VIPCTL_CI_RUN|VIPCTL_KUBE_APISERVER)=|VIPCTL_LAB=required$)`)
 
 // programs are the only programs in the PATH of a test, if they are installed.
-var programs = strings.Fields(`awk basename bash cat chmod cp curl cut date dirname echo env false find fish grep head id ipmi_sim kill libvirtd ln ls
-	make mkdir mkfifo mktemp mount mv nohup paste printf ps readlink rm script sed seq setpriv setsid sh sleep sort stat stty tail tee test
-	timeout touch tr true uname unshare wc xargs yes`)
+var programs = strings.Fields(`awk base64 basename bash cat chmod cp curl cut date dirname echo env false find fish grep head id install ip ipmi_sim
+	jq kill libvirtd ln ls make mkdir mkfifo mktemp mount mv nohup nsenter paste printf ps readlink rm script sed seq setpriv setsid sh sleep sort
+	stat stty tail tee test timeout touch tr true uname unshare wc xargs yes`)
 
 var (
 	hostEnviron = os.Environ()

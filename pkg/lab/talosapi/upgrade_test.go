@@ -46,7 +46,8 @@ func TestUpgradeAndConfigChangesAreSimulated(t *testing.T) {
 		}
 		return done.GetMessages()[0].GetModeDetails(), nil
 	}
-	if details, err := apply("version: v1alpha1\nmachine: {type: controlplane}\ncluster: {}\n"); err != nil || !strings.Contains(details, "only some settings") {
+	const minimal = "version: v1alpha1\nmachine: {type: controlplane}\ncluster: {controlPlane: {endpoint: 'https://10.5.0.50:6443'}}\n"
+	if details, err := apply(minimal); err != nil || !strings.Contains(details, "emulates only") {
 		t.Errorf("a configuration: %q, %v; want the settings that take effect", details, err)
 	}
 	if _, err := apply("version: v1alpha1\n"); client.StatusCode(err) != codes.InvalidArgument {
