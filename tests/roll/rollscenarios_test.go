@@ -10,7 +10,6 @@ import (
 
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
-	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
@@ -125,8 +124,8 @@ func (s rollScenario) compareNodes(l *rollLab, label, gotList, wantList string) 
 	}
 }
 
-// checkPodsReplaced checks that each new kube-apiserver was ready before the roll moved on, and that the report has the
-// downtime of the last node, which owns the VIP.
+// checkPodsReplaced checks that each new kube-apiserver was ready before the roll moved on, and that the VIP left the
+// last node before that node was patched.
 func checkPodsReplaced(l *rollLab, r rollResult) {
 	deadline, ready := r.ended, l.eventsOf(truth.APIServerReady)
 	for _, patch := range slices.Backward(l.eventsOf(truth.ConfigApplied)) {
@@ -135,8 +134,10 @@ func checkPodsReplaced(l *rollLab, r rollResult) {
 		}
 		deadline = patch.At
 	}
-	hasDowntime := func(p report.Probe) bool { return p.Node == "" && p.Outage != nil && p.Outage.Lost > 0 }
-	if len(r.Drills) == 0 || !slices.ContainsFunc(r.Drills[len(r.Drills)-1].Probes, hasDowntime) {
-		l.T.Error("the report has no downtime for the VIP owner")
+	if len(r.Drills) == 0 {
+		l.T.Fatal("the report has no node")
+	}
+	if last := r.Drills[len(r.Drills)-1]; last.OldOwner == last.Target || last.NewOwner == last.Target {
+		l.T.Errorf("%s owned the VIP while its kube-apiserver restarted", last.Target)
 	}
 }
