@@ -378,6 +378,31 @@ func TestDrillWaitsForTheAPI(t *testing.T) {
 	})
 }
 
+func TestDrillDoesNotRecoverWithoutTheAPI(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &fakeEnv{takeover: time.Second, unreadyFor: time.Hour}
+		if out := runWithInterrupts(w.drill(), 0, 0); out.Phase != NotRecovered {
+			t.Errorf("phase = %v; want %v", out.Phase, NotRecovered)
+		}
+	})
+}
+
+func TestDrillRepeatsItsChecksBeforeTheFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &fakeEnv{}
+		d := w.drill()
+		d.World.Guard = func(State, string) error {
+			if w.now() >= d.Limits.Baseline {
+				return errGuard
+			}
+			return nil
+		}
+		if out := runWithInterrupts(d, 0, 0); out.Phase != Refused {
+			t.Errorf("phase = %v; want %v", out.Phase, Refused)
+		}
+	})
+}
+
 func TestDrillMeasuresFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeEnv{takeover: 7 * time.Second, injectDuration: 300 * time.Millisecond}

@@ -227,3 +227,19 @@ func TestLoggedEventNeverReplacesTheObservedCause(t *testing.T) {
 		}
 	}
 }
+
+func TestBootAfterTheRecoveryIsNotTheCause(t *testing.T) {
+	s := snap.Healthy(3)
+	booted := s.Node("cp-1").BootTime.Value
+	tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
+	tracker.lastPoll.Assessment = checks.Assess(s)
+	for endedAfterBoot, want := range map[time.Duration]bool{-time.Minute: false, time.Minute: true} {
+		x := &explanation{
+			Event: monitor.Event{OldOwner: "cp-1", NewOwner: "cp-1", StartedAt: new(booted.Add(-2 * time.Minute))},
+			ended: booted.Add(endedAfterBoot),
+		}
+		if got := tracker.explainer.previousOwnerState(x).Booted; got != want {
+			t.Errorf("the outage ended %s after the boot: Booted = %t; want %t", endedAfterBoot, got, want)
+		}
+	}
+}
