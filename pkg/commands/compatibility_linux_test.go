@@ -55,6 +55,7 @@ func TestPromise(t *testing.T) {
 		readEnvironment(t)
 		return
 	}
+	t.Setenv("VIPCTL_LAB", "") // CI sets it, and it is the default of a flag
 	if *record != "" {
 		recordSurface(t, releases+*record+"/surface.txt")
 	}

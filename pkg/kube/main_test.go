@@ -7,4 +7,4 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
-func TestMain(m *testing.M) { os.Exit(testenv.RunWaiting(m.Run)) }
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m.Run)) }

@@ -54,8 +54,9 @@ func TestDefaultConfigurationFiles(t *testing.T) {
 	// An empty /tmp hides the drill's lock file, as if the power were cut from another host.
 	drill := lab.Start("", append(slices.Clone(e2etest.TolerantFlags), "--mode", "soft", "--baseline", "10m")...)
 	drill.WaitForStderr("Probing ")
-	r = lab.Run("unshare", "--mount", "sh", "-c", `cd "$0" && exec 3<"$(command -v vipctl)" && mount -t tmpfs tmpfs /tmp &&
-		HOME=/proc/self/cwd KUBECONFIG= exec bash -c 'exec -a vipctl /proc/self/fd/3 power off cp-1 --yes'`, home)
+	r = lab.Run("unshare", "--mount", "sh", "-c", `cd "$0" && exec 3<"$(command -v vipctl)" &&
+		shell=$(readlink -f "$(command -v bash)") && mount -t tmpfs tmpfs /tmp &&
+		HOME=/proc/self/cwd KUBECONFIG= exec "$shell" -c 'exec -a vipctl /proc/self/fd/3 power off cp-1 --yes'`, home)
 	if r.Code != 4 || !strings.Contains(r.Stderr, "has been running on this cluster") {
 		t.Errorf("want the Lease to block a power cut\n%s", r)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-var isolatingMain = regexp.MustCompile(`(?s)func TestMain\(.*(testenv\.Run\w*|Exit\(Run|e2etest\.Main|netnstest\.Main)\(`)
+var isolatingMain = regexp.MustCompile(`(?s)func TestMain\(.*(testenv\.Run|Exit\(Run|e2etest\.Main|netnstest\.Main)\(`)
 
 func TestEveryPackageIsolatesItsTests(t *testing.T) {
 	for name := range readImportTable(t) {

@@ -4,7 +4,6 @@ package testenv
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -88,12 +87,6 @@ func isolate(root string) error {
 	}
 	xdg.Reload()
 	return nil
-}
-
-// RunWaiting is like Run, for parallel tests that mostly wait for timeouts. They need no CPU of their own.
-func RunWaiting(tests func() int) int {
-	_ = flag.Set("test.parallel", "6") // a value on the command line is parsed later, and takes precedence
-	return Run(tests)
 }
 
 // Go returns a go command that has the developer's environment, and therefore the build and module caches.
