@@ -91,10 +91,11 @@ type rollResult struct {
 	RunID, Error string
 	Roll         struct{ Done, Left []string }
 	Drills       []struct {
-		Target, Error string
-		Caveats       []string
-		FaultAt       *report.Instant
-		Probes        []report.Probe
+		Target, Error      string
+		OldOwner, NewOwner string
+		Caveats            []string
+		FaultAt            *report.Instant
+		Probes             []report.Probe
 	}
 }
 
