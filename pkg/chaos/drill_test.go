@@ -392,7 +392,7 @@ func TestDrillRepeatsItsChecksBeforeTheFault(t *testing.T) {
 		w := &fakeEnv{}
 		d := w.drill()
 		d.World.Guard = func(State, string) error {
-			if w.now() >= d.Limits.Baseline {
+			if w.now() >= d.Baseline {
 				return errGuard
 			}
 			return nil
