@@ -9,6 +9,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 func TestForgottenNoRebootFlag(t *testing.T) {
@@ -39,12 +40,12 @@ func TestRefusalAfterThePlanNamesItsBlocker(t *testing.T) {
 }
 
 func TestLongDrainDoesNotUseUpTheWaitAfterTheReboot(t *testing.T) {
-	simulate(t, "the kubelet is stopped during the drain", func(t *testing.T, c *simulation) {
+	simulate(t, "the kube-apiserver is stopped during the drain", func(t *testing.T, c *simulation) {
 		c.commandTime = chaos.RebootLimit + time.Minute
-		c.during(5*time.Second, c.commandTime, snap.SetKubeletState(2, "Finished"))
+		c.during(5*time.Second, c.commandTime, portClosed(2))
 		c.command = func(c *simulation, i int) error {
 			c.reboot(i)
-			c.during(time.Minute, 65*time.Second, snap.SetVIPResponse(snap.APIServerResponse(1, 500)))
+			c.during(time.Minute, 70*time.Second, snap.SetStage(i, cluster.Stage{Stage: "booting"}))
 			return nil
 		}
 		r := c.newRoll("./drain-and-reboot {}")
