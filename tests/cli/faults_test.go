@@ -32,9 +32,9 @@ func TestQueriesDuringFaults(t *testing.T) {
 		lab := lab.ForSubtest(t)
 		_, _, down := lab.Roles()
 		lab.Fault("inject", "power-off", down)
-		lab.RunVipctl("owner", "--timeout", "2s").AssertOutput(t, 0, "\n\nFAIL  "+down+" (10.5.0.")
-		lab.RunVipctl("etcd", "--timeout", "2s").AssertOutput(t, 3, "2/3 healthy")
-		lab.RunVipctl("doctor", "--timeout", "2s").AssertOutput(t, 3, "\n\nFAIL  "+down+" (10.5.0.")
+		lab.RunVipctl("owner", "--timeout", e2etest.ShortTimeout.String()).AssertOutput(t, 0, "\n\nFAIL  "+down+" (10.5.0.")
+		lab.RunVipctl("etcd", "--timeout", e2etest.ShortTimeout.String()).AssertOutput(t, 3, "2/3 healthy")
+		lab.RunVipctl("doctor", "--timeout", e2etest.ShortTimeout.String()).AssertOutput(t, 3, "\n\nFAIL  "+down+" (10.5.0.")
 	})
 }
 

@@ -70,7 +70,7 @@ var printedCommand = regexp.MustCompile(`(?m)^ +\$ (talosctl .*)$`)
 func (o operator) awaitCommands(text string, args ...string) (commands []string) {
 	o.T.Helper()
 	r := e2etest.Eventually(o.T, "vipctl prints "+text, func() (e2etest.Result, bool) {
-		r := o.RunVipctl(append(args, "--timeout", "2s")...)
+		r := o.RunVipctl(append(args, "--timeout", e2etest.ShortTimeout.String())...)
 		return r, strings.Contains(r.Stdout, text)
 	})
 	for _, match := range printedCommand.FindAllStringSubmatch(r.Stdout, -1) {
@@ -102,7 +102,7 @@ func TestDoctorGuidesARestore(t *testing.T) {
 				t.Fatalf("doctor prints %q without quorum; want only the backup", commands)
 			}
 			o.paste("echo left from a rehearsal >db")
-			const fillDisk = "unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=4k none %[1]s && exec vipctl etcd backup %[1]s --timeout 2s'"
+			const fillDisk = "unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=4k none %[1]s && exec vipctl etcd backup %[1]s'"
 			if r := o.Shell(fmt.Sprintf(fillDisk, t.TempDir())); r.Code != 1 || r.Stdout != "" || !strings.Contains(r.Stderr, "no space left") {
 				t.Errorf("want only the error of a full directory\n%s", r)
 			}

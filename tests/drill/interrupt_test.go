@@ -122,7 +122,7 @@ func assertRecovers(t *testing.T, lab *e2etest.Lab, state string) {
 	if r := lab.Start(state, "doctor", "--timeout", "2s").Wait(); !strings.Contains(r.Stderr, "vipctl recover") {
 		t.Errorf("doctor does not report the unfinished run\n%s", r)
 	}
-	if r := lab.Start(state, "recover", "--timeout", "2s").Wait(); r.Code != 0 || !strings.HasSuffix(r.Stderr, "Cluster recovered\n") {
+	if r := lab.Start(state, "recover", "--timeout", e2etest.ShortTimeout.String()).Wait(); r.Code != 0 || !strings.HasSuffix(r.Stderr, "Cluster recovered\n") {
 		t.Errorf("want the cluster recovered\n%s", r)
 	}
 	if r := lab.Start(state, "recover").Wait(); r.Code != 0 || !strings.Contains(r.Stderr, "anything to undo") {

@@ -16,7 +16,7 @@ import (
 // RunDoctor runs doctor and returns its result and report.
 func (l *Lab) RunDoctor() (Result, report.DoctorReport) {
 	l.T.Helper()
-	r := l.RunVipctl("doctor", "-o", "json", "--timeout", "3s")
+	r := l.RunVipctl("doctor", "-o", "json", "--timeout", ShortTimeout.String())
 	var doc report.DoctorReport
 	if err := json.Unmarshal([]byte(r.Stdout), &doc); err != nil {
 		l.T.Fatalf("%v\n%s", err, r)

@@ -10,6 +10,10 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
+// ShortTimeout is the shortest --timeout for a command that must succeed. A query of the cluster takes 0.4s on two idle cores,
+// and over 1s next to another lab. If a query times out, vipctl correctly refuses to act.
+const ShortTimeout = 3 * time.Second
+
 // QuickFlags keep a drill short. TolerantFlags are for drills that measure nothing and may run next to other
 // labs, where CPU load must not be mistaken for an unstable service.
 var (

@@ -17,10 +17,8 @@ import (
 // TestKubeletRestartIsCompleted interrupts the commands that restart a kubelet while the kubelet takes 10s to stop.
 func TestKubeletRestartIsCompleted(t *testing.T) {
 	t.Parallel()
-	const (
-		failover = "failover --yes --timeout 2s --talosconfig $TALOSCONFIG-operator"
-		drill    = "failover-test --mode soft --yes --baseline 1s --settle 2s --interval 100ms --probe-timeout 500ms"
-	)
+	const drill = "failover-test --mode soft --yes --baseline 1s --settle 2s --interval 100ms --probe-timeout 500ms"
+	failover := "failover --yes --talosconfig $TALOSCONFIG-operator --timeout " + e2etest.ShortTimeout.String()
 	shared := e2etest.NewLab(t)
 	for _, tt := range []struct {
 		name, command string

@@ -73,8 +73,9 @@ func (l *historyLab) arguments(flags ...string) []string {
 		return slices.Insert(args, 1, h.variant, l.target())
 	case commandDrill:
 		baseline := 500*time.Millisecond + longestDetectionTime(h.faultsAt(duringBaseline))
+		recovery := 25*time.Second + h.apiServerStartTime
 		return append(args, "--mode", h.variant, "--baseline", baseline.String(), "--settle", "1s",
-			"--interval", "50ms", "--probe-timeout", "500ms", "--drill-timeout", "15s", "--recovery-timeout", "25s")
+			"--interval", "50ms", "--probe-timeout", "500ms", "--drill-timeout", "15s", "--recovery-timeout", recovery.String())
 	case commandRoll:
 		return append(args, l.rollArguments()...)
 	}

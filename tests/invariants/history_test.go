@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
 // role identifies a node by its position in the VIP election when a history starts. Node names would not make
@@ -200,7 +202,7 @@ func longestDetectionTime(faults []plannedFault) (longest time.Duration) {
 
 // requestTimeout returns the value of --timeout.
 func (h history) requestTimeout() time.Duration {
-	return cmp.Or(labProfiles[h.profile].requestTimeout, 2*time.Second)
+	return cmp.Or(labProfiles[h.profile].requestTimeout, e2etest.ShortTimeout)
 }
 
 // bootTime returns the lab's firmware delay.

@@ -4,6 +4,8 @@ package invariants
 
 import (
 	"time"
+
+	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
 // regression is a history that once violated an invariant.
@@ -14,13 +16,15 @@ type regression struct {
 	mustAct bool
 }
 
+// slowAPIServerStart makes requests to a starting kube-apiserver time out. The TLS handshake stalls for a quarter of the start time.
+const slowAPIServerStart = 4 * (e2etest.ShortTimeout + 2*time.Second)
+
 var regressions = []regression{
 	{
-		// The TLS handshake stalls for a quarter of the start time, which must exceed the timeout.
 		name: "starting kube-apiserver",
 		history: history{
 			command: commandDrill, variant: "graceful", targets: []role{roleOwner}, leader: roleLast,
-			apiServerStartTime: 12 * time.Second, flags: []string{"--timeout", "1s"},
+			apiServerStartTime: slowAPIServerStart,
 		},
 		mustAct: true,
 	},
@@ -28,7 +32,7 @@ var regressions = []regression{
 		name: "starting kube-apiserver without a kubeconfig",
 		history: history{
 			command: commandDrill, variant: "graceful", targets: []role{roleOwner}, leader: roleLast,
-			apiServerStartTime: 12 * time.Second, flags: []string{"--timeout", "1s"}, withoutKubeconfig: true,
+			apiServerStartTime: slowAPIServerStart, withoutKubeconfig: true,
 		},
 		mustAct: true,
 	},

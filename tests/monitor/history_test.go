@@ -72,7 +72,7 @@ func TestHistory(t *testing.T) {
 
 	lab.Fault("inject", "power-off", two)
 	three := lab.WaitForNewOwner(two)
-	lab.RunVipctl("owner", "--history", "--timeout", "2s").AssertOutput(t, 0, "  "+two+"?  "+three+"  ") // its logs are now unreadable
+	lab.RunVipctl("owner", "--history", "--timeout", e2etest.ShortTimeout.String()).AssertOutput(t, 0, "  "+two+"?  "+three+"  ") // its logs are now unreadable
 	lab.Fault("undo", "power-off", two)
 	lab.WaitForRecovery(three)
 	moves = history(lab, "--talosconfig $TALOSCONFIG-reader")

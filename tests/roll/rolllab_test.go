@@ -4,6 +4,7 @@ package roll
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -105,7 +106,7 @@ func (l *rollLab) roll(args string) rollResult {
 	if l.since == 0 {
 		l.since = truth.Now()
 	}
-	r := rollResult{Result: l.shell("vipctl roll --yes -o json --timeout 2s --node-timeout 45s " + args)}
+	r := rollResult{Result: l.shell(fmt.Sprintf("vipctl roll --yes -o json --timeout %s --node-timeout 45s %s", e2etest.ShortTimeout, args))}
 	r.ended = truth.Now()
 	if r.Stdout != "" {
 		r.Decode(l.T, &r)

@@ -90,7 +90,7 @@ func TestRollRunsSafeCalls(t *testing.T) {
 	// In a directory whose path is too long for a socket, the shim would be installed in /tmp instead.
 	const useShortTempDir = `TMPDIR=$(mktemp -d /tmp/roll.XXXXXX) || exit; export TMPDIR; trap 'rm -rf "$TMPDIR"' EXIT; `
 	r := rollResult{Result: l.shell(useShortTempDir + `export XDG_STATE_HOME=$TMPDIR
-		unshare --mount sh -c 'mount -t tmpfs -o noexec tmpfs "$TMPDIR" && vipctl roll $A --yes -o json --timeout 2s -- ` + task + `'`)}
+		unshare --mount sh -c 'mount -t tmpfs -o noexec tmpfs "$TMPDIR" && vipctl roll $A --yes -o json -- ` + task + `'`)}
 	r.Decode(t, &r)
 	warning := l.expand("warning: the command also changes the configuration of $B")
 	if r.Code != 0 || !strings.Contains(r.Stderr, warning) || !r.hasCaveat(l.expand("configuration of $B")) || r.hasCaveat("in advance") {
