@@ -237,6 +237,16 @@ var gateTests = map[string]struct {
 		},
 		wantRan: "etcd defrag", wantError: "cp-3",
 	},
+	"change while the reboot of another node awaits confirmation": {
+		run: func(s *script) {
+			s.rebootWith("etcd defrag") // the reboot itself bypasses the shim
+			time.Sleep(2 * time.Minute)
+			s.talosctl("etcd defrag", s.cause(forever, newBoot(3)))
+			s.isTimeoutVisible = true // the safety policy alone would allow the call
+			s.talosctl("-n cp-1 patch mc")
+		},
+		wantRan: "etcd defrag etcd defrag", wantError: "cp-3 rebooted", wantCaveat: "in advance",
+	},
 	"patch of all nodes": {
 		run: func(s *script) {
 			s.talosctl("-n cp-1,cp-2,cp-3 patch mc", func() { s.patchAPIServer(3, 0) })

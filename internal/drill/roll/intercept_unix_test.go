@@ -101,6 +101,37 @@ func TestCallRunsWithTheNodesThatWereChecked(t *testing.T) {
 	}
 }
 
+func TestInterceptDetectsTimeout(t *testing.T) {
+	if _, err := exec.LookPath("timeout"); err != nil {
+		t.Skip("requires timeout")
+	}
+	for script, want := range map[string]bool{
+		"timeout 60 talosctl patch mc":               true,
+		"timeout 60 sh -c 'talosctl patch mc; true'": true,
+		"timeout 60 true; talosctl patch mc":         false,
+	} {
+		t.Run(script, func(t *testing.T) {
+			c := newInterceptedCommand(t, "sh", "-c", script)
+			t.Setenv("PATH", filepath.Join(c.Directory, "bin")+":"+os.Getenv("PATH"))
+			calls, interceptErr := c.Intercept()
+			exited, err := c.Start(t.Context(), cluster.Node{Name: "cp-2", Addr: netip.MustParseAddr("10.5.0.3")})
+			if err := errors.Join(interceptErr, err); err != nil {
+				t.Fatal(err)
+			}
+			select {
+			case call := <-calls:
+				if call.hasDeadline != want {
+					t.Errorf("hasDeadline = %t; want %t", call.hasDeadline, want)
+				}
+				call.verdict <- verdict{}
+				<-exited
+			case err := <-exited:
+				t.Errorf("the command exited without a call: %v", err)
+			}
+		})
+	}
+}
+
 func TestMissingTalosctlStaysMissing(t *testing.T) {
 	c := newInterceptedCommand(t, "/bin/sh", "-c", "! command -v talosctl")
 	t.Setenv("PATH", t.TempDir())
