@@ -303,6 +303,7 @@ func (w *Watchdog) allNodesServing() bool {
 }
 
 // The owner becomes unreachable while two watchdogs are running.
+// A watchdog whose request timed out cannot tell who revoked the lease, so two watchdogs may report the same revocation.
 func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
 	runInParallelUnlessShort(t)
 	c := newFakeCluster(t)
@@ -329,8 +330,38 @@ func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
 		return w.vips[c.VIPs[0]].probes.TCP.IsUp()
 	})
 	time.Sleep(10 * urgentInterval) // leaves time for an unwanted second revocation
-	if len(actions)+len(others) > 0 {
-		t.Error("a second revocation was reported; want one for both watchdogs")
+	w.mu.Lock()
+	conn := w.nodeByName("cp-2").etcd
+	w.mu.Unlock()
+	if existed, err := conn.Revoke(t.Context(), action.Lease); existed || err != nil {
+		t.Errorf("repeated revocation = %t, %v; want a missing lease and no error", existed, err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.keys) != 2 || string(c.keys[0].Value) != "cp-2" {
+		t.Errorf("election = %v; want only the lease of cp-1 revoked", c.keys)
+	}
+}
+
+func TestRevocationIsReportedOnce(t *testing.T) {
+	for name, tt := range map[string]struct {
+		existed     bool
+		err         error
+		wantReports int
+	}{
+		"revoked":                    {existed: true, wantReports: 1},
+		"another watchdog was first": {},
+		"rejected":                   {err: rpctypes.ErrPermissionDenied},
+	} {
+		reports := 0
+		w, v := &Watchdog{report: func(Action) { reports++ }}, &vip{revoked: map[string]*revocation{}}
+		for range 2 { // through two nodes
+			w.recordRevocation(v, failover.Decision{Host: "cp-1", Lease: "1"}, tt.existed, tt.err)
+			w.reportRevocations(v, nil)
+		}
+		if reports != tt.wantReports {
+			t.Errorf("%s: %d reports; want %d", name, reports, tt.wantReports)
+		}
 	}
 }
 
