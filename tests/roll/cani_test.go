@@ -13,9 +13,14 @@ import (
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
-func TestCanIWarnsOfAStagedConfiguration(t *testing.T) {
+func TestCanIWarns(t *testing.T) {
 	t.Parallel()
-	l := newRollLab(t, lab.Spec{})
+	shared := e2etest.NewLab(t, "--lease-ttl", "5s")
+	t.Run("unreadable drill Lease", func(t *testing.T) { testUnreadableLease(t, shareLab(t, shared)) })
+	t.Run("staged configuration", func(t *testing.T) { testStagedConfiguration(t, shareLab(t, shared)) })
+}
+
+func testStagedConfiguration(t *testing.T, l *rollLab) {
 	l.writeFile("patch.yaml", "machine: {nodeLabels: {rack: a}}")
 	r := l.shell("talosctl -n $(address $A) patch machineconfig --patch @patch.yaml --mode staged && vipctl can-i reboot --wait 1m -o json")
 	if r.Code != 0 || !strings.Contains(r.Stdout, l.expand("$A has not booted")) || strings.Contains(r.Stdout, l.expand("$B has not booted")) {
@@ -75,9 +80,7 @@ func TestWaitsForAnAPIServerThatChangedWithEtcd(t *testing.T) {
 	}
 }
 
-func TestCanIWarnsIfItCannotReadTheDrillLease(t *testing.T) {
-	t.Parallel()
-	l := newRollLab(t, lab.Spec{})
+func testUnreadableLease(t *testing.T, l *rollLab) {
 	const warning = "could not check that no drill or roll is running"
 	if r := l.shell("vipctl can-i reboot $A -o json"); r.Code != 0 || strings.Contains(r.Stdout, warning) {
 		t.Errorf("valid credentials: want a yes without the warning\n%s", r)

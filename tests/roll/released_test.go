@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/tests/e2etest"
@@ -15,20 +16,29 @@ import (
 
 var releaseDir = flag.String("release", "", "directory with the vipctl binary of an earlier release, to run the rolls with that binary")
 
-// releasedScripts worked in release d4a542c1, which -release verifies. A script that needs another flag has found a break in
-// compatibility: fix vipctl, and leave the script unchanged. For the variables, see rollLab.
-var releasedScripts = []struct {
+// releasedScript is a script that worked with an earlier release. For the variables, see rollLab.
+type releasedScript struct {
 	name, talosVersion, script string
 	wantBooted                 string
 	bootTime                   time.Duration
-}{
+	// sharesLab is true if the script changes no node.
+	sharesLab bool
+	// isNightly is true if the script is slow, and a package test covers its decision.
+	isNightly bool
+}
+
+// releasedScripts worked in release d4a542c1, which -release verifies. A script that needs another flag has found a break in
+// compatibility: fix vipctl, and leave the script unchanged.
+var releasedScripts = []releasedScript{
 	{
-		name:   "kubectl with an explicit kubeconfig",
-		script: `vipctl roll $A --yes --no-reboot -- sh -c 'kubectl --kubeconfig "$KUBECONFIG" get --raw /readyz # {}'`,
+		name:      "kubectl with an explicit kubeconfig",
+		script:    `vipctl roll $A --yes --no-reboot -- sh -c 'kubectl --kubeconfig "$KUBECONFIG" get --raw /readyz # {}'`,
+		sharesLab: true,
 	},
 	{
-		name:   "kubectl through a proxy with its own CA",
-		script: `with-proxy vipctl roll $A --yes --no-reboot -- sh -c 'kubectl get --raw /readyz # {}'`,
+		name:      "kubectl through a proxy with its own CA",
+		script:    `with-proxy vipctl roll $A --yes --no-reboot -- sh -c 'kubectl get --raw /readyz # {}'`,
+		sharesLab: true,
 	},
 	{
 		name:         "patch release with an etcd flag that the next minor release rejects",
@@ -67,6 +77,7 @@ var releasedScripts = []struct {
 			done
 			vipctl can-i reboot --wait 1m`,
 		wantBooted: "$A $B $OWNER",
+		isNightly:  true, // TestRebootAfterOtherReboots
 	},
 	// The remaining scripts worked in release e9ebaf6a.
 	{
@@ -77,6 +88,7 @@ var releasedScripts = []struct {
 			vipctl roll --all --dry-run -- sh -c 'talosctl -n $NODES version > upgrade-{}.txt; talosctl -n {} reboot'
 			vipctl roll --all --dry-run -- env NODES={} sh -c 'talosctl -n $NODES reboot'
 			vipctl roll --all --dry-run -- talosctl -n {} upgrade --image registry.example/installer:1.0.3`,
+		sharesLab: true,
 	},
 	{
 		name:         "rollback in a script file",
@@ -85,6 +97,7 @@ var releasedScripts = []struct {
 			vipctl roll $A --yes -- talosctl -n {} upgrade --image ghcr.io/siderolabs/installer:v1.13.9
 			vipctl roll $A --yes -- sh undo {}`,
 		wantBooted: "$A $A",
+		isNightly:  true, // TestRollChecksEachCall
 	},
 	{
 		name: "continue the last roll after a refused attempt",
@@ -92,12 +105,14 @@ var releasedScripts = []struct {
 			if vipctl roll --continue last --yes -n $(address $B); then exit 1; fi
 			touch repaired
 			vipctl roll --continue last --yes`,
+		sharesLab: true,
 	},
 	{
 		name: "patch of every node under a timeout", // worked in release 348a035e
 		script: `echo 'cluster: {apiServer: {extraArgs: {v: "2"}}}' >patch.yaml
 			export ALL=$(address $A),$(address $B),$(address $OWNER)
 			vipctl roll $A --yes --no-reboot -- sh -c 'timeout 20 talosctl -n $ALL patch mc --patch @patch.yaml # {}'`,
+		isNightly: true, // TestRollChecksEachCall and TestInterceptDetectsTimeout
 	},
 	{
 		name:         "direct repair of a node that would not return", // worked in release 0e4faa28
@@ -112,20 +127,39 @@ var releasedScripts = []struct {
 
 func TestScriptsOfEarlierReleases(t *testing.T) {
 	t.Parallel()
-	for _, tt := range releasedScripts {
-		t.Run(tt.name, func(t *testing.T) {
+	for _, s := range releasedScripts {
+		if s.sharesLab {
+			continue
+		}
+		t.Run(s.name, func(t *testing.T) {
+			if s.isNightly {
+				testenv.OnlyNightly(t)
+			}
 			t.Parallel()
-			l := newRollLab(t, lab.Spec{TalosVersion: tt.talosVersion, BootTime: tt.bootTime})
-			for _, program := range []string{"kubectl", "with-proxy"} {
-				l.prependPath(filepath.Dir(e2etest.ProgramPath(t, program)))
-			}
-			l.since = truth.Now()
-			if r := l.shell("set -e; " + tt.script); r.Code != 0 {
-				t.Fatal(r)
-			}
-			if got, want := l.nodesWith(truth.PowerOn), l.expand(tt.wantBooted); got != want {
-				t.Errorf("booted nodes = %q; want %q", got, want)
-			}
+			s.run(t, newRollLab(t, lab.Spec{TalosVersion: s.talosVersion, BootTime: s.bootTime}))
 		})
+	}
+	t.Run("shared lab", func(t *testing.T) {
+		t.Parallel()
+		shared := e2etest.NewLab(t, "--lease-ttl", "5s")
+		for _, s := range releasedScripts {
+			if s.sharesLab {
+				t.Run(s.name, func(t *testing.T) { s.run(t, shareLab(t, shared)) })
+			}
+		}
+	})
+}
+
+func (s releasedScript) run(t *testing.T, l *rollLab) {
+	t.Helper()
+	for _, program := range []string{"kubectl", "with-proxy"} {
+		l.prependPath(filepath.Dir(e2etest.ProgramPath(t, program)))
+	}
+	l.since = truth.Now()
+	if r := l.shell("set -e; " + s.script); r.Code != 0 {
+		t.Fatal(r)
+	}
+	if got, want := l.nodesWith(truth.PowerOn), l.expand(s.wantBooted); got != want {
+		t.Errorf("booted nodes = %q; want %q", got, want)
 	}
 }

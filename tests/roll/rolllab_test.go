@@ -31,7 +31,13 @@ type rollLab struct {
 func newRollLab(t *testing.T, spec lab.Spec) *rollLab {
 	t.Helper()
 	spec.LeaseTTL, spec.BootTime = 5*time.Second, cmp.Or(spec.BootTime, 500*time.Millisecond)
-	l := &rollLab{Lab: e2etest.NewLabFromSpec(t, spec), dir: t.TempDir()}
+	return shareLab(t, e2etest.NewLabFromSpec(t, spec))
+}
+
+// shareLab waits until a running lab is healthy, and returns it with new directories.
+func shareLab(t *testing.T, shared *e2etest.Lab) *rollLab {
+	t.Helper()
+	l := &rollLab{Lab: shared.ForSubtest(t), dir: t.TempDir()}
 	l.variables = map[string]string{"PATH": e2etest.TalosctlDir(t) + ":" + l.Shell(`printf %s "$PATH"`).Stdout, "XDG_STATE_HOME": t.TempDir()}
 	l.WaitForExitCode(0, "doctor")
 	_, doc := l.Owner()

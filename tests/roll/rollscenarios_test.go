@@ -39,6 +39,7 @@ type rollScenario struct {
 var rollScenarios = []rollScenario{
 	{
 		name:      "waits for the new kube-apiserver pod",
+		spec:      lab.Spec{KubeletDelay: 11 * time.Second}, // longer than the 5s of health that complete a node
 		args:      "$A $OWNER --node-timeout 2m --no-reboot -- " + e2etest.PatchCommand(e2etest.ApiServerFlagPatch),
 		wantCodes: []int{0}, wantStarted: "$A $OWNER", wantPatched: "$A $OWNER",
 		check: checkPodsReplaced,
