@@ -18,8 +18,6 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"sigs.k8s.io/yaml"
-
-	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
 // TestChartValues checks that the schema accepts the chart's values and rejects invalid ones.
@@ -243,8 +241,10 @@ func TestAgentCanReadCertificates(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), "setpriv", fmt.Sprintf("--reuid=%v", pod["runAsUser"]), fmt.Sprintf("--regid=%v", pod["runAsGroup"]),
 			"--clear-groups", "--no-new-privs", "--inh-caps=-all", "--bounding-set="+bounds, "sh", "-c", "cat admin.key; grep CapEff /proc/self/status")
 		cmd.Dir = dir
-		if r := e2etest.RunCommand(t, cmd); r.Stdout != tt.want {
-			t.Errorf("%s: want %q\n%s", tt.folder, tt.want, r)
+		var stderr strings.Builder
+		cmd.Stderr = &stderr
+		if got, err := cmd.Output(); string(got) != tt.want {
+			t.Errorf("%s: output = %q, %v; want %q\n%s", tt.folder, got, err, tt.want, &stderr)
 		}
 	}
 }

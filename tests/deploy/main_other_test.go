@@ -1,4 +1,4 @@
-//go:build linux && !(linux && slow)
+//go:build linux && !slow
 
 package deploy
 
