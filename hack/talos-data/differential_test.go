@@ -67,7 +67,7 @@ func TestLintAcceptsWhatTalosAccepts(t *testing.T) {
 }
 
 // acceptedVariants returns the configurations that Talos accepts among those that result from adding an example of a
-// document kind to base. Each example is also tried with every sample value of every field.
+// document kind to base. Without -short, each example is also tried with every sample value of every field.
 func acceptedVariants(t *testing.T, kind string, base []documentconfig.Document) (accepted []string) {
 	t.Helper()
 	document, err := newDocument(kind, "v1alpha1")
@@ -86,7 +86,10 @@ func acceptedVariants(t *testing.T, kind string, base []documentconfig.Document)
 			otherDocuments += encode(t, generated) + "---\n"
 		}
 	}
-	settings := listSettings(reflect.TypeOf(document), nil)
+	var settings []setting
+	if !testing.Short() {
+		settings = listSettings(reflect.TypeOf(document), nil)
+	}
 	switch kind {
 	case "VolumeConfig": // the documentation does not enumerate the names
 		for _, name := range documentconfig.PromotableSystemVolumeNames {

@@ -1,3 +1,5 @@
+//go:build linux && (integration || slow)
+
 package l2
 
 import (
