@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -61,9 +62,7 @@ func macs(hosts ...*host) []string {
 }
 
 func TestSegment(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	testenv.OnlyIntegration(t)
 	hosts := newSegment(t, 3)
 	local, b, c := hosts[0], hosts[1], hosts[2]
 	b.addAddresses("eth0", "10.9.0.50/32", "fd00:9::50/128")

@@ -108,9 +108,6 @@ func TestHintsAreValidCommands(t *testing.T) {
 			}
 		}
 	}
-	if testing.Short() {
-		return // the saved snapshots take most of the time
-	}
 	files, _ := filepath.Glob("testdata/snapshots/*.json")
 	for _, file := range files {
 		checkAllHints(filepath.Base(file), snap.Load(t, file))

@@ -100,9 +100,6 @@ func TestRebootOfUnhealthyOwner(t *testing.T) {
 
 // testdata/reboots.txt has the can-i result for a reboot of each node in each saved snapshot.
 func TestRebootsOnSavedSnapshots(t *testing.T) {
-	if testing.Short() {
-		t.Skip("evaluates every saved snapshot")
-	}
 	files, err := filepath.Glob("testdata/*/*.json")
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)

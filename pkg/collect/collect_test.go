@@ -154,9 +154,6 @@ const (
 )
 
 func TestCollectDiscoversNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a fake cluster for each of many rows")
-	}
 	all := []nodeSummary{cp1, cp2, cp3}
 	for _, tt := range []struct {
 		name      string

@@ -15,9 +15,6 @@ import (
 )
 
 func TestSnapshotTextIsEscaped(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	paths, err := filepath.Glob(snapshots + "*.json")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("found no snapshots: %v", err)
@@ -50,9 +47,6 @@ func TestSnapshotTextIsEscaped(t *testing.T) {
 
 // TestLintInputIsEscaped injects text into one key or value at a time, in every test case of pkg/lint.
 func TestLintInputIsEscaped(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	paths, err := filepath.Glob("../lint/testdata/cases/*/*.yaml")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("found no files: %v", err)

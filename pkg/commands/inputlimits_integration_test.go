@@ -9,9 +9,6 @@ import (
 )
 
 func TestSnapshotOfALargeClusterOpens(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	path := writeInput(t, "")
 	if err := saveSnapshot(path, snap.Healthy(27, withWorkers(5000))); err != nil {
 		t.Fatal(err)

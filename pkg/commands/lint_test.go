@@ -16,6 +16,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lint"
 )
 
@@ -46,9 +47,6 @@ func generateConfig(t *testing.T) string {
 }
 
 func TestLint(t *testing.T) {
-	if testing.Short() {
-		t.Skip("generates an RSA key")
-	}
 	good := factorytest.WriteTempFile(t, "controlplane.yaml", generateConfig(t))
 	patch := factorytest.WriteTempFile(t, "vip.yaml", "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n")
 	broken := factorytest.WriteTempFile(t, "broken.yaml", "machine: [\n")
@@ -179,9 +177,6 @@ func TestLintSkipsUnreadableFiles(t *testing.T) {
 
 // Talos must accept the patch that lint generates, and lint must find no problems in that patch.
 func TestGeneratedPatchesAreValid(t *testing.T) {
-	if testing.Short() {
-		t.Skip("generates an RSA key")
-	}
 	base := generateConfig(t)
 	for _, tt := range []struct {
 		flags string
@@ -286,9 +281,7 @@ func TestSARIFExplainsRules(t *testing.T) {
 
 // No output format may reveal a secret, regardless of the errors in a configuration.
 func TestLintRevealsNoSecrets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	testenv.OnlyIntegration(t)
 	text := generateConfig(t)
 	cfg, err := configloader.NewFromBytes([]byte(text))
 	if err != nil {
@@ -334,9 +327,7 @@ func TestLintRevealsNoSecrets(t *testing.T) {
 
 // A file of 1 MB is within the input limits.
 func TestLintOfALargeFile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("lints 1 MB")
-	}
+	testenv.OnlyIntegration(t)
 	data, err := os.ReadFile(lintCases + "etcd-election-timeout/cp-1.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -120,9 +120,6 @@ func containsText(output, text string) bool {
 }
 
 func TestDoctorRemovesSecrets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	const (
 		secret  = "plumtree" // an ordinary word, which only its position gives away
 		klog    = "E1201 05:14:46.761948    1 a.go:1] "

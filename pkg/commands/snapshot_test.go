@@ -23,6 +23,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
@@ -340,9 +341,7 @@ type endlessReader struct{}
 func (endlessReader) Read(p []byte) (int, error) { return len(p), nil }
 
 func TestSnapshotSizeIsLimited(t *testing.T) {
-	if testing.Short() {
-		t.Skip("reads a snapshot of the maximum size")
-	}
+	testenv.OnlyIntegration(t)
 	h := newHarness(t)
 	h.F.Streams.In = endlessReader{}
 	if code := h.Run("owner", "--from", "-"); code != 2 || !strings.Contains(h.Err.String(), "error: --from: stdin is too large") {

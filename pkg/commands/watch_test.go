@@ -17,6 +17,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/observer/ownerwatch"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
@@ -173,9 +174,7 @@ func TestWatchInJSON(t *testing.T) {
 
 // A watch exits successfully when its reader, such as head(1), exits, even if the cluster does not change.
 func TestWatchWithoutAReader(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second")
-	}
+	testenv.OnlyIntegration(t)
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

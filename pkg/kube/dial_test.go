@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/vipctl/vipctl/internal/testutil/proxytest"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -54,6 +55,7 @@ func TestProbesAndLeaseUseProxyURL(t *testing.T) {
 }
 
 func TestHTTPSProxyIsVerifiedWithTheKubeconfigCA(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	t.Parallel()
 	_, server := serve(t, respondReady)
 	at := closedPort(t)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -75,6 +76,7 @@ func TestSourceRecordsCertificates(t *testing.T) {
 
 // If the kube-apiserver presents no certificate, the certificate of apid identifies the machine.
 func TestSourceFallsBackToApid(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	for name, tt := range map[string]struct {
 		handle func(net.Conn)
 		reason cluster.Reason
@@ -83,9 +85,6 @@ func TestSourceFallsBackToApid(t *testing.T) {
 		"the kube-apiserver closes the connection": {func(c net.Conn) { _, _ = c.Read(make([]byte, 1<<12)); _ = c.Close() }, cluster.Failed},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && tt.reason == cluster.Silent {
-				t.Skip("waits several seconds for a timeout")
-			}
 			t.Parallel()
 			c, at, _, apid := startControlPlane(t, tt.handle)
 			for _, readyz := range []bool{true, false} {

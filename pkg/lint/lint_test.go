@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // files maps the file names in a directory to their contents.
@@ -616,6 +618,7 @@ func TestReleaseCompatibility(t *testing.T) {
 
 // TestLimitsFindingsPerDocument checks that findings are capped and that the cap is reported.
 func TestLimitsFindingsPerDocument(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	text := "machine:\n"
 	for i := range 3000 {
 		text += fmt.Sprintf("  key%d: x\n", i)

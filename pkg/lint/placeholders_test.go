@@ -156,9 +156,6 @@ func TestToleratesUnknownValues(t *testing.T) {
 // TestToleratesPartialConfigs moves each part of a complete configuration to another file, which may not be
 // linted. The missing part must not be reported as a mistake.
 func TestToleratesPartialConfigs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	const legacy = "machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}]}}\n"
 	const document = "apiVersion: v1alpha1\n" +
 		"kind: DHCPv4Config\n" +

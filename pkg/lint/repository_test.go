@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // lintDirectory returns the findings for a directory, without notes about the control plane size or the next
@@ -46,6 +48,7 @@ func talhelperFile(version, interfaces string, more ...string) string {
 // TestAcceptsTypicalRepositories checks that outdated copies, examples and tool-specific syntax are not
 // reported as mistakes.
 func TestAcceptsTypicalRepositories(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	messages := newTranscript(t)
 	const nic = "{interface: eth0, dhcp: true, vip: {ip: 10.5.0.50}}"
 	good := talhelperFile("v1.11.3", nic)

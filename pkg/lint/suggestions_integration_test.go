@@ -11,9 +11,6 @@ import (
 // TestSuggestedFixesResolveFindings checks that applying a fix removes its finding and that the VIP is then
 // detected.
 func TestSuggestedFixesResolveFindings(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	tried, suggested := map[string]bool{}, map[string]bool{}
 	for i, p := range layouts {
 		for j, w := range networks {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	talos "github.com/siderolabs/talos/pkg/machinery/config/machine"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // talconfigFor returns a talconfig.yaml with one worker and one control plane node. The endpoint is on line 4, and
@@ -40,6 +42,7 @@ func expectValidation(t *testing.T, all files, patches []string, want ...string)
 }
 
 func TestValidatesPatchInEveryForm(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	const (
 		document  = "apiVersion: v1alpha1\nkind: "
 		bond      = document + "BondConfig\nname: bond0\nlinks: [eth1, eth2]\n"

@@ -13,6 +13,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	talos "github.com/siderolabs/talos/pkg/machinery/config/machine"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/build"
@@ -62,6 +63,7 @@ func genConfig(t *testing.T, release int, kind talos.Type) string {
 // TestGeneratedConfigsOfEachRelease checks that each release's generated configuration is valid with a VIP,
 // and that mistakes are detected in any document.
 func TestGeneratedConfigsOfEachRelease(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	const oldest, newest = 8, 14
 	legacyVIP := "machine: {network: {interfaces: [{interface: eth0, addresses: [10.5.0.2/24], vip: {ip: 10.5.0.50}}]}}\n"
 	vip := "apiVersion: v1alpha1\n" +

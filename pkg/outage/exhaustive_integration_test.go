@@ -15,7 +15,7 @@ import (
 func TestThinPreservesMeasurement(t *testing.T) {
 	t.Parallel()
 	total, retained := 0, 0
-	for seed := range uint64(simulations() / 5) {
+	for seed := range uint64(simulations / 5) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		w := newSimulation(r, conditions{latency: r.IntN(50), queued: 30, suspect: r.IntN(3)})
 		cfg := Config{Fault: w.down, Settle: 300 * ms, Interval: w.interval, Timeout: w.timeout}
@@ -64,14 +64,14 @@ func TestBoundsContainTrueDowntime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			undetected := 0
-			for seed := range uint64(simulations()) {
+			for seed := range uint64(simulations) {
 				if _, m := measure(t, seed, c); m.Outage.Lost == 0 {
 					undetected++
 				}
 			}
-			if undetected == 0 || undetected > simulations()/2 {
+			if undetected == 0 || undetected > simulations/2 {
 				t.Errorf("%d of %d outages lost no sample; want at least one and at most half",
-					undetected, simulations())
+					undetected, simulations)
 			}
 		})
 	}

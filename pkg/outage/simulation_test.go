@@ -88,13 +88,8 @@ func (w simulation) sample(sent time.Duration, r *rand.Rand) Sample {
 	return Sample{Sent: sent, Done: done, Result: OK}
 }
 
-// simulations returns the number of simulations per property.
-func simulations() int {
-	if testing.Short() {
-		return 500
-	}
-	return 5_000
-}
+// simulations is the number of simulations per property.
+const simulations = 5_000
 
 // measure runs the simulation with the given seed, and fails the test if the true outage is outside the
 // measured bounds.
@@ -118,7 +113,7 @@ func measure(t *testing.T, seed uint64, c conditions) (simulation, Measurement) 
 // This test assumes that no responses are queued and that a packet takes up to a millisecond.
 func TestValueIsAccurateToOneInterval(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(simulations()) {
+	for seed := range uint64(simulations) {
 		w, m := measure(t, seed, conditions{})
 		if off := (m.Outage.Value - w.length()).Abs(); off > w.interval+5*ms {
 			t.Fatalf("seed %d: the outage of %v was measured as %+v, wrong by %v; the interval is %v",
@@ -136,7 +131,7 @@ func TestValueIsAccurateToOneInterval(t *testing.T) {
 // The bounds of a flapping outage extend from the first period of failure to the last.
 func TestBoundsContainTrueDowntimeWhenFlapping(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(simulations() / 10) {
+	for seed := range uint64(simulations / 10) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		first := newSimulation(r, conditions{})
 		// Both periods of failure are long enough to lose a sample. The uptime between

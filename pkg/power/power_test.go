@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -208,9 +209,7 @@ func (f *disconnectingSession) setPower(context.Context, bool) error {
 }
 
 func TestErrorIsUnsureAfterEarlierRequest(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a retry")
-	}
+	testenv.OnlyIntegration(t)
 	t.Parallel()
 	f := &disconnectingSession{}
 	checkSetFails(t, &device{timeout: Timeout, open: func(context.Context, Settings, string) (session, error) {

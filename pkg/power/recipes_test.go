@@ -17,6 +17,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -76,9 +77,7 @@ func checkUnreachableIsNotOff(t *testing.T, sw Switch, srv *httptest.Server) {
 
 // The fake Tasmota follows https://tasmota.github.io/docs/Commands/, and takes its web password as an argument.
 func TestRecipeForTasmota(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many processes")
-	}
+	testenv.OnlyIntegration(t)
 	power, secret := "ON", ""
 	srv := serve(t, httptest.NewServer, "/cm", func(r *http.Request) string {
 		if r.FormValue("password") != secret {
@@ -102,9 +101,7 @@ func TestRecipeForTasmota(t *testing.T) {
 
 // The fake Shelly follows https://shelly-api-docs.shelly.cloud/gen2, with digest authentication (RFC 7616).
 func TestRecipeForShelly(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many processes")
-	}
+	testenv.OnlyIntegration(t)
 	on := true
 	srv := serve(t, httptest.NewServer, "/rpc/{method}", func(r *http.Request) string {
 		if r.PathValue("method") == "Switch.Set" {
@@ -145,9 +142,7 @@ func TestRecipeForShelly(t *testing.T) {
 
 // The fake Turing Pi behaves like bmcd (src/api/legacy.rs).
 func TestRecipeForTuringPi(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many processes")
-	}
+	testenv.OnlyIntegration(t)
 	power := map[string]string{"node1": "1", "node2": "0", "node3": "1", "node4": "0"}
 	srv := serve(t, httptest.NewTLSServer, "/api/bmc", func(r *http.Request) string {
 		if r.FormValue("opt") == "set" {

@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/deadline"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -200,6 +201,7 @@ func TestHTTPSRequestsReadyzOnNewConnection(t *testing.T) {
 }
 
 func TestHTTPSIdentifiesNode(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	known, foreign := newCertificate(t), newCertificate(t)
 	hosts := hostsWith(known)
 	vip := func(cert tls.Certificate) Prober {

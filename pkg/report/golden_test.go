@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/golden"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -198,6 +199,7 @@ func TestPermissionAndStatusScreens(t *testing.T) {
 }
 
 func TestDegradedRowsAreNotOK(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	fraction := regexp.MustCompile(`^(\d+)/(\d+) `)
 	for _, name := range snapshotNames(t) {
 		for _, line := range doctorOf(loadSnapshot(t, name)).summary {
@@ -209,6 +211,7 @@ func TestDegradedRowsAreNotOK(t *testing.T) {
 }
 
 func TestDoctorNamesProblemsInsteadOfChecks(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	for _, name := range snapshotNames(t) {
 		screen := render(t, Style{}, Table, doctorOf(loadSnapshot(t, name)))
 		if strings.Contains(screen, "did not pass") || strings.Contains(screen, "did not find the cause") {

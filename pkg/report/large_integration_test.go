@@ -10,9 +10,6 @@ import (
 )
 
 func TestTableOfManyOrdinaryRowsIsPrinted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("renders a very large table")
-	}
 	rows := slices.Repeat([][]string{{"a", "b"}}, maxTableSize/(maxRowWidth/2)+1)
 	rows[0] = []string{"a", strings.Repeat("x", maxRowWidth/2)}
 	if err := (Style{}).WriteGrids(io.Discard, []Grid{{Rows: rows}}); err != nil {

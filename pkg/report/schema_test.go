@@ -166,9 +166,6 @@ func itemSchema(t reflect.Type) *generate.Schema {
 // TestDocumentsMatchTheirSchemas validates every lab snapshot, the output of each command for that snapshot,
 // and the remaining documents. Events are validated in their own tests.
 func TestDocumentsMatchTheirSchemas(t *testing.T) {
-	if testing.Short() {
-		t.Skip("validates four documents for every snapshot")
-	}
 	checkValid := func(name, schema string, doc any) {
 		t.Helper()
 		if err := validateSchema(t, schema, doc); err != nil {

@@ -12,9 +12,6 @@ import (
 )
 
 func TestLargeFilesOpenInFull(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes and reads more than 64 MiB")
-	}
 	xdg.StateHome = t.TempDir()
 	r := beginRun(t)
 	defer func() { _ = r.Close() }()

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
@@ -128,9 +129,7 @@ func TestOwnerFactsExcludeNodeHealth(t *testing.T) {
 }
 
 func TestHungMountsCallIsRarelyRepeated(t *testing.T) {
-	if testing.Short() {
-		t.Skip("reads the node 60 times")
-	}
+	testenv.OnlyIntegration(t)
 	runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
 		var calls atomic.Int32
 		n := w.StartNode("node-with-nfs", "10.5.0.2")

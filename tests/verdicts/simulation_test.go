@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 // Package verdicts tests what drills, rolls and the monitor report when evidence is missing. It simulates the probes, and
 // needs no lab.
 package verdicts

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 func TestPlanRefusesOnlyWhatIsCertain(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	t.Setenv("NODES", "cp-1,cp-2,cp-3")
 	cases := map[string]rollCase{}
 	for name, command := range map[string]string{

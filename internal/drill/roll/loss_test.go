@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -17,6 +18,7 @@ func noSchematic(i int) snap.Change {
 }
 
 func TestRollNoticesWhatANodeLost(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	const pass, stopped = chaos.ResultPass, chaos.ResultStopped
 	downgrade := rebootsInto(release("v1.12.6"))
 	runCases(t, map[string]rollCase{

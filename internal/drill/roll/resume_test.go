@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 func TestContinuedRoll(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	const repeated = "cp-2 " + allNodes
 	for name, tt := range map[string]struct {
 		command       string

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -115,6 +116,7 @@ func runCases(t *testing.T, cases map[string]rollCase) {
 }
 
 func TestRollVerifiesTheImage(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	const pass, stopped = chaos.ResultPass, chaos.ResultStopped
 	installSchematic := func(i int) snap.Change {
 		return snap.EditNode(i, func(n *cluster.Node) { n.Schematic = cluster.Got(newSchematic) })
@@ -235,6 +237,7 @@ func TestRollVerifiesTheImage(t *testing.T) {
 }
 
 func TestRollStopsAtTheFirstBrokenNode(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	const down, stopped = chaos.ResultNotRecovered, chaos.ResultStopped
 	stuckExtension := from(0, snap.ForEachNode(func(i int) snap.Change {
 		return snap.SetStage(i, cluster.Stage{Stage: "running", Unmet: []string{"services: ext-nut not running"}})
@@ -332,6 +335,7 @@ func TestRollStopsAtTheFirstBrokenNode(t *testing.T) {
 }
 
 func TestRollWatchesTheOtherNodes(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	whileCommandRuns := func(duration time.Duration, change snap.Change) func(*simulation) {
 		return func(c *simulation) {
 			c.commandTime = 30 * time.Second
@@ -450,6 +454,7 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 }
 
 func TestRollSurvivesTheWorkstationsNetwork(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	const secondNode = 66 * time.Second // when the first node is done
 	cases := map[string]rollCase{
 		"Lease is unreachable briefly": {
@@ -475,6 +480,7 @@ func TestRollSurvivesTheWorkstationsNetwork(t *testing.T) {
 }
 
 func TestRollRepairsACluster(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	const pass = chaos.ResultPass
 	broken := func(change func(int) snap.Change, nodes ...int) func(*simulation) {
 		return func(c *simulation) {

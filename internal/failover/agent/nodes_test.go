@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/etcd"
 )
 
@@ -95,9 +96,7 @@ func (*emptyEtcd) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, e
 
 // The node's etcd member still responds, so the node is able to release the VIP.
 func TestProbeNodeWithHungAPIServer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	testenv.OnlyIntegration(t)
 	t.Parallel()
 	web := httptest.NewTLSServer(nil) // only its certificate is used
 	defer web.Close()

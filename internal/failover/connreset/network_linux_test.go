@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vipctl/vipctl/internal/testutil/netnstest"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(netnstest.Main(m)) }
@@ -158,6 +159,7 @@ func (c connection) exchange() error {
 // TestSYNACKResetsOnlyStaleConnections also sends packets to healthy connections, which the resetter would
 // skip, because a client can connect at any time.
 func TestSYNACKResetsOnlyStaleConnections(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	forEachFamily(t, func(t *testing.T, n *testNetwork) {
 		healthy, stale := n.connect(40001, true), n.connect(40002, true)
 		stale.dropServerEnd(t)
@@ -183,6 +185,7 @@ func TestSYNACKResetsOnlyStaleConnections(t *testing.T) {
 }
 
 func TestFormerOwnerClosesLocalClientsAndCannotSend(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	forEachFamily(t, func(t *testing.T, n *testNetwork) {
 		local, remote := n.connect(40001, false), n.connect(40002, true)
 		expectAddress := func(want bool) {

@@ -10,7 +10,7 @@ import (
 
 // The watchdog waits 10s before it requests the Kubernetes credentials again.
 func TestRetriesKubernetesCredentials(t *testing.T) {
-	runInParallelUnlessShort(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	c.isUnready.Store(true)
 	c.failFirstRequest(secrets.KubernetesDynamicCertsType)

@@ -31,6 +31,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/etcd"
@@ -254,15 +255,6 @@ func (c *fakeCluster) disconnectOwner(t *testing.T) {
 	}
 }
 
-// runInParallelUnlessShort marks a test that spends most of its time waiting for real probe timeouts.
-func runInParallelUnlessShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("waits for real probe timeouts")
-	}
-	t.Parallel()
-}
-
 // waitFor waits for a condition.
 func waitFor(t *testing.T, description string, condition func() bool) {
 	t.Helper()
@@ -305,7 +297,8 @@ func (w *Watchdog) allNodesServing() bool {
 // The owner becomes unreachable while two watchdogs are running.
 // A watchdog whose request timed out cannot tell who revoked the lease, so two watchdogs may report the same revocation.
 func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	c.onNewOwner = func() { c.vip.acceptConnections(t) }
 	w, actions := c.watch(t, 0)
@@ -368,7 +361,8 @@ func TestRevocationIsReportedOnce(t *testing.T) {
 // The owner becomes unreachable in a cluster whose firewalls prevent the nodes from proxying requests to each
 // other.
 func TestOwnerFailsWithoutTalosProxying(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	c.onNewOwner = func() { c.vip.acceptConnections(t) }
 	w, actions := c.watch(t, 0)
@@ -382,7 +376,8 @@ func TestOwnerFailsWithoutTalosProxying(t *testing.T) {
 
 // The other nodes are so busy that the first rounds of indirect probes end without a result.
 func TestOwnerFailsWhileOtherNodesAreSlow(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	c.onNewOwner = func() { c.vip.acceptConnections(t) }
 	w, actions := c.watch(t, 0)
@@ -398,7 +393,8 @@ func TestOwnerFailsWhileOtherNodesAreSlow(t *testing.T) {
 // The other nodes still reach the owner, but cannot confirm that if they reject the talosconfig, for example
 // because it has expired.
 func TestOwnerUnreachableOnlyFromWatchdog(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	for name, isRejected := range map[string]bool{"with a valid talosconfig": false, "with a rejected talosconfig": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -425,7 +421,8 @@ func TestOwnerUnreachableOnlyFromWatchdog(t *testing.T) {
 
 // etcd revokes the owner's lease, but the response never arrives.
 func TestRevocationWithLostResponse(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	c.dropsResponses = true
 	c.onNewOwner = func() { c.vip.acceptConnections(t) }
@@ -444,7 +441,8 @@ func TestRevocationWithLostResponse(t *testing.T) {
 }
 
 func TestEtcdBlockedByFirewall(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	for _, p := range c.etcd {
 		p.dropConnections(t)
@@ -494,7 +492,8 @@ func TestNodeFailsDuringCredentialsRequest(t *testing.T) {
 
 // The cluster is rebuilt with new certificates.
 func TestReconnectsAfterClusterRebuild(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	current, old := map[*talostest.Node][]resource.Resource{}, talostest.NewCA(t)
 	for _, n := range c.nodes {
@@ -533,7 +532,8 @@ func TestOldErrorIsNotReported(t *testing.T) {
 
 // The owner is partitioned for a while and still has the address when it reconnects.
 func TestFormerOwnerReconnectsWithVIP(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	c.onNewOwner = sync.OnceFunc(func() { c.vip.acceptConnections(t) })
 	w, actions := c.watch(t, 0)
@@ -592,7 +592,8 @@ func (c *fakeCluster) failFirstRequest(resourceType resource.Type) {
 }
 
 func TestRetriesEtcdCredentials(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	c.failFirstRequest(secrets.EtcdRootType)
 	w, _ := c.watch(t, 0)
@@ -685,7 +686,8 @@ func TestConcurrentRevocationResponses(t *testing.T) {
 
 // The owner is reachable, has removed the address, and refuses connections to etcd.
 func TestOwnerEtcdExits(t *testing.T) {
-	runInParallelUnlessShort(t)
+	testenv.OnlyIntegration(t)
+	t.Parallel()
 	c := newFakeCluster(t)
 	c.onNewOwner = sync.OnceFunc(func() { c.vip.acceptConnections(t) })
 	w, actions := c.watch(t, 0)

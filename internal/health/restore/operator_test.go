@@ -39,6 +39,7 @@ const (
 )
 
 func TestObedientOperatorLosesNoData(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(uint64(seed), 0))

@@ -13,9 +13,6 @@ import (
 // TestAdviceFitsTheState checks every saved snapshot unchanged, and with etcd or the kubelet not started on the last
 // node or on all nodes.
 func TestAdviceFitsTheState(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	files, err := filepath.Glob(sharedTestdata + "snapshots/*.json")
 	reported, _ := filepath.Glob(sharedTestdata + "reported/*.json")
 	if err != nil || len(files) == 0 || len(reported) == 0 {

@@ -10,9 +10,6 @@ import (
 // TestOverridesOnPairsOfFaults injects each pair of faults on two different nodes. Accepting the blockers of one fault
 // must not allow a reboot that the other fault blocks for a different reason.
 func TestOverridesOnPairsOfFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	for i := range 3 {
 		j := (i + 1) % 3
 		first, second := outcomesOfSingleFaults(t, i), outcomesOfSingleFaults(t, j)

@@ -13,9 +13,6 @@ import (
 
 // can-i must never allow an action that the doctor warns against.
 func TestCanIAgreesWithDoctorWarnings(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	found := 0
 	for name, s := range allSnapshots(t) {
 		a := checks.Assess(s)

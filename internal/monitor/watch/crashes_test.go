@@ -12,9 +12,6 @@ import (
 // The next owner also crashes, at any time after acquiring the VIP. Each crash must be attributed to one
 // outage, whether the node boots before the VIP moves or long after.
 func TestTwoOwnersCrash(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs 72 simulations")
-	}
 	const ms = time.Millisecond
 	want := []recordedOutage{
 		{From: "cp-1", To: "cp-2", Cause: monitor.Crashed},

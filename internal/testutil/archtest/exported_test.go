@@ -27,9 +27,6 @@ var update = flag.Bool("update", false, "add what is exported to testdata/export
 // line of the file must still hold, as in Go's own api/*.txt. Everything exported must also be in
 // the file: any commit can be released, and an unrecorded type could later change unnoticed.
 func TestExportedAPIIsCompatible(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	const file = "testdata/exported.txt"
 	data, err := os.ReadFile(file)
 	if err != nil {

@@ -185,9 +185,6 @@ func TestDrillWaitsForPendingPowerCut(t *testing.T) {
 
 // Another user's drill has ended, but its target may still lose power.
 func TestDrillWaitsForRestorersOfOtherUsers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a power restorer or a deadline")
-	}
 	run, u, requests := beginPowerCycle(t, "cp-1")
 	sw, err := u.Power.Switch()
 	if err != nil {
@@ -284,9 +281,6 @@ func powerStripFile(name string) string {
 }
 
 func TestInterruptedPowerCycle(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a power restorer or a deadline")
-	}
 	run, _, requests := beginPowerCycle(t, "cp-1")
 	if err := run.Remove(); err != nil {
 		t.Fatal(err)

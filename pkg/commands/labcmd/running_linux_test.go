@@ -29,9 +29,6 @@ func TestMain(m *testing.M) {
 }
 
 func TestCommandsOnARunningLab(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a lab takes seconds")
-	}
 	name := fmt.Sprintf("labcmd-%d", os.Getpid())
 	spec := lab.Spec{Name: name, ControlPlanes: 1, LeaseTTL: 20 * time.Second}.Default()
 	l, err := lab.Up(t.Context(), spec, lab.Options{Bound: true})

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // writeOutages writes a journal of evenly spaced outages that ends now, and returns its lines.
@@ -26,6 +28,7 @@ func writeOutages(t *testing.T, dir string, count int, spacing time.Duration) []
 }
 
 func TestRecorderDoesNotHoldTheJournalInMemory(t *testing.T) {
+	testenv.OnlyIntegration(t)
 	const outages = 20_000
 	h, dir := newHarness(t), t.TempDir()
 	writeOutages(t, dir, outages, 2*time.Minute)

@@ -23,9 +23,7 @@ import (
 
 // Behind a proxy the VIP is not probed, but the nodes still report its moves.
 func TestMonitorBehindAProxy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	testenv.OnlyIntegration(t)
 	state := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t)
@@ -162,9 +160,7 @@ func summarizeEvents(events []report.MonitorEvent, precision time.Duration) (sum
 
 // The outage is recorded once, however many monitors observe it.
 func TestMonitorRestartsDuringAnOutage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
+	testenv.OnlyIntegration(t)
 	for _, tt := range []struct {
 		name       string
 		during     func(nodes []*talostest.Node) // while the first monitor runs

@@ -161,9 +161,6 @@ func serve(t *testing.T, c *cluster) events {
 // TestServer tests one server, with raw requests and with client-go. Each part has its own objects; the last
 // one stops etcd.
 func TestServer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	c := newCluster(t)
 	serve(t, c)
 	admin := c.stock(t)

@@ -147,9 +147,6 @@ func (m *member) client(t *testing.T) *clientv3.Client {
 }
 
 func TestMemberRestartsFromDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	members := newMembers(t, 3)
 	for _, m := range members {
 		m.start(t)
@@ -211,9 +208,6 @@ func wantKey(ctx context.Context, t *testing.T, m *member, want string) {
 }
 
 func TestMemberRejectsUnknownClientsAndUsesLittleDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	m := newMembers(t, 1)[0]
 	m.start(t)
 	m.awaitReady(t)

@@ -159,9 +159,6 @@ func TestImpairKeepsOrderAndLosesFrames(t *testing.T) {
 }
 
 func TestDisconnectDropsDelayedFrames(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	const delay, slack = 200 * time.Millisecond, 100 * time.Millisecond
 	for name, row := range map[string]struct {
 		port    string // the port whose cable has the delay

@@ -53,9 +53,6 @@ func runCandidate(data string) int {
 }
 
 func TestTakeoverAfterOwnerIsKilled(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	t.Parallel()
 	s, w := startEtcd(t), newWire(t)
 	data, err := json.Marshal(candidateConfig{Files: s.files, Endpoint: s.endpoint})

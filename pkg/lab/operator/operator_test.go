@@ -205,9 +205,6 @@ func TestStoppedOwnerResignsBeforeRemovingAddress(t *testing.T) {
 }
 
 func TestOwnerWithoutLeaseRemovesAddressFirst(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	t.Parallel()
 	s, w := startEtcd(t), newWire(t)
 	cable := newCable(t, s.endpoint)

@@ -93,9 +93,6 @@ func (c *fleet) version(t *testing.T, cl *client.Client, want codes.Code) error 
 }
 
 func TestFaultOnTheWire(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	c, faults := newFaulty(t, nil)
 	expired, err := c.secrets.TalosServerCertificate("node", []netip.Addr{loopback}, -time.Hour)
 	if err != nil {

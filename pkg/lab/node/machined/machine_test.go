@@ -297,9 +297,6 @@ func eventually(t *testing.T, what string, cond func() bool) {
 }
 
 func TestMachineFromBootToReboot(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 	t.Parallel()
 	config, secrets := newDisk(t, node.VIP{Addr: testVIP, Link: "eth0"})
 	p := switchOn(t, config, secrets)

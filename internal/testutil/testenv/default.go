@@ -1,0 +1,5 @@
+//go:build !(integration || slow || race)
+
+package testenv
+
+const isIntegration = false
