@@ -67,7 +67,8 @@ func TestLintAcceptsWhatTalosAccepts(t *testing.T) {
 }
 
 // acceptedVariants returns the configurations that Talos accepts among those that result from adding an example of a
-// document kind to base. Without -short, each example is also tried with every sample value of every field.
+// document kind to base. Each example is also tried with every sample value of every field. With -short, only the
+// examples that Talos rejects are varied.
 func acceptedVariants(t *testing.T, kind string, base []documentconfig.Document) (accepted []string) {
 	t.Helper()
 	document, err := newDocument(kind, "v1alpha1")
@@ -86,10 +87,7 @@ func acceptedVariants(t *testing.T, kind string, base []documentconfig.Document)
 			otherDocuments += encode(t, generated) + "---\n"
 		}
 	}
-	var settings []setting
-	if !testing.Short() {
-		settings = listSettings(reflect.TypeOf(document), nil)
-	}
+	settings := listSettings(reflect.TypeOf(document), nil)
 	switch kind {
 	case "VolumeConfig": // the documentation does not enumerate the names
 		for _, name := range documentconfig.PromotableSystemVolumeNames {
@@ -102,6 +100,9 @@ func acceptedVariants(t *testing.T, kind string, base []documentconfig.Document)
 	for _, example := range examples {
 		text := encode(t, example)
 		variants = append(variants, text)
+		if testing.Short() && isAccepted(otherDocuments+text) {
+			continue
+		}
 		for _, s := range settings {
 			variants = append(variants, encode(t, withValue(decode(t, text), s.path, decode(t, encode(t, s.value)))))
 		}
