@@ -28,8 +28,8 @@ var disruptiveCommands = map[string]string{
 	"talosctl ":                    "talosctl ",
 }
 
-// nightlyGuides take minutes. Required tests in tests/doctor and tests/roll cover rejoining, restoring and rolling.
-var nightlyGuides = []string{"nodes.md", "recovery.md", "roll.md"}
+// nightlyGuides are slow. Required tests in tests/doctor, tests/drill and tests/roll cover their procedures.
+var nightlyGuides = []string{"drills.md", "nodes.md", "recovery.md", "roll.md"}
 
 // TestGuides follows the transcripts of each page in a lab of its own, and compares the output.
 func TestGuides(t *testing.T) {

@@ -21,7 +21,7 @@ var (
 	onlyRolls    = flag.Bool("rolls", false, "make every random history of TestSafetyInvariants a roll under a random profile")
 )
 
-const replayCommand = "go test -tags integration -count=1 -v ./tests/invariants -run "
+const replayCommand = "go test -tags integration,slow -count=1 -v ./tests/invariants -run "
 
 // TestSafetyInvariants injects faults around can-i, failover-test, roll, failover and power, lets vipctl decide,
 // and checks the result against the lab's own view:
@@ -45,6 +45,9 @@ func TestSafetyInvariants(t *testing.T) {
 	t.Run("regression", func(t *testing.T) {
 		for _, row := range regressions {
 			t.Run(row.name, func(t *testing.T) {
+				if row.isNightly {
+					testenv.OnlyNightly(t)
+				}
 				t.Parallel()
 				runHistory(t, row.history, row.mustAct, fmt.Sprintf("%s'%s$' -histories 1", replayCommand, t.Name()))
 			})

@@ -14,6 +14,8 @@ type regression struct {
 	history history
 	// mustAct is true if a refusal fails the test, because the defect appears only after an action.
 	mustAct bool
+	// isNightly is true for a variant of another history.
+	isNightly bool
 }
 
 // slowAPIServerStart makes requests to a starting kube-apiserver time out. The TLS handshake stalls for a quarter of the start time.
@@ -34,7 +36,8 @@ var regressions = []regression{
 			command: commandDrill, variant: "graceful", targets: []role{roleOwner}, leader: roleLast,
 			apiServerStartTime: slowAPIServerStart, withoutKubeconfig: true,
 		},
-		mustAct: true,
+		mustAct:   true,
+		isNightly: true,
 	},
 	{
 		name: "followers partitioned",

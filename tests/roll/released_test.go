@@ -58,6 +58,7 @@ var releasedScripts = []releasedScript{
 			done
 			vipctl roll $OWNER --yes`,
 		wantBooted: "$A $B $OWNER",
+		isNightly:  true, // TestRebootAfterOtherReboots
 	},
 	{
 		name: "staged patch, and can-i inside the command",
