@@ -9,12 +9,14 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/vipctl/vipctl/internal/testutil/etcdtest"
 )
 
 // TestClientLists writes lists for two VIPs, of which one is a textual prefix of the other.
 func TestClientLists(t *testing.T) {
-	pool, cert := newCertificate(t)
-	member, ctx := startEtcd(t, cert), t.Context()
+	pool, cert := etcdtest.NewCertificate(t)
+	member, ctx := etcdtest.Start(t, cert), t.Context()
 	conn, err := newTestClient(member.Clients[0].Addr(), pool, cert).Open(ctx, node)
 	if err != nil {
 		t.Fatal(err)

@@ -16,11 +16,13 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	discovery "k8s.io/api/discovery/v1"
 	serializer "k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
+
+	"github.com/vipctl/vipctl/internal/testutil/etcdtest"
 )
 
 func TestConn(t *testing.T) {
-	pool, cert := newCertificate(t)
-	member := startEtcd(t, cert)
+	pool, cert := etcdtest.NewCertificate(t)
+	member := etcdtest.Start(t, cert)
 	for key, lease := range map[string]int64{"10.5.0.50/1a0": 0x1a0, "10.5.0.5/1a1": 0x1a1} {
 		if _, err := member.Server.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: lease, TTL: 600}); err != nil {
 			t.Fatal(err)
@@ -110,8 +112,8 @@ func checkAPIServers(t *testing.T, conn *Conn, member *embed.Etcd) {
 // TestFromFiles loads the certificates of etcd and of the kube-apiserver in the Talos layout, and checks that
 // an error names the missing file.
 func TestFromFiles(t *testing.T) {
-	pool, cert := newCertificate(t)
-	_, kubernetesCert := newCertificate(t)
+	pool, cert := etcdtest.NewCertificate(t)
+	_, kubernetesCert := etcdtest.NewCertificate(t)
 	key, err := x509.MarshalPKCS8PrivateKey(cert.PrivateKey)
 	if err != nil {
 		t.Fatal(err)

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"google.golang.org/grpc/connectivity"
+
+	"github.com/vipctl/vipctl/internal/testutil/etcdtest"
 )
 
 func TestConnReloadsCredentialsAfterCARotation(t *testing.T) {
-	oldPool, oldCert := newCertificate(t)
-	pool, cert := newCertificate(t)
-	client := newTestClient(startEtcd(t, cert).Clients[0].Addr(), pool, cert)
+	oldPool, oldCert := etcdtest.NewCertificate(t)
+	pool, cert := etcdtest.NewCertificate(t)
+	client := newTestClient(etcdtest.Start(t, cert).Clients[0].Addr(), pool, cert)
 	var current atomic.Pointer[tls.Config]
 	current.Store(&tls.Config{RootCAs: oldPool, Certificates: []tls.Certificate{oldCert}})
 	client.Credentials = func(context.Context, netip.Addr) (*tls.Config, error) { return current.Load(), nil }

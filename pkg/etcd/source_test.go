@@ -2,20 +2,12 @@ package etcd
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"net/netip"
-	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -26,13 +18,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"go.etcd.io/etcd/client/pkg/v3/transport"
-	"go.etcd.io/etcd/server/v3/embed"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/vipctl/vipctl/internal/testutil/etcdtest"
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -42,30 +33,6 @@ var (
 	vip4 = netip.MustParseAddr("10.5.0.50")
 	vip6 = netip.MustParseAddr("fd10:5::50")
 )
-
-// newCertificate creates a CA and a node certificate for both client and server use.
-func newCertificate(t *testing.T) (*x509.CertPool, tls.Certificate) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), IsCA: true, BasicConstraintsValid: true, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{node.AsSlice(), {127, 0, 0, 1}}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(leaf)
-	return pool, tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
-}
 
 // newTestClient returns a client that reaches the node's etcd member at a local port.
 func newTestClient(addr net.Addr, pool *x509.CertPool, cert tls.Certificate) *Client {
@@ -84,47 +51,6 @@ func newTestClient(addr net.Addr, pool *x509.CertPool, cert tls.Certificate) *Cl
 			return new(net.Dialer).DialContext(ctx, "tcp", addr.String())
 		},
 	}
-}
-
-// startEtcd starts a member of the etcd version that Talos ships. The member requires client certificates.
-func startEtcd(t *testing.T, cert tls.Certificate) *embed.Etcd {
-	t.Helper()
-	dir := t.TempDir()
-	der, err := x509.MarshalPKCS8PrivateKey(cert.PrivateKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := transport.TLSInfo{
-		CertFile:       filepath.Join(dir, "crt"),
-		KeyFile:        filepath.Join(dir, "key"),
-		TrustedCAFile:  filepath.Join(dir, "crt"),
-		ClientCertAuth: true,
-	}
-	for path, block := range map[string]*pem.Block{
-		files.CertFile: {Type: "CERTIFICATE", Bytes: cert.Certificate[0]},
-		files.KeyFile:  {Type: "PRIVATE KEY", Bytes: der},
-	} {
-		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	cfg := embed.NewConfig()
-	cfg.Dir, cfg.LogLevel, cfg.LogOutputs, cfg.UnsafeNoFsync, cfg.ClientTLSInfo = filepath.Join(dir, "data"), "panic", []string{"/dev/null"}, true, files
-	clients, peers := []url.URL{{Scheme: "https", Host: "127.0.0.1:0"}}, []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
-	cfg.ListenClientUrls, cfg.ListenPeerUrls, cfg.AdvertiseClientUrls, cfg.AdvertisePeerUrls = clients, peers, clients, peers
-	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
-	cfg.TickMs, cfg.ElectionMs = 10, 100 // the default delays the first election by up to 1s
-	member, err := embed.StartEtcd(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(member.Close)
-	select {
-	case <-member.Server.ReadyNotify():
-	case <-time.After(time.Minute):
-		t.Fatal("etcd did not start")
-	}
-	return member
 }
 
 // collectElections queries the elections into a snapshot that has two nodes and two VIPs.
@@ -155,8 +81,8 @@ func checkElectionFails(t *testing.T, c *Client, wantReason cluster.Reason, want
 }
 
 func TestElections(t *testing.T) {
-	pool, cert := newCertificate(t)
-	member := startEtcd(t, cert)
+	pool, cert := etcdtest.NewCertificate(t)
+	member := etcdtest.Start(t, cert)
 	c := newTestClient(member.Clients[0].Addr(), pool, cert)
 	for i, put := range []struct {
 		key, host string
@@ -254,7 +180,7 @@ func TestElections(t *testing.T) {
 		}
 	})
 	t.Run("rejected certificates", func(t *testing.T) {
-		otherPool, other := newCertificate(t)
+		otherPool, other := etcdtest.NewCertificate(t)
 		addr := member.Clients[0].Addr()
 		for range 10 { // the TLS alert and the close can arrive in either order
 			checkElectionFails(t, newTestClient(addr, pool, other), cluster.WrongCertificate, "rejected")
@@ -264,8 +190,8 @@ func TestElections(t *testing.T) {
 }
 
 func TestWinners(t *testing.T) {
-	pool, cert := newCertificate(t)
-	member := startEtcd(t, cert)
+	pool, cert := etcdtest.NewCertificate(t)
+	member := etcdtest.Start(t, cert)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	winners, done := make(chan string), make(chan error, 1)
@@ -320,7 +246,7 @@ func (*leaderlessServer) Range(ctx context.Context, _ *pb.RangeRequest) (*pb.Ran
 }
 
 func TestMemberWithoutALeader(t *testing.T) {
-	pool, cert := newCertificate(t)
+	pool, cert := etcdtest.NewCertificate(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -333,7 +259,7 @@ func TestMemberWithoutALeader(t *testing.T) {
 }
 
 func TestUnresponsiveMemberTimesOut(t *testing.T) {
-	pool, cert := newCertificate(t)
+	pool, cert := etcdtest.NewCertificate(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0") // never accepts
 	if err != nil {
 		t.Fatal(err)

@@ -59,7 +59,7 @@ var clockFunctions = strings.Fields("Now Since Until Sleep After AfterFunc NewTi
 var clientLibraries = map[string]string{
 	"github.com/siderolabs/talos/":     "pkg/talos pkg/lint pkg/lab internal/health/safety", // purePackages limits lint and safety
 	"github.com/cosi-project/runtime/": "pkg/talos pkg/lab",
-	"go.etcd.io/etcd/":                 "pkg/etcd pkg/lab internal/backup/etcddb internal/testutil/etcdfile",
+	"go.etcd.io/etcd/":                 "pkg/etcd pkg/lab internal/backup/etcddb internal/testutil/etcdfile internal/testutil/etcdtest",
 	"google.golang.org/grpc":           "pkg/talos pkg/etcd pkg/lab",
 	"k8s.io/":                          "pkg/kube pkg/lab internal/util/jsonpath",
 	"github.com/mdlayher/":             "pkg/arp pkg/lab",
