@@ -49,6 +49,22 @@ func Enter(t *testing.T) {
 	}
 }
 
+// Run is like Enter, for a top-level test whose other goroutines use the network too. It calls test in a child process.
+func Run(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	const childVariable = "VIPCTL_TEST_NETNS"
+	if os.Getenv(childVariable) != "" {
+		test(t)
+		return
+	}
+	Enter(t) // the child inherits the namespace of this thread
+	child := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), childVariable+"=yes")
+	if output, err := child.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+}
+
 // SkipUnavailable skips a test that cannot run on this machine because of err. With VIPCTL_LAB=required, as in
 // CI, the test fails instead.
 func SkipUnavailable(t *testing.T, err error) {

@@ -31,6 +31,8 @@ import (
 type Network struct {
 	t  testing.TB
 	CA *x509.PEMEncodedCertificateAndKey // the CA of the Talos API
+	// Role is the role in the files of WriteTalosconfig, initially os:reader. The nodes do not enforce roles.
+	Role string
 
 	mu    sync.Mutex
 	ports map[string]port // ports, conns and nodes are protected by mu
@@ -44,7 +46,7 @@ type port func(context.Context) (net.Conn, error)
 // New returns an empty network.
 func New(t testing.TB) *Network {
 	t.Helper()
-	return &Network{t: t, CA: NewCA(t), ports: map[string]port{}, conns: map[string][]net.Conn{}, nodes: map[string]*Node{}}
+	return &Network{t: t, CA: NewCA(t), Role: "os:reader", ports: map[string]port{}, conns: map[string][]net.Conn{}, nodes: map[string]*Node{}}
 }
 
 // NewCA creates a certificate authority.
@@ -60,6 +62,11 @@ func NewCA(t testing.TB) *x509.PEMEncodedCertificateAndKey {
 // IssueCertificate signs a certificate that expires after life. A negative life yields an expired certificate.
 func IssueCertificate(t testing.TB, ca *x509.PEMEncodedCertificateAndKey, life time.Duration, usage stdx509.ExtKeyUsage, addrs ...string) *x509.KeyPair {
 	t.Helper()
+	return issueWithRole(t, ca, "os:reader", life, usage, addrs...)
+}
+
+func issueWithRole(t testing.TB, ca *x509.PEMEncodedCertificateAndKey, role string, life time.Duration, usage stdx509.ExtKeyUsage, addrs ...string) *x509.KeyPair {
+	t.Helper()
 	authority, err := x509.NewCertificateAuthorityFromCertificateAndKey(ca)
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +75,7 @@ func IssueCertificate(t testing.TB, ca *x509.PEMEncodedCertificateAndKey, life t
 	for _, a := range addrs {
 		ips = append(ips, net.ParseIP(a))
 	}
-	pair, err := x509.NewKeyPair(authority, x509.Organization("os:reader"), x509.IPAddresses(ips), x509.DNSNames([]string{"localhost"}), x509.NotBefore(time.Now().Add(-12*time.Hour)),
+	pair, err := x509.NewKeyPair(authority, x509.Organization(role), x509.IPAddresses(ips), x509.DNSNames([]string{"localhost"}), x509.NotBefore(time.Now().Add(-12*time.Hour)),
 		x509.NotAfter(time.Now().Add(life)), x509.ExtKeyUsage([]stdx509.ExtKeyUsage{usage}))
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +87,7 @@ func IssueCertificate(t testing.TB, ca *x509.PEMEncodedCertificateAndKey, life t
 // expires after life.
 func (w *Network) WriteTalosconfig(life time.Duration, endpoints ...string) string {
 	w.t.Helper()
-	pair := x509.NewCertificateAndKeyFromKeyPair(IssueCertificate(w.t, w.CA, life, stdx509.ExtKeyUsageClientAuth))
+	pair := x509.NewCertificateAndKeyFromKeyPair(issueWithRole(w.t, w.CA, w.Role, life, stdx509.ExtKeyUsageClientAuth))
 	data, err := clientconfig.NewConfig("lab", endpoints, w.CA.Crt, pair).Bytes()
 	if err != nil {
 		w.t.Fatal(err)
