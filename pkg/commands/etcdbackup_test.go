@@ -216,3 +216,48 @@ func TestEtcdBackupOffersAnEarlierCopyWithNewerData(t *testing.T) {
 		}
 	})
 }
+
+// setUpTwoClusters creates one etcd cluster on cp-1 and cp-2, and another on cp-3. Both have quorum.
+func setUpTwoClusters(t *testing.T) *factorytest.Harness {
+	h, nodes := setUpBackup(t)
+	for _, n := range nodes[:2] {
+		n.SetMembers(nodes[:2]...)
+		n.SetLog("snapshot", string(etcdfile.Snapshot(etcdfile.DatabaseWithMembers(t, 20, map[int]uint64{1: 1, 2: 2}))))
+	}
+	const id = 9
+	nodes[2].BootstrapEtcd(id)
+	nodes[2].SetLog("snapshot", string(etcdfile.Snapshot(etcdfile.DatabaseWithMembers(t, 30, map[int]uint64{3: id}))))
+	return h
+}
+
+func TestEtcdBackupWipesOnlyTheClusterThatIsNotKept(t *testing.T) {
+	wipe, choice := regexp.MustCompile(`talosctl .*-n (\S+) .*reset `), regexp.MustCompile(`vipctl etcd backup .* --keep (\S+)`)
+	for _, tt := range []struct {
+		flags, wantWiped, wantChoices string
+		wantCode                      cli.ExitCode
+		wantFiles                     int
+	}{
+		{flags: "", wantChoices: "cp-3,cp-1", wantFiles: 3},
+		{flags: "--keep cp-2", wantWiped: "10.5.0.4", wantFiles: 3},
+		{flags: "--keep 10.5.0.4", wantWiped: "10.5.0.2,10.5.0.3", wantFiles: 3},
+		{flags: "--keep cp-4", wantCode: cli.ExitUsage},
+		{flags: "--keep=", wantCode: cli.ExitUsage},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h, directory := setUpTwoClusters(t), t.TempDir()
+			code := h.Run(append([]string{"etcd", "backup", directory}, strings.Fields(tt.flags)...)...)
+			if files, _ := os.ReadDir(directory); code != tt.wantCode || len(files) != tt.wantFiles {
+				t.Errorf("%q: exit code %d, files %v; want %d and %d files\n%s", tt.flags, code, files, tt.wantCode, tt.wantFiles, h.Err)
+			}
+			for command, want := range map[*regexp.Regexp]string{wipe: tt.wantWiped, choice: tt.wantChoices} {
+				var nodes []string
+				for _, match := range command.FindAllStringSubmatch(h.Out.String(), -1) {
+					nodes = append(nodes, match[1])
+				}
+				if got := strings.Join(nodes, ","); got != want {
+					t.Errorf("%q: the nodes of %q are %q; want %q\n%s", tt.flags, command, got, want, h.Out)
+				}
+			}
+		})
+	}
+}

@@ -18,6 +18,12 @@ import (
 // Database returns a database with one record for each revision, and the members cp-1 to cp-3 at 10.5.0.2 to 10.5.0.4.
 func Database(t testing.TB, revisions int64) []byte {
 	t.Helper()
+	return DatabaseWithMembers(t, revisions, map[int]uint64{1: 1, 2: 2, 3: 3})
+}
+
+// DatabaseWithMembers is like Database, for another cluster. memberIDs maps the number of each node to its member ID.
+func DatabaseWithMembers(t testing.TB, revisions int64, memberIDs map[int]uint64) []byte {
+	t.Helper()
 	check := func(err error) {
 		if err != nil {
 			t.Fatal(err)
@@ -37,8 +43,9 @@ func Database(t testing.TB, revisions int64) []byte {
 			check(err)
 			put("key", slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(revision)), []byte("_"), make([]byte, 8)), record)
 		}
-		for i := 1; i <= 3; i++ {
-			put("members", fmt.Append(nil, i), fmt.Appendf(nil, `{"id":%d,"name":"cp-%[1]d","peerURLs":["https://10.5.0.%d:2380"]}`, i, i+1))
+		for node, id := range memberIDs {
+			member := fmt.Appendf(nil, `{"id":%d,"name":"cp-%d","peerURLs":["https://10.5.0.%d:2380"]}`, id, node, node+1)
+			put("members", fmt.Appendf(nil, "%x", id), member)
 		}
 		put("members_removed", []byte("ab"), []byte("removed"))
 		put("meta", []byte("consistent_index"), binary.BigEndian.AppendUint64(nil, uint64(revisions+10)))

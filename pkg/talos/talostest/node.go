@@ -172,6 +172,14 @@ func (n *Node) SetMembers(nodes ...*Node) {
 	n.withLock(func() { n.members = members })
 }
 
+// BootstrapEtcd makes the node the only member of a new etcd cluster.
+func (n *Node) BootstrapEtcd(memberID uint64) {
+	n.SetMembers(n)
+	n.withLock(func() { n.members[0].Id = memberID })
+	n.SetEtcdStatus(&machineapi.EtcdMemberStatus{MemberId: memberID, Leader: memberID})
+	n.SetSockets()
+}
+
 // SetEtcdStatus sets the status of the node's etcd.
 func (n *Node) SetEtcdStatus(status *machineapi.EtcdMemberStatus) {
 	n.withLock(func() { n.status = status })
