@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -33,6 +34,8 @@ import (
 //   - 0e4faa28: leader Leases in the snapshot, and an accepted fault in a roll, which a NOSPACE alarm on cp-1 stopped at cp-2
 //   - 348a035e: etcd membership in the snapshot, and a talosctl call in a roll that was killed while cp-2 rebooted
 //   - 58f0108c: a roll that stopped because its command would have rebooted a second node
+//   - 364b2da0: token settings and a requested VIP move in the snapshot, a second snapshot without quorum, and etcd backups
+//     with and without quorum, which were compressed afterward
 const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.
@@ -88,6 +91,28 @@ func TestReleasedLogs(t *testing.T) {
 				t.Errorf("%s:\n%s\n%s\nwant %q in the timeline", snapshot, out, errs, want)
 			}
 		}
+	}
+}
+
+// The output for a healthy cluster does not depend on these facts, so TestPromiseOfAnswers cannot detect their loss.
+func TestReleasedTokenSettingsAndRequestedMoves(t *testing.T) {
+	data, err := os.ReadFile(releases + "364b2da0/snapshots/doctor.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	snapshot, err := cluster.Parse(data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if moves := snapshot.VIPs[0].RequestedMoves; len(moves) != 1 {
+		t.Errorf("requested moves = %v; want one", moves)
+	}
+	n, endpoint := snapshot.Nodes[0], []string{"https://10.5.0.50:6443"}
+	if diff := cmp.Diff(cluster.TokenSettings{Issuers: endpoint, Audiences: endpoint}, n.Tokens.Value); diff != "" {
+		t.Errorf("token settings (-want +got):\n%s", diff)
+	}
+	if !n.EtcdDatabase.Value {
+		t.Errorf("etcd database = %+v; want true", n.EtcdDatabase)
 	}
 }
 
