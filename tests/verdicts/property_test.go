@@ -17,7 +17,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// The integration and slow tiers raise the default.
 var seeds = flag.Uint64("seeds", uint64(testenv.Count(60, 10_000)), "number of simulations per property")
 
 type random struct{ *rand.Rand }
