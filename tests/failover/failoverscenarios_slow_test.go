@@ -15,17 +15,14 @@ import (
 )
 
 var (
-	failoverRounds = flag.Uint64("failover-rounds", 0,
-		"if positive, TestFastFailoverScenarios runs every regression scenario and this number of random scenarios")
-	failoverSeed = flag.Uint64("failover-seed", uint64(time.Now().Unix()),
+	failoverRounds = flag.Uint64("failover-rounds", 0, "number of random scenarios of TestFastFailoverScenarios")
+	failoverSeed   = flag.Uint64("failover-seed", uint64(time.Now().Unix()),
 		"seed of the first random scenario of TestFastFailoverScenarios")
 )
 
 // failoverScenario is a fault on one node of a cluster with fast failover and the default Talos lease.
 type failoverScenario struct {
 	name string
-	// runsByDefault is true if the scenario also runs without -failover-rounds.
-	runsByDefault bool
 
 	cluster clusterVariant
 	setup   failoverSetup
@@ -124,7 +121,6 @@ var failoverRegressions = []failoverScenario{
 		name:    "power cut with a custom API port",
 		cluster: customPortCluster, setup: byAgents,
 		fault: "power-off", hold: 5 * time.Second,
-		runsByDefault: true,
 	},
 	{
 		name:    "power cut with etcd on the IPv6 loopback address",
@@ -165,7 +161,6 @@ var failoverRegressions = []failoverScenario{
 		name:  "owner boots with its clock an hour behind",
 		setup: byAgents,
 		fault: "power-off", args: map[string]string{"clock": "-1h"}, hold: 5 * time.Second,
-		runsByDefault: true,
 	},
 	{
 		name:    "restarted kube-apiserver stays unready and rejects anonymous clients",
@@ -177,7 +172,6 @@ var failoverRegressions = []failoverScenario{
 		setup: byAgents,
 		fault: "apiserver-kill", args: restartOnce, hold: 10 * time.Second,
 		maxDowntime: maxRestartDowntime, maxMoves: 1,
-		runsByDefault: true,
 	},
 	{
 		name:  "kube-apiserver crash-loops on the owner",
@@ -195,8 +189,7 @@ var failoverRegressions = []failoverScenario{
 		name:  "etcd follower crashes on the owner",
 		setup: byAgents,
 		fault: "etcd-kill", args: map[string]string{"hold": "true"}, hold: 20 * time.Second,
-		maxDowntime:   maxCrashDowntime,
-		runsByDefault: true,
+		maxDowntime: maxCrashDowntime,
 	},
 	{
 		name:  "etcd leader crashes on the owner",
@@ -212,9 +205,6 @@ var failoverRegressions = []failoverScenario{
 func TestFastFailoverScenarios(t *testing.T) {
 	t.Parallel()
 	for _, s := range failoverRegressions {
-		if !s.runsByDefault && *failoverRounds == 0 {
-			continue
-		}
 		t.Run(s.name, s.test)
 	}
 	for i := range *failoverRounds {
@@ -286,21 +276,4 @@ func randomFailoverScenario(seed uint64) failoverScenario {
 		s.args = map[string]string{lab.FlagFrom: "workstation"}
 	}
 	return s
-}
-
-// Most regression scenarios do not run by default, so a renamed fault or flag could go unnoticed.
-func TestFailoverRegressionsUseValidFaults(t *testing.T) {
-	t.Parallel()
-	for _, s := range failoverRegressions {
-		requests := []lab.FaultRequest{s.cluster.permanentFault, {Fault: s.priorFault}, {Fault: s.fault, Args: s.args}}
-		for _, request := range requests {
-			if request.Fault == "" {
-				continue
-			}
-			request.Node = "cp-1"
-			if err := lab.CheckFault(request); err != nil {
-				t.Errorf("%s: %v", s.name, err)
-			}
-		}
-	}
 }
