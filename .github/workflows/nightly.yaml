@@ -8,9 +8,13 @@ permissions:
   contents: read
 
 jobs:
-  slow:
+  parts:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [packages, cli, doctor, can-i, drill, roll, invariants, failover, monitor, deploy, lab, race, release]
     runs-on: ubuntu-24.04
-    timeout-minutes: 270
+    timeout-minutes: 45 # includes building the tools
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -21,13 +25,10 @@ jobs:
           go-version-file: go.mod
       - name: Allow unprivileged user namespaces for the lab
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - name: Install talosctl
-        run: |
-          sudo curl -fsSL -o /usr/local/bin/talosctl https://github.com/siderolabs/talos/releases/download/v1.12.6/talosctl-linux-amd64
-          sudo chmod +x /usr/local/bin/talosctl
-      - name: Run all tests
-        run: sudo env PATH="$PATH" .ci/run --slow # installing the release packages requires root
+      # Installing packages requires root. The runner includes conda.
+      - run: sudo env PATH="$PATH:$CONDA/bin" .ci/run --nightly ${{ matrix.part }}
 
+  # The remaining jobs search for new failures, with different seeds every night.
   histories:
     runs-on: ubuntu-24.04
     timeout-minutes: 200
@@ -67,7 +68,7 @@ jobs:
           go-version-file: go.mod
       - name: Allow unprivileged user namespaces for the lab
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - name: Run every regression scenario and 20 random ones
+      - name: Run 20 random scenarios
         env:
           VIPCTL_LAB: required
-        run: go test -tags slow -count=1 -v -timeout 2h ./tests/failover -run TestFastFailoverScenarios -failover-rounds 20
+        run: go test -tags slow -count=1 -v -timeout 2h ./tests/failover -run TestFastFailoverScenarios/seed -failover-rounds 20

@@ -23,8 +23,8 @@ import (
 // skippedCommands lists the prefixes of documented commands that TestDocumentedCommands does not run, each
 // with the test that covers the command or the reason why none does.
 var skippedCommands = []struct{ line, why string }{
-	{"go install github.com/vipctl/vipctl/cmd/vipctl@", ".ci/run --slow installs the commit that it tests"},
-	{"go install ./cmd/vipctl", ".ci/run --slow installs the same package by its import path"},
+	{"go install github.com/vipctl/vipctl/cmd/vipctl@", ".ci/run --nightly release installs the commit that it tests"},
+	{"go install ./cmd/vipctl", ".ci/run --nightly release installs the same package by its import path"},
 	{"go run ./cmd/vipctl lab demo", "TestDemoAsDocumented, without the compiler"},
 	{"source <(vipctl completion ", "needs bash or zsh; TestBashCompletionNeedsNoPackage loads the script for bash"},
 	{"vipctl completion fish ", "needs fish"},
@@ -47,7 +47,7 @@ var skippedCommands = []struct{ line, why string }{
 	{"minijinja-cli ", "needs minijinja"},
 	{"pveum ", "needs Proxmox VE"},
 	{"sudo ", "changes this machine"},
-	{"helm ", "needs a cluster with pods; .ci/run --slow renders the chart"},
+	{"helm ", "needs a cluster with pods; .ci/run --nightly deploy renders the chart"},
 	{"kubectl ", "needs a cluster with pods"},
 }
 

@@ -45,14 +45,29 @@ func TestJobsInstallGo(t *testing.T) {
 	}
 }
 
-// .ci/run selects some lab tests by name in a step that runs only with --slow, so a rename could go unnoticed.
+func TestWorkflowRunsEveryNightlyPart(t *testing.T) {
+	readList := func(file, pattern string) []string {
+		data, err := os.ReadFile(path.Join(root, file))
+		match := regexp.MustCompile(pattern).FindSubmatch(data)
+		if match == nil {
+			t.Fatalf("%s has no list of parts: %v", file, err)
+		}
+		return strings.Fields(strings.ReplaceAll(string(match[1]), ",", " "))
+	}
+	got, want := readList(".github/workflows/nightly.yaml", `part: \[(.*)\]`), readList(".ci/run", `nightly_parts=\((.*)\)`)
+	if !slices.Equal(got, want) {
+		t.Errorf("the workflow runs %q; want the parts of .ci/run, %q", got, want)
+	}
+}
+
+// .ci/run selects some lab tests by name in a step that runs only with --nightly, so a rename could go unnoticed.
 func TestTestsNamedInCIExist(t *testing.T) {
 	script, err := os.ReadFile(path.Join(root, ".ci/run"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var sources strings.Builder
-	for _, dir := range []string{"pkg/lab", "tests/cli"} {
+	for _, dir := range []string{"pkg/lab", "tests/cli", "tests/doctor"} {
 		files, _ := filepath.Glob(path.Join(root, dir, "*_test.go"))
 		for _, file := range files {
 			data, err := os.ReadFile(file)
