@@ -3,6 +3,7 @@
 package lab
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
@@ -37,4 +38,28 @@ func TestMemberRemovalWaitsForARestartingMember(t *testing.T) {
 		voters, _ := w.members("cp-1")
 		return len(voters) == 2
 	})
+}
+
+func TestFaultsIgnoreTheEtcdClusterOfAnotherNode(t *testing.T) {
+	testenv.OnlyNightly(t)
+	l := start(t)
+	w := watchNodes(t, l)
+	w.awaitInitialState()
+	w.inject("own-etcd", "cp-3", nil)
+	awaitMembers := func(node string, wantVoters, wantLearners int) {
+		t.Helper()
+		eventually(t, fmt.Sprintf("%s lists %d voters and %d learners", node, wantVoters, wantLearners), func() bool {
+			voters, learners := w.members(node)
+			return len(voters) == wantVoters && len(learners) == wantLearners
+		})
+	}
+	awaitMembers("cp-3", 1, 0)
+	for range 10 { // a client with several endpoints selects one at random
+		w.inject("learner", "cp-1", nil)
+		awaitMembers("cp-1", 2, 1)
+		if err := l.Undo(t.Context(), FaultRequest{Fault: "learner", Node: "cp-1"}); err != nil {
+			t.Fatal(err)
+		}
+		awaitMembers("cp-1", 2, 0)
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/vipctl/vipctl/pkg/lab/background"
@@ -49,6 +50,25 @@ func (e *Member) Faults() map[string]node.Fault {
 		"own-etcd":          {Inject: e.newReplaceMemberAction(e.startSingleMemberCluster), Undo: e.rejoin},
 		"slow-disk":         {Inject: e.injectSlowDisk, Undo: func(context.Context, node.FaultArgs) error { e.Process.StopPausing(); return nil }},
 	}
+}
+
+// localMemberTimeout is longer than a leader election, which takes up to 2s.
+const localMemberTimeout = 3 * time.Second
+
+// withFaultClient calls do with a client for the etcd cluster of this node. Another node may belong to a different cluster,
+// so the client uses the other nodes only if the local member cannot serve requests.
+func (e *Member) withFaultClient(ctx context.Context, do func(*clientv3.Client) error) error {
+	local, err := labetcd.NewClient(e.files, labetcd.ClientURL(e.Config.Addr.Addr()))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = local.Close() }()
+	ctx, cancel := context.WithTimeout(ctx, localMemberTimeout)
+	defer cancel()
+	if _, err := local.MemberList(ctx); err != nil {
+		return e.withClient(true, do)
+	}
+	return do(local)
 }
 
 // injectEtcdKill implements the etcd-kill fault. With disk-full, the etcd log first gets the fatal error that etcd
@@ -90,7 +110,7 @@ func (e *Member) newNoSpaceAlarmAction(on bool) func(context.Context, node.Fault
 		if on {
 			e.writeLog("warn", "etcdserver/server.go:1987", `"msg":"message exceeded backend quota; raising alarm","quota-size-bytes":2147483648,"quota-size":"2.1 GB","error":"etcdserver: no space"`)
 		}
-		return e.withClient(true, func(client *clientv3.Client) error {
+		return e.withFaultClient(ctx, func(client *clientv3.Client) error {
 			member, err := e.findLocalMember(ctx, client)
 			if err != nil {
 				return err
@@ -106,16 +126,22 @@ func (e *Member) newNoSpaceAlarmAction(on bool) func(context.Context, node.Fault
 // addLearner adds a learner that never starts, which simulates an incomplete join. etcd rejects the request
 // if a learner already exists or a member is unhealthy.
 func (e *Member) addLearner(ctx context.Context, _ node.FaultArgs) error {
-	return e.withClient(true, func(client *clientv3.Client) error {
-		return retry(ctx, func() error {
-			_, err := client.MemberAddAsLearner(ctx, []string{e.learnerURL()})
-			return err
-		})
+	return e.withFaultClient(ctx, func(client *clientv3.Client) error {
+		for {
+			err := retry(ctx, func() error {
+				_, err := client.MemberAddAsLearner(ctx, []string{e.learnerURL()})
+				return err
+			})
+			// etcd derives the ID from the URL and the current second, and rejects the ID of a removed member.
+			if !errors.Is(err, rpctypes.ErrMemberNotFound) || !background.Sleep(ctx, retryInterval) {
+				return err
+			}
+		}
 	})
 }
 
 func (e *Member) removeLearner(ctx context.Context, _ node.FaultArgs) error {
-	return e.withClient(true, func(client *clientv3.Client) error {
+	return e.withFaultClient(ctx, func(client *clientv3.Client) error {
 		return removeMember(ctx, client, func(m *etcdserverpb.Member) bool { return slices.Contains(m.PeerURLs, e.learnerURL()) })
 	})
 }
