@@ -76,7 +76,7 @@ var causePatterns = []struct {
 		`verify(ing)? flags|unknown field|unrecognized feature gate|\] should be `)},
 	{UsageOnly, regexp.MustCompile(`Usage:`)},
 	{Outdated, regexp.MustCompile(`invalid downgrade`)},
-	{TooManyLearners, regexp.MustCompile(`too many learner`)},
+	{TooManyLearners, regexp.MustCompile(`membership: too many learner`)}, // the error of a rejected join starts with "etcdserver:"
 	{DataCorrupt, regexp.MustCompile(`Was the raft log corrupted|walpb: crc mismatch|invalid database|checksum error|Page expected to be|` +
 		`freepages: failed|already been bootstrapped|find database snapshot file`)},
 	{DataSuspect, regexp.MustCompile(`crc mismatch|corrupt|checksum|panic|unexpected EOF|unexpected fault address`)},
