@@ -39,6 +39,11 @@ func recurringCases(t *testing.T) []doctorCase {
 	onAll := func(log, line string) snap.Change {
 		return snap.ForEachNode(func(i int) snap.Change { return loggedEvery(i, log, line, 4, 10*m, 5*m) })
 	}
+	diskFull := func(age time.Duration) snap.Change {
+		g := snap.NewLogGroup(cluster.LogFatal, "failed to save Raft hard state: no space left on device", 1, age)
+		g.First = g.Last
+		return snap.AddLogGroups(2, "etcd", g)
+	}
 	return []doctorCase{
 		{name: "a NIC keeps disconnecting", snapshot: snapshot(t, "../causes/usb-adapter-keeps-disconnecting"), problems: "warn etcd-one-leader [cp-2]"},
 		{
@@ -64,6 +69,11 @@ func recurringCases(t *testing.T) []doctorCase {
 		{
 			name: "a disk keeps failing", problems: "warn nodes-up [cp-1]",
 			snapshot: running(loggedEvery(1, cluster.KernelLog, "I/O error, dev sda, sector 8", 4, 9*m, 9*m)),
+		},
+		{name: "etcd exited with a fatal error", snapshot: running(snap.EtcdExits(2, 5*m), diskFull(5*m)), problems: "note etcd-voters-healthy [cp-2]"},
+		{
+			name: "etcd was killed long after a fatal error", snapshot: running(snap.EtcdExits(2, 5*m), diskFull(3*h)),
+			problems: "note etcd-voters-healthy [cp-2]; note etcd-one-leader [cp-2]",
 		},
 		{name: "a kubelet keeps exiting", snapshot: running(kubeletExits(3, 35*m, 25*m, 15*m)), problems: "warn kubelet-runs [cp-3]"},
 		{name: "a kubelet exited once", snapshot: running(kubeletExits(3, 15*m)), problems: "note kubelet-runs [cp-3]"},

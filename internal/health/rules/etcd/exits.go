@@ -31,7 +31,8 @@ var (
 // checkExits reports members that exited without a reboot and are running again.
 func checkExits(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, n := range d.Nodes.Each() {
-		if ago, exitsAgain := d.Nodes.LastEtcdExit(n); exitsAgain && !analysis.IsEtcdStopped(n) {
+		ago, exitsAgain := d.Nodes.LastEtcdExit(n)
+		if exitsAgain && !analysis.IsEtcdStopped(n) {
 			s := found.Add(&keepsExiting, n.Name).With("ago", ago)
 			s.BlockedNodes = nodes.NeededDespiteInstability(d, n)
 			s.CheckForKill("etcd")
@@ -48,6 +49,22 @@ func checkExits(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			default:
 				s.With("event", "exited with an error and restarted").Error = analysis.ShortenError(exit.Of)
 			}
+			if !exitsAgain { // otherwise, the warning supersedes this note, and the quote would be lost
+				quoteFatalError(d, s, exit.To)
+			}
+		}
+	}
+}
+
+// quoteFatalError adds the fatal error that etcd logged at an exit, so that the error does not become a second problem.
+// An error that was also logged at other times remains a problem of its own.
+func quoteFatalError(d *diagnosis.Diagnosis, s *diagnosis.Symptom, exit time.Time) {
+	for _, message := range d.Logs().NotableGroups() {
+		isFatal := message.Log == "etcd" && message.Level == cluster.LogFatal
+		isOnlyAtExit := exit.Sub(message.First).Abs() < detectionSkew && exit.Sub(message.Last).Abs() < detectionSkew
+		if isFatal && isOnlyAtExit && slices.ContainsFunc(message.Nodes, s.Affects) {
+			s.Quote(message)
+			return
 		}
 	}
 }
