@@ -17,7 +17,7 @@ import (
 type pastIncident struct {
 	name          string
 	steps         []string // see runStep
-	note          string   // a regular expression for the start of the only note, without the time; "" for no note
+	note          string   // a regular expression for the start of the only note, without the time
 	event         string   // a regular expression for an event in the timeline
 	blocksUpgrade bool     // whether can-i still withholds permission to upgrade LEADER
 }
@@ -36,10 +36,16 @@ var pastIncidents = []pastIncident{
 	},
 	{
 		name: "network switch was down", steps: []string{settle, "link-down NODE", "link-down OWNER", "link-down LEADER", "wait 45s", "undo --all"},
-		event: `etcd lost its leader LEADER \(`,
+		note: "several etcd members lost contact with each other", event: `etcd lost its leader LEADER \(`,
 	},
-	{name: "follower froze", steps: []string{settle, "freeze NODE", "wait 2m", "undo --all"}, event: "etcd could not reach its peer NODE"},
-	{name: "etcd leader froze", steps: []string{settle, "freeze LEADER", "wait 1m", "undo --all"}, event: "etcd lost its leader LEADER"},
+	{
+		name: "follower froze", steps: []string{settle, "freeze NODE", "wait 2m", "undo --all"},
+		note: "other etcd members could not reach NODE", event: "etcd could not reach its peer NODE",
+	},
+	{
+		name: "etcd leader froze", steps: []string{settle, "freeze LEADER", "wait 1m", "undo --all"},
+		note: "other etcd members could not reach LEADER", event: "etcd lost its leader LEADER",
+	},
 	{
 		name: "two reboots in quick succession", steps: []string{"reboot NODE", "wait 25s", "reboot OWNER"},
 		note: `OWNER rebooted \d+s after NODE`, event: "(?s)NODE: shut down.*OWNER: shut down",
@@ -66,7 +72,7 @@ var pastIncidents = []pastIncident{
 	},
 	{
 		name: "etcd certificate had expired", steps: []string{settle, "etcd-kill NODE --expired-cert", "wait 45s", "undo --all"},
-		event: "etcd could not reach its peer .*certificate",
+		note: "etcd peer connections of NODE failed certificate validation", event: "etcd could not reach its peer .*certificate",
 	},
 }
 
@@ -93,7 +99,7 @@ func TestPastIncidents(t *testing.T) {
 				noted = append(noted, match[1])
 			}
 			hasOnlyNote := len(noted) == 1 && regexp.MustCompile("^"+x.note).MatchString(noted[0])
-			if r.Code != 0 || (x.note == "" && len(noted) > 0) || (x.note != "" && !hasOnlyNote) {
+			if r.Code != 0 || !hasOnlyNote {
 				t.Errorf("want exit code 0 and only the note %q\n%s", x.note, r)
 			}
 			if !regexp.MustCompile(x.event).MatchString(timeline) {
