@@ -35,9 +35,9 @@ func TestRandomFaults(t *testing.T) {
 	const rounds = 12
 	t.Logf("-seed %d reproduces these faults", *seed)
 	random := rand.New(rand.NewPCG(*seed, 0)) // only to choose
-	lab, dir := e2etest.NewLab(t, "--lease-ttl", "2s"), e2etest.TalosctlDir(t)
+	lab := newOperator(t)
 	detectable := slices.DeleteFunc(slices.Concat(faultCases, intermittentFaults), func(x faultCase) bool {
-		isReboot := x.trigger == "reboot" || slices.Contains([]string{"wrong-link", "maintenance"}, strings.Fields(x.fault)[0])
+		isReboot := strings.HasPrefix(x.trigger, "reboot") || slices.Contains([]string{"wrong-link", "maintenance"}, strings.Fields(x.fault)[0])
 		return x.checkID == "" || isReboot // a reboot cannot be undone immediately
 	})
 	for range rounds {
@@ -58,8 +58,8 @@ func TestRandomFaults(t *testing.T) {
 			}
 			names = append(names, strings.TrimSpace(x.fault+" "+x.trigger))
 		}
-		if !t.Run(strings.Join(names, " and "), func(t *testing.T) { diagnoseAndFix(lab.ForSubtest(t), chosen, dir) }) {
-			lab, dir = e2etest.NewLab(t, "--lease-ttl", "2s"), e2etest.TalosctlDir(t)
+		if !t.Run(strings.Join(names, " and "), func(t *testing.T) { diagnoseAndFix(lab.forSubtest(t), chosen) }) {
+			lab = newOperator(t)
 		}
 	}
 }
@@ -85,7 +85,8 @@ func canCombine(first, second faultCase) bool {
 
 // diagnoseAndFix injects the faults, waits until doctor reports each, applies the fixes, and waits until the
 // cluster is healthy.
-func diagnoseAndFix(l *e2etest.Lab, faults []faultCase, dir string) {
+func diagnoseAndFix(o operator, faults []faultCase) {
+	l := o.Lab
 	l.T.Helper()
 	l.WaitForNoProblems()
 	in, _ := placeholders(l)
@@ -120,10 +121,6 @@ func diagnoseAndFix(l *e2etest.Lab, faults []faultCase, dir string) {
 	if len(faults) > 1 || faults[0].reason != "" || slices.ContainsFunc(intermittentFaults, func(x faultCase) bool { return x.fault == faults[0].fault }) {
 		return // requires manual repair
 	}
-	for _, line := range l.CurrentProblems(doc)[0].Do {
-		if args, ok := strings.CutPrefix(line, "talosctl "); ok {
-			l.Talosctl(dir, args)
-		}
-	}
+	o.applyFix(l.CurrentProblems(doc)[0], in.Replace("OWNER"))
 	l.WaitForNoProblems()
 }

@@ -24,20 +24,17 @@ func TestRefusalsLeadToTheDrill(t *testing.T) {
 			continue
 		}
 		t.Run(x.fault, func(t *testing.T) {
-			o := lab
-			o.Lab = lab.ForSubtest(t)
+			o := lab.forSubtest(t)
 			o.WaitForNoProblems()
 			in, _ := placeholders(o.Lab)
 			o.Fault("inject", strings.Fields(in.Replace(x.fault))...)
 			defer o.Fault("undo", "--all")
-			firstProblem(o.Lab, x.truncateAfter, x.checkID)
+			problem := firstProblem(o.Lab, x.truncateAfter, x.checkID)
 
 			if r := o.RunVipctl(drill...); r.Code == 0 || !hintThenOverride.MatchString(r.Stderr) {
 				t.Fatalf("want a refusal that ends with the command that has the fix\n%s", r)
 			}
-			for _, command := range o.awaitCommands("[" + x.checkID + "]") {
-				o.paste(command)
-			}
+			o.applyFix(problem, in.Replace("OWNER"))
 			for deadline := time.Now().Add(2 * time.Minute); ; {
 				r := o.RunVipctl(drill...)
 				if r.Code == 0 {

@@ -60,7 +60,7 @@ var faultCases = []faultCase{
 	{fault: "duplicate-hostname NODE", checkID: "hostnames-differ", reason: "change the configuration"},
 	{
 		fault:         "no-time-server NODE",
-		trigger:       "reboot",
+		trigger:       "reboot --wait=false",
 		checkID:       "nodes-up",
 		reason:        "restore access to a time server",
 		truncateAfter: "is waiting for time sync",
@@ -164,10 +164,10 @@ func TestRemedies(t *testing.T) {
 		for n := range labs {
 			t.Run(fmt.Sprint(n), func(t *testing.T) {
 				t.Parallel()
-				lab, dir := e2etest.NewLab(t, "--lease-ttl", "2s"), e2etest.TalosctlDir(t)
+				lab := newOperator(t)
 				for i := n; i < len(faultCases); i += labs {
 					t.Run(faultCases[i].fault, func(t *testing.T) {
-						problem := testRemedy(lab.ForSubtest(t), faultCases[i], dir)
+						problem := testRemedy(lab.forSubtest(t), faultCases[i])
 						mu.Lock()
 						defer mu.Unlock()
 						problems[i] = problem
@@ -252,7 +252,8 @@ func placeholders(l *e2etest.Lab) (in, out *strings.Replacer) {
 
 // testRemedy injects the fault, applies the fix of the first problem, and waits until the cluster is healthy.
 // It returns the documentation of the fault.
-func testRemedy(l *e2etest.Lab, x faultCase, dir string) string {
+func testRemedy(o operator, x faultCase) string {
+	l := o.Lab
 	l.T.Helper()
 	l.WaitForNoProblems()
 	in, out := placeholders(l)
@@ -260,7 +261,7 @@ func testRemedy(l *e2etest.Lab, x faultCase, dir string) string {
 	defer l.WaitForNoProblems()
 	defer l.Fault("undo", "--all")
 	if x.trigger != "" {
-		l.Talosctl(dir, "-n "+l.Address(in.Replace("NODE"))+" "+x.trigger)
+		o.paste("talosctl -n " + l.Address(in.Replace("NODE")) + " " + x.trigger)
 	}
 	if x.checkID == "" {
 		for range 3 {
@@ -283,19 +284,31 @@ func testRemedy(l *e2etest.Lab, x faultCase, dir string) string {
 		}
 	}
 	if x.reason == "" {
-		sent := 0
-		for _, line := range p.Do {
-			if args, ok := strings.CutPrefix(line, "talosctl "); ok {
-				l.Talosctl(dir, args)
-				sent++
-			}
-		}
-		if sent == 0 {
-			l.T.Errorf("no talosctl command in %q", p.Do)
-		}
+		o.applyFix(p, in.Replace("OWNER"))
 		l.WaitForNoProblems()
 	}
 	return fmt.Sprintf("%s ([%s](../../docs/checks.md#%s))", memberID.ReplaceAllString(out.Replace(summary), "ID"), x.checkID, x.checkID)
+}
+
+func (o operator) forSubtest(t *testing.T) operator {
+	o.Lab = o.ForSubtest(t)
+	return o
+}
+
+// applyFix pastes the talosctl commands that fix a problem. If the fix is a backup, the commands are those that the backup
+// prints to keep the etcd cluster of healthyNode.
+func (o operator) applyFix(p checks.Problem, healthyNode string) {
+	o.T.Helper()
+	commands := slices.DeleteFunc(slices.Clone(p.Do), func(line string) bool { return !strings.HasPrefix(line, "talosctl ") })
+	if len(commands) == 0 && slices.Contains(p.Do, "vipctl etcd backup") {
+		commands = o.awaitCommands("$ talosctl ", "etcd", "backup", o.T.TempDir(), "--keep", healthyNode)
+	}
+	if len(commands) == 0 {
+		o.T.Fatalf("no talosctl command in %q", p.Do)
+	}
+	for _, command := range commands {
+		o.paste(command)
+	}
 }
 
 // firstProblem waits until the first problem that doctor reports has one of the check IDs and contains text.
