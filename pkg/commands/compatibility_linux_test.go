@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // To record a release, check it out and run go test ./pkg/commands -run Promise -record v0.1.0. The directory
@@ -111,6 +113,7 @@ func recordSurface(t *testing.T, path string) {
 // TestPromiseOfAnswers evaluates the snapshots of each release and compares the results with those of that
 // release.
 func TestPromiseOfAnswers(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
 	for _, snapshot := range globReleases(t, "snapshots/*.json") {
 		release, name := filepath.Dir(filepath.Dir(snapshot)), strings.TrimSuffix(filepath.Base(snapshot), ".json")
 		for _, command := range []string{"owner", "etcd", "doctor"} {

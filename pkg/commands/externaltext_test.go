@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vipctl/vipctl/internal/cli/factory"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -162,6 +163,7 @@ func renderSnapshot(t *testing.T, snapshot string) map[string]string {
 // TestCommandsMatchRenderedSnapshot checks that the commands print exactly the output that TestSnapshotTextIsEscaped
 // inspects.
 func TestCommandsMatchRenderedSnapshot(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
 	for _, file := range []string{"healthy.json", "power-off-owner.json", "two-of-three-down.json"} {
 		for name, edit := range injections {
 			t.Run(file+"/"+name, func(t *testing.T) {

@@ -47,6 +47,7 @@ func generateConfig(t *testing.T) string {
 }
 
 func TestLint(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
 	good := factorytest.WriteTempFile(t, "controlplane.yaml", generateConfig(t))
 	patch := factorytest.WriteTempFile(t, "vip.yaml", "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.5.0.50\nlink: eth0\n")
 	broken := factorytest.WriteTempFile(t, "broken.yaml", "machine: [\n")
@@ -282,6 +283,7 @@ func TestSARIFExplainsRules(t *testing.T) {
 // No output format may reveal a secret, regardless of the errors in a configuration.
 func TestLintRevealsNoSecrets(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	text := generateConfig(t)
 	cfg, err := configloader.NewFromBytes([]byte(text))
 	if err != nil {
@@ -328,6 +330,7 @@ func TestLintRevealsNoSecrets(t *testing.T) {
 // A file of 1 MB is within the input limits.
 func TestLintOfALargeFile(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	data, err := os.ReadFile(lintCases + "etcd-election-timeout/cp-1.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -40,6 +41,7 @@ const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.
 func TestReleasedSnapshots(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
 	// The exit code of etcd for the snapshots of owner that lack etcd data. It is 0 for the other releases.
 	incompleteEtcdCodes := map[string]cli.ExitCode{
 		"17ecf4d16": cli.ExitInconclusive, // did not collect etcd data
@@ -177,6 +179,7 @@ func TestReleasedRollWithARefusedCall(t *testing.T) {
 
 // TestReleasedRuns opens the run directories of each release with every command that reads runs.
 func TestReleasedRuns(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	for _, tt := range []struct{ release, analyze string }{
 		{"17ecf4d16", "--probe-timeout"}, // its reports omit the probe settings

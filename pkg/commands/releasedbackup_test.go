@@ -11,10 +11,12 @@ import (
 
 	"github.com/vipctl/vipctl/internal/backup/etcddb"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // TestReleasedEtcdBackups checks that the copies of a release are valid, and that a later backup recognizes their names.
 func TestReleasedEtcdBackups(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
 	for _, tt := range []struct {
 		source, file string
 		revision     int64

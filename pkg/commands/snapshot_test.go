@@ -342,6 +342,7 @@ func (endlessReader) Read(p []byte) (int, error) { return len(p), nil }
 
 func TestSnapshotSizeIsLimited(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	h := newHarness(t)
 	h.F.Streams.In = endlessReader{}
 	if code := h.Run("owner", "--from", "-"); code != 2 || !strings.Contains(h.Err.String(), "error: --from: stdin is too large") {

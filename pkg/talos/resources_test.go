@@ -130,6 +130,7 @@ func TestOwnerFactsExcludeNodeHealth(t *testing.T) {
 
 func TestHungMountsCallIsRarelyRepeated(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
 		var calls atomic.Int32
 		n := w.StartNode("node-with-nfs", "10.5.0.2")

@@ -16,6 +16,7 @@ import (
 
 func TestPlanRefusesOnlyWhatIsCertain(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	t.Setenv("NODES", "cp-1,cp-2,cp-3")
 	cases := map[string]rollCase{}
 	for name, command := range map[string]string{

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -61,6 +62,7 @@ func TestKnownProblemExcusesOnlyItself(t *testing.T) {
 }
 
 func TestContinuedRollRemembersItsKnownProblems(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
 	for name, tt := range map[string]struct {
 		stored checks.Scope
 		want   chaos.Result

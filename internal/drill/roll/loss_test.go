@@ -19,6 +19,7 @@ func noSchematic(i int) snap.Change {
 
 func TestRollNoticesWhatANodeLost(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	const pass, stopped = chaos.ResultPass, chaos.ResultStopped
 	downgrade := rebootsInto(release("v1.12.6"))
 	runCases(t, map[string]rollCase{

@@ -16,6 +16,7 @@ import (
 
 func TestContinuedRoll(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	const repeated = "cp-2 " + allNodes
 	for name, tt := range map[string]struct {
 		command       string

@@ -117,6 +117,7 @@ func runCases(t *testing.T, cases map[string]rollCase) {
 
 func TestRollVerifiesTheImage(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	const pass, stopped = chaos.ResultPass, chaos.ResultStopped
 	installSchematic := func(i int) snap.Change {
 		return snap.EditNode(i, func(n *cluster.Node) { n.Schematic = cluster.Got(newSchematic) })
@@ -238,6 +239,7 @@ func TestRollVerifiesTheImage(t *testing.T) {
 
 func TestRollStopsAtTheFirstBrokenNode(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	const down, stopped = chaos.ResultNotRecovered, chaos.ResultStopped
 	stuckExtension := from(0, snap.ForEachNode(func(i int) snap.Change {
 		return snap.SetStage(i, cluster.Stage{Stage: "running", Unmet: []string{"services: ext-nut not running"}})
@@ -455,6 +457,7 @@ func TestRollWatchesTheOtherNodes(t *testing.T) {
 
 func TestRollSurvivesTheWorkstationsNetwork(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	const secondNode = 66 * time.Second // when the first node is done
 	cases := map[string]rollCase{
 		"Lease is unreachable briefly": {
@@ -481,6 +484,7 @@ func TestRollSurvivesTheWorkstationsNetwork(t *testing.T) {
 
 func TestRollRepairsACluster(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	const pass = chaos.ResultPass
 	broken := func(change func(int) snap.Change, nodes ...int) func(*simulation) {
 		return func(c *simulation) {
@@ -554,6 +558,7 @@ func TestRollRepairsACluster(t *testing.T) {
 
 // No restart may be pending or in progress when the roll acts on the next node, or ends.
 func TestRollWaitsForTheKubelet(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
 	for name, tt := range map[string]struct {
 		delay        time.Duration
 		isUnreadable bool

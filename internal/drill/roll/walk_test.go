@@ -130,6 +130,7 @@ func (w *walk) apply(v verdict) {
 }
 
 func TestRandomWalkKeepsTheInvariants(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
 	results := map[chaos.Result]int{}
 	for seed := range uint64(testenv.Count(100, 3000)) {
 		simulate(t, fmt.Sprint("seed ", seed), func(t *testing.T, c *simulation) {

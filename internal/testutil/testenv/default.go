@@ -1,4 +1,4 @@
-//go:build !(integration || slow || race)
+//go:build !(integration || slow)
 
 package testenv
 

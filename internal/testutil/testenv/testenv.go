@@ -100,7 +100,7 @@ func Go(t testing.TB, args ...string) *exec.Cmd {
 // real timeout or crosses many inputs. The call must be the first line of a test function, where .ci/run finds it.
 func OnlyIntegration(t testing.TB) {
 	t.Helper()
-	if !isIntegration {
+	if !isIntegration && !isRace {
 		t.Skip("runs with -tags integration")
 	}
 }
@@ -110,6 +110,15 @@ func OnlyNightly(t testing.TB) {
 	t.Helper()
 	if !IsNightly {
 		t.Skip("runs with -tags slow")
+	}
+}
+
+// RaceOnlyNightly skips the test under the race detector, unless a build tag selects a tier, as the nightly run does. Use it
+// for a slow test that is sequential, or that varies only the input of goroutines that other tests run.
+func RaceOnlyNightly(t testing.TB) {
+	t.Helper()
+	if isRace && !isIntegration {
+		t.Skip("runs with -race -tags integration")
 	}
 }
 

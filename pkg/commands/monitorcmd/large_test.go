@@ -29,6 +29,7 @@ func writeOutages(t *testing.T, dir string, count int, spacing time.Duration) []
 
 func TestRecorderDoesNotHoldTheJournalInMemory(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	const outages = 20_000
 	h, dir := newHarness(t), t.TempDir()
 	writeOutages(t, dir, outages, 2*time.Minute)

@@ -161,6 +161,7 @@ func summarizeEvents(events []report.MonitorEvent, precision time.Duration) (sum
 // The outage is recorded once, however many monitors observe it.
 func TestMonitorRestartsDuringAnOutage(t *testing.T) {
 	testenv.OnlyIntegration(t)
+	testenv.RaceOnlyNightly(t)
 	for _, tt := range []struct {
 		name       string
 		during     func(nodes []*talostest.Node) // while the first monitor runs
