@@ -98,11 +98,11 @@ type rollResult struct {
 	RunID, Error string
 	Roll         struct{ Done, Left []string }
 	Drills       []struct {
-		Target, Error      string
-		OldOwner, NewOwner string
-		Caveats            []string
-		FaultAt            *report.Instant
-		Probes             []report.Probe
+		Target, Error string
+		NewOwner      string
+		Caveats       []string
+		FaultAt       *report.Instant
+		Downtime      *report.Downtime
 	}
 }
 

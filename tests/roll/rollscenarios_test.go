@@ -42,7 +42,10 @@ var rollScenarios = []rollScenario{
 		spec:      lab.Spec{KubeletDelay: 11 * time.Second}, // longer than the 5s of health that complete a node
 		args:      "$A $OWNER --node-timeout 2m --no-reboot -- " + e2etest.PatchCommand(e2etest.ApiServerFlagPatch),
 		wantCodes: []int{0}, wantStarted: "$A $OWNER", wantPatched: "$A $OWNER",
-		check: checkPodsReplaced,
+		check: func(l *rollLab, r rollResult) {
+			checkPodsReplaced(l, r)
+			checkHandover(l, r)
+		},
 	},
 }
 
@@ -125,8 +128,7 @@ func (s rollScenario) compareNodes(l *rollLab, label, gotList, wantList string) 
 	}
 }
 
-// checkPodsReplaced checks that each new kube-apiserver was ready before the roll moved on, and that the VIP left the
-// last node before that node was patched.
+// checkPodsReplaced checks that each new kube-apiserver was ready before the roll moved on.
 func checkPodsReplaced(l *rollLab, r rollResult) {
 	deadline, ready := r.ended, l.eventsOf(truth.APIServerReady)
 	for _, patch := range slices.Backward(l.eventsOf(truth.ConfigApplied)) {
@@ -135,10 +137,27 @@ func checkPodsReplaced(l *rollLab, r rollResult) {
 		}
 		deadline = patch.At
 	}
-	if len(r.Drills) == 0 {
-		l.T.Fatal("the report has no node")
+}
+
+// checkHandover checks that the VIP moved once, before its owner was patched, and that the report has the new owner and no
+// downtime from the restart. The owner must be the last node of the roll.
+func checkHandover(l *rollLab, r rollResult) {
+	t := l.T
+	moves, patches := l.eventsOf(truth.AddressAdded), l.eventsOf(truth.ConfigApplied)
+	if len(moves) != 1 || len(patches) == 0 || len(r.Drills) == 0 {
+		t.Fatalf("VIP moves = %v, patches = %v; want one move, a patch and a report", moves, patches)
 	}
-	if last := r.Drills[len(r.Drills)-1]; last.OldOwner == last.Target || last.NewOwner == last.Target {
-		l.T.Errorf("%s owned the VIP while its kube-apiserver restarted", last.Target)
+	move, patch := moves[0], patches[len(patches)-1]
+	if move.Node == patch.Node || move.At > patch.At {
+		t.Errorf("%s owned the VIP when it was patched", patch.Node)
+	}
+	if got := r.Drills[len(r.Drills)-1].NewOwner; got != move.Node {
+		t.Errorf("new owner = %q; want %s", got, move.Node)
+	}
+	for _, d := range r.Drills {
+		// The upper bound depends on the load of this machine.
+		if d.Downtime == nil || d.Downtime.UpperSeconds == nil || d.Downtime.LowerSeconds >= 1 {
+			t.Errorf("%s: downtime = %+v; want a measured downtime of less than 1s", d.Target, d.Downtime)
+		}
 	}
 }
