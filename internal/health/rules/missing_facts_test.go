@@ -218,8 +218,8 @@ var disruptiveStepPattern = regexp.MustCompile(
 	`talosctl .*(reboot|shutdown|reset|upgrade|remove-member|bootstrap|apply-config|service \w+ (stop|restart)|db \.)|power-cycle|power button|power \S+ off`,
 )
 
-// nodeFlagPattern matches the target node of a command.
-var nodeFlagPattern = regexp.MustCompile(` -n \S+`)
+// nodeFlagPattern matches the target node and the endpoint of a command.
+var nodeFlagPattern = regexp.MustCompile(` -[ne] \S+`)
 
 // disruptiveSteps returns the steps that stop, wipe or restore something.
 func (e evaluation) disruptiveSteps() (steps []string) {
