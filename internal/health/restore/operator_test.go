@@ -86,6 +86,14 @@ func TestObedientOperatorKeepsTheLatestWrite(t *testing.T) {
 	}
 }
 
+func TestObedientOperatorGetsAdviceIfTheOnlyDataIsOnALockedVolume(t *testing.T) {
+	w := newWorld(3)
+	w.nodes[0].data, w.nodes[1].data, w.nodes[2].state = nil, nil, locked
+	if o := followAdvice(t, w, rand.New(rand.NewPCG(1, 0))); !o.wasToldImpossible {
+		o.fail("the advice does not lead to an earlier backup")
+	}
+}
+
 func followAdvice(t *testing.T, w *world, random *rand.Rand) *operator {
 	o := &operator{world: w, t: t, random: random}
 	before := w.writes()

@@ -58,7 +58,8 @@ func lastResort(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
 		return analysis.IsShuttingDown(n) || (d.Nodes.Boots.IsStarting(n) && !d.Etcd.IsWaitingForQuorum(n))
 	}
 	mayHaveStableData := func(n *cluster.Node) bool {
-		mayHaveData := n.EtcdDatabase.Value || (!d.Nodes.HasEtcdNeverRun() && !d.Nodes.LacksData(n))
+		// A database on an unavailable volume seems absent, and its etcd has not run since the boot.
+		mayHaveData := n.EtcdDatabase.Value || analysis.IsEtcdVolumeUnavailable(n) || (!d.Nodes.HasEtcdNeverRun() && !d.Nodes.LacksData(n))
 		return analysis.TalosAPIResponds(n) && !isAboutToChange(n) && mayHaveData
 	}
 	if !d.Nodes.Any(mayHaveStableData) {
