@@ -12,9 +12,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [packages, cli, doctor, incidents, can-i, drill, roll, invariants, failover, monitor, deploy, lab, race, release]
+        part: [packages, cli, doctor, incidents, can-i, drill, interrupts, roll, invariants, failover, monitor, deploy, lab, race, release]
     runs-on: ubuntu-24.04
-    timeout-minutes: 45 # includes building the tools
+    timeout-minutes: 60 # includes building the tools
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

@@ -67,7 +67,7 @@ func TestTestsNamedInCIExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	var sources strings.Builder
-	for _, dir := range []string{"pkg/lab", "tests/cli", "tests/doctor"} {
+	for _, dir := range []string{"pkg/lab", "tests/*"} {
 		files, _ := filepath.Glob(path.Join(root, dir, "*_test.go"))
 		for _, file := range files {
 			data, err := os.ReadFile(file)
