@@ -176,12 +176,12 @@ func runWithDisruption(l *e2etest.Lab, m disruption, state, config, bmcModeFile 
 	recovered := false
 	for healthyPolls := 0; healthyPolls < 2; time.Sleep(300 * time.Millisecond) {
 		off := poweredOffNodes(l)
-		_, doc := l.RunDoctor()
+		doctor, doc := l.RunDoctor()
 		switch healthy := off == "" && l.IsHealthy(doc); {
 		case healthy:
 			healthyPolls++
 		case time.Since(from) > time.Minute:
-			l.T.Fatalf("not recovered after a minute; powered off: %q\n%s", off, a.run.StderrText())
+			l.T.Fatalf("not recovered after a minute; powered off: %q\n%s\n%s", off, a.run.StderrText(), doctor)
 		default:
 			healthyPolls = 0
 		}
