@@ -34,7 +34,7 @@ func TestRollUsage(t *testing.T) {
 		"-n cp-1":                        {"--nodes only limits", `"vipctl roll cp-1"`},
 		"cp-1 --all":                     {"error: --all ", "after --"},
 		"--all --":                       {"no command", "hint: "},
-		"--all -- true":                  {"placeholder", "-n {}"},
+		"--all -- talosctl reboot":       {"placeholder", "-n {}"},
 		"--all --no-reboot":              {"error: --no-reboot ", "-- COMMAND {}"},
 		"--all -- no-such-program {}":    {"no-such-program", "-- sh -c"},
 		"--all --node-timeout 1ms":       {"error: --node-timeout ", "30m"},
