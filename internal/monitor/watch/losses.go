@@ -32,7 +32,7 @@ const (
 // countLostProbes counts the failed probes of a suspected outage that was dismissed.
 func (od *outageDetector) countLostProbes(v *watchedVIP, d *suspectedOutage, e monitor.Evidence) {
 	lost, total := e.CountLostProbes(d.since)
-	if lost == 0 {
+	if lost == 0 || lost == total { // without any response, this host may have been offline
 		return
 	}
 	v.lost += lost

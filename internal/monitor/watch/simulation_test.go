@@ -606,6 +606,26 @@ func TestStallIsRecordedOnceAsAGap(t *testing.T) {
 	}
 }
 
+// A laptop disables its network just before it is suspended, and enables it after it has resumed.
+func TestSuspendedHostRecordsNoLosses(t *testing.T) {
+	for offline := 100 * time.Millisecond; offline <= 2*time.Second; offline += 100 * time.Millisecond {
+		w := newSimulation()
+		w.run(30 * time.Second)
+		w.isDisconnected = true
+		w.run(w.now + offline)
+		from := w.now
+		w.now += 25 * time.Second
+		w.send(probeResult{sample: outage.Sample{Sent: from, Done: w.now, Suspect: true}}) // an overdue probe of a node
+		w.send(nil)
+		w.run(w.now + 2*time.Second)
+		w.isDisconnected = false
+		w.run(w.now + time.Minute)
+		if slices.ContainsFunc(w.events, func(e monitor.Event) bool { return e.Type == monitor.Losses }) {
+			t.Errorf("offline for %v before the suspension:\n%s", offline, strings.Join(w.messages, "\n"))
+		}
+	}
+}
+
 // A machine that sends only some of its probes must still detect every move, and must not report a network
 // problem.
 func TestBusyMachineDetectsEveryMove(t *testing.T) {
