@@ -140,8 +140,8 @@ func (r Record) Between(from, to time.Time) Record {
 	for _, l := range r.Losses {
 		if !l.StartedAt.After(part.To) && !l.EndedAt().Before(part.From) {
 			part.Losses = append(part.Losses, l)
-			within := earliest(l.EndedAt(), part.To).Sub(latest(*l.StartedAt, part.From))
-			part.lossy += time.Duration(float64(within) * float64(l.Lost) / float64(l.Connections))
+			upDuringLosses, _ := r.timeline.Totals(spanOf(latest(*l.StartedAt, part.From), earliest(l.EndedAt(), part.To)))
+			part.lossy += time.Duration(float64(upDuringLosses) * float64(l.Lost) / float64(l.Connections))
 		}
 	}
 	return part

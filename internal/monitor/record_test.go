@@ -156,6 +156,17 @@ func TestEventsLeftOpen(t *testing.T) {
 }
 
 // BenchmarkRecords aggregates the outages of a flapping VIP.
+func TestLossesCountOnlyWhileTheVIPWasMonitoredAndUp(t *testing.T) {
+	losses := newTimedEvent(Losses, "a", 0, 60)
+	losses.Lost, losses.Connections = 5, 10
+	for overlapping, want := range map[Type]float64{Gap: 0.5, Outage: 0.25} {
+		events := []Event{{Type: Watching, VIP: "10.5.0.50", At: noon}, newTimedEvent(overlapping, "b", 10, 30), losses}
+		if got, _ := BuildRecords(events, noon, at(60))[0].Availability(); got != want {
+			t.Errorf("%s for half of the time: availability = %v; want %v", overlapping, got, want)
+		}
+	}
+}
+
 func BenchmarkRecords(b *testing.B) {
 	const outages = 40_000
 	events := []Event{{Type: Watching, VIP: "10.5.0.50", At: noon, NewOwner: "cp-1"}}
