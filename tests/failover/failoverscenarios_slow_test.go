@@ -203,7 +203,6 @@ var failoverRegressions = []failoverScenario{
 // makes a fault worse than the same fault without fast failover. Add a random scenario that finds a defect to
 // failoverRegressions.
 func TestFastFailoverScenarios(t *testing.T) {
-	t.Parallel()
 	for _, s := range failoverRegressions {
 		t.Run(s.name, s.test)
 	}
@@ -220,7 +219,10 @@ func TestFastFailoverScenarios(t *testing.T) {
 // test runs the scenario with fast failover. It runs the scenario again without fast failover only if the
 // result depends on that baseline, and only until the baseline has enough downtime.
 func (s failoverScenario) test(t *testing.T) {
-	t.Parallel()
+	// A lab with monitors needs about one core. Next to other labs, its requests would time out and count as downtime.
+	if s.setup.monitors == 0 {
+		t.Parallel()
+	}
 	var fast, baseline failoverOutcome
 	passed := t.Run("with fast failover", func(t *testing.T) {
 		fast = newScenarioLab(t, s, s.setup).measure(func(time.Duration) bool { return false })
