@@ -57,6 +57,13 @@ func (a *drillProcess) press(t *testing.T, key string) {
 	}
 }
 
+// expireTimeout ends the time limit of the timeout command, which leads the drill's process group.
+func expireTimeout(t *testing.T, a *drillProcess) {
+	if r := a.lab.Shell("kill -ALRM $(cut -d' ' -f5 /proc/$(cat " + a.pid + ")/stat)"); r.Code != 0 {
+		t.Fatal(r)
+	}
+}
+
 // inTerminal runs the drill in its own terminal, which receives the typed input.
 const inTerminal = `script -qefc 'DRILL' /dev/null`
 
@@ -97,9 +104,9 @@ var commonDisruptions = []disruption{
 	{name: "Ctrl-C", line: inTerminal, inject: func(t *testing.T, a *drillProcess) { a.press(t, "\x03") }},
 	{name: "Ctrl-S blocks terminal output", line: inTerminal, inject: func(t *testing.T, a *drillProcess) { a.press(t, "\x13") }},
 	{name: "Ctrl-Z", line: inTerminal, inject: func(t *testing.T, a *drillProcess) { a.press(t, "\x1a") }},
-	{name: "`\\| tee log`, and Ctrl-C", line: "timeout -s INT 5 sh -c 'DRILL 2>&1 | tee /dev/stderr'"},
+	{name: "`\\| tee log`, and Ctrl-C", line: "timeout -s INT 1h sh -c 'DRILL 2>&1 | tee /dev/stderr'", at: time.Second, inject: expireTimeout},
 	{name: "`\\| head -1`", line: "{ DRILL; } 2>&1 | head -1 >&2"},
-	{name: "`timeout 5`", line: "timeout 5 DRILL"},
+	{name: "`timeout` expires", line: "timeout 1h DRILL", at: time.Second, inject: expireTimeout},
 	{name: "memory allocation fails", inject: func(_ *testing.T, a *drillProcess) { a.lab.Shell("prlimit --as=1 --pid $(cat " + a.pid + ")") }},
 	{name: "the state directory is deleted", inject: func(t *testing.T, a *drillProcess) {
 		if err := os.RemoveAll(a.state); err != nil {
