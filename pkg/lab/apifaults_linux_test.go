@@ -220,7 +220,6 @@ func testMaintenanceMode(r labClient, proxy *talosclient.Client) {
 		t.Fatal(err)
 	}
 	applied := es.GetMessages()[0].GetMemberStatus().GetRaftAppliedIndex()
-	booted := lastEventTime(events(t, r.lab), apiNode, truth.Booted)
 
 	r.setFault("maintenance", true, nil)
 	c := r.newInsecureClient(apiAddr)
@@ -236,8 +235,9 @@ func testMaintenanceMode(r labClient, proxy *talosclient.Client) {
 		t.Errorf("status = %+v; want maintenance to survive the reboot", n)
 	}
 
+	undone := truth.Now()
 	r.setFault("maintenance", false, nil)
-	eventually(t, apiNode+" booted again", func() bool { return lastEventTime(events(t, r.lab), apiNode, truth.Booted) > booted })
+	eventually(t, apiNode+" booted again", func() bool { return lastEventTime(events(t, r.lab), apiNode, truth.Booted) > undone })
 	if err := r.requestVersion(apiAddr, codes.OK); err != nil {
 		t.Errorf("Version after the undo = %v; want nil", err)
 	}
