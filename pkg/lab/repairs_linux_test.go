@@ -121,8 +121,9 @@ func (w *watcher) reset(node string, graceful bool) {
 func (w *watcher) testRemovedMemberRejoins() {
 	node := w.otherNode(w.awaitOwner())
 	w.inject("member-removed", node, nil)
-	if err := w.api[node].ResetGeneric(w.t.Context(), &machineapi.ResetRequest{Reboot: true}); grpcstatus.Code(err) != codes.Unimplemented {
-		w.t.Errorf("Reset() of the whole disk = %v; want Unimplemented", err)
+	unsupported := &machineapi.ResetRequest{Reboot: true, Mode: machineapi.ResetRequest_USER_DISKS}
+	if err := w.api[node].ResetGeneric(w.t.Context(), unsupported); grpcstatus.Code(err) != codes.Unimplemented {
+		w.t.Errorf("Reset() of the user disks = %v; want Unimplemented", err)
 	}
 	w.reset(node, false)
 	w.awaitNoFaults()
