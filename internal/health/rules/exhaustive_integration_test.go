@@ -14,6 +14,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -78,7 +79,7 @@ func TestMissingFactsCauseNoFalseClaims(t *testing.T) {
 		baselines[name] = evaluate(checks.Assess(snapshots[name]))
 	}
 	reported := map[string]bool{}
-	for i := range missingFactIterations {
+	for i := range testenv.Count(500, 10_000) {
 		file := files[i%len(files)]
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
 		// Each snapshot has its own seeds, so that a new snapshot does not change the cases of the others.
@@ -106,7 +107,7 @@ func TestMissingFactsCauseNoFalseClaims(t *testing.T) {
 // doctor must report both.
 func TestTwoFaultsAreBothReported(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4)) // fixed seed for reproducibility
-	for range faultPairIterations {
+	for range testenv.Count(1, 30) {
 		for _, one := range injectedFaults {
 			for _, other := range injectedFaults {
 				if one.component != "vip" { // a VIP fault is always injected second
