@@ -4,7 +4,11 @@ package lab
 
 import (
 	"fmt"
+	"slices"
 	"testing"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
@@ -61,5 +65,17 @@ func TestFaultsIgnoreTheEtcdClusterOfAnotherNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		awaitMembers("cp-1", 2, 0)
+	}
+
+	r := labClient{t, l}
+	etcd := r.etcd(r.talos("10.5.0.2", "admin"), "10.5.0.2")
+	isStale := func(key *mvccpb.KeyValue) bool { return string(key.Value) == "nobody" }
+	for range 10 {
+		w.inject("ghost", "cp-1", map[string]string{"hostname": "nobody"})
+		election, err := etcd.Get(t.Context(), "talos:v1:vip:election:", clientv3.WithPrefix())
+		if err != nil || !slices.ContainsFunc(election.Kvs, isStale) {
+			t.Fatalf("election on cp-1 = %v, %v; want a stale key", election, err)
+		}
+		w.undo("ghost", "cp-1")
 	}
 }

@@ -73,7 +73,7 @@ func (f *faultInjector) addStaleKey(ctx context.Context, args node.FaultArgs) (e
 	if err != nil {
 		return err
 	}
-	client, err := f.m.etcd.NewClusterClient(true)
+	client, err := f.m.etcd.NewFaultClient(ctx)
 	if err != nil {
 		return err
 	}

@@ -55,20 +55,30 @@ func (e *Member) Faults() map[string]node.Fault {
 // localMemberTimeout is longer than a leader election, which takes up to 2s.
 const localMemberTimeout = 3 * time.Second
 
-// withFaultClient calls do with a client for the etcd cluster of this node. Another node may belong to a different cluster,
-// so the client uses the other nodes only if the local member cannot serve requests.
+// NewFaultClient returns a client for the etcd cluster of this node. Another node may belong to a different cluster, so the
+// client uses the members that the local member lists. If the local member cannot serve requests, the client uses every node.
+func (e *Member) NewFaultClient(ctx context.Context) (*clientv3.Client, error) {
+	client, err := labetcd.NewClient(e.files, labetcd.ClientURL(e.Config.Addr.Addr()))
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, localMemberTimeout)
+	defer cancel()
+	if err := client.Sync(ctx); err != nil {
+		_ = client.Close()
+		return e.NewClusterClient(true)
+	}
+	return client, nil
+}
+
+// withFaultClient calls do with a client from NewFaultClient, and closes the client afterward.
 func (e *Member) withFaultClient(ctx context.Context, do func(*clientv3.Client) error) error {
-	local, err := labetcd.NewClient(e.files, labetcd.ClientURL(e.Config.Addr.Addr()))
+	client, err := e.NewFaultClient(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = local.Close() }()
-	ctx, cancel := context.WithTimeout(ctx, localMemberTimeout)
-	defer cancel()
-	if _, err := local.MemberList(ctx); err != nil {
-		return e.withClient(true, do)
-	}
-	return do(local)
+	defer func() { _ = client.Close() }()
+	return do(client)
 }
 
 // injectEtcdKill implements the etcd-kill fault. With disk-full, the etcd log first gets the fatal error that etcd
