@@ -139,12 +139,13 @@ func (c *collector) canStopWaitingForNodes() bool {
 		}
 	}
 
-	// A pending endpoint may be an undiscovered node. Once the etcd member list is known, the endpoint can
-	// only be another address of a member. In that case, wait for it only while a member is missing, and for
-	// at most a third of the timeout.
+	// A pending endpoint may be an undiscovered node. Once an etcd member list is known, the endpoint is either
+	// another address of a member, or a node outside that etcd cluster. Wait for it for at most a third of the
+	// timeout, and only if a member is missing or the selected facts are compared across nodes.
+	expectsMoreNodes := missing || comparesNodes
 	for _, call := range c.calls {
 		mayFindNode := call.pending() && !call.node.responded()
-		isWorthWaiting := !listed || (missing && !call.overdue)
+		isWorthWaiting := !listed || (expectsMoreNodes && !call.overdue)
 		if mayFindNode && isWorthWaiting {
 			return false
 		}

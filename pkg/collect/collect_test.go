@@ -104,6 +104,18 @@ func blockMemberList(ctx context.Context, request string) error {
 	return nil
 }
 
+// respondAt returns a response hook that holds every response until the given time.
+func respondAt(when time.Time) func(context.Context, string) error {
+	return func(ctx context.Context, _ string) error {
+		select {
+		case <-time.After(time.Until(when)):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
 // nodeSummary is a node with its route, or with the reason why it is unreachable.
 type nodeSummary struct {
 	Name, Addr     string
@@ -652,6 +664,46 @@ func TestCollectWaitsForEtcdOnlyIfNeeded(t *testing.T) {
 			l.opts.Facts = facts
 			if _, err := l.collect(t.Context(), "10.5.0.2"); err != nil || l.took != want {
 				t.Errorf("Collect with facts %d = %v after %s; want success after %s", facts, err, l.took, want)
+			}
+		})
+	}
+}
+
+// The member list of one etcd cluster does not include the nodes of another.
+func TestCollectWaitsForAnEndpointOutsideTheMemberList(t *testing.T) {
+	const delay = time.Second
+	for _, slowEndpoints := range [][]string{{"10.5.0.2", "10.5.0.3"}, {"10.5.0.4"}} {
+		runWithCluster(t, func(t *testing.T, l *fixture) {
+			l.nodes[0].SetMembers(l.nodes[:2]...)
+			l.nodes[1].SetMembers(l.nodes[:2]...)
+			l.nodes[2].BootstrapEtcd(9)
+			endpoints := []string{"10.5.0.2", "10.5.0.3", "10.5.0.4"}
+			for i, endpoint := range endpoints {
+				if slices.Contains(slowEndpoints, endpoint) {
+					l.nodes[i].SetResponseHook(respondAt(time.Now().Add(delay)))
+				}
+			}
+			l.opts.Facts = talos.Everything
+			snap, err := l.collect(t.Context(), endpoints...)
+			if err != nil || l.took != delay {
+				t.Errorf("slow endpoints %v: Collect = %v after %s; want success after %s", slowEndpoints, err, l.took, delay)
+			}
+			if diff := cmp.Diff([]nodeSummary{cp1, cp2, cp3}, summarizeNodes(snap)); diff != "" {
+				t.Errorf("slow endpoints %v: nodes (-want +got):\n%s", slowEndpoints, diff)
+			}
+		})
+	}
+}
+
+// An endpoint that never responds delays talos.Everything by a third of the timeout, and does not delay talos.Ownership.
+func TestCollectLimitsTheWaitForAnUnknownEndpoint(t *testing.T) {
+	for facts, want := range map[talos.Facts]time.Duration{talos.Ownership: 0, talos.Everything: 2 * time.Second} {
+		runWithCluster(t, func(t *testing.T, l *fixture) {
+			l.StartNode("retired", "10.5.0.9").SetResponseHook(talostest.Hang)
+			l.opts.Facts = facts
+			snap, err := l.collect(t.Context(), "10.5.0.2", "10.5.0.9")
+			if err != nil || l.took != want || len(snap.Nodes) != 3 {
+				t.Errorf("Collect with facts %d = %d nodes, %v after %s; want 3 nodes after %s", facts, len(snap.Nodes), err, l.took, want)
 			}
 		})
 	}
