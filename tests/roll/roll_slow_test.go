@@ -48,6 +48,20 @@ func waitForReboot(l *e2etest.Lab, since int) string {
 	})
 }
 
+// waitForStoppedPods waits until a rebooting node has stopped its pods after the event at index since, and returns the name of the
+// node. A power loss before that point counts as a crash, which blocks later rolls.
+func waitForStoppedPods(l *e2etest.Lab, since int) string {
+	l.T.Helper()
+	return e2etest.Eventually(l.T, "a node to stop its pods", func() (string, bool) {
+		for _, e := range l.EventLog()[since:] {
+			if e.Kind == truth.PhaseEnd && e.Detail == "cleanup" {
+				return e.Node, true
+			}
+		}
+		return "", false
+	})
+}
+
 // runRoll runs vipctl roll with talosctl in PATH, and continues the roll if it stops. Each node must reboot
 // exactly once, with the VIP owner last.
 func runRoll(l *e2etest.Lab, shell string, nodes int, code int, want string, disruption func(*e2etest.Process)) {
@@ -123,7 +137,7 @@ func TestRoll(t *testing.T) {
 		{"a node does not recover", "vipctl roll --all --yes --node-timeout 10s", 5, "vipctl roll --continue", func(lab *e2etest.Lab, r *e2etest.Process) {
 			_, since := rebootOrder(lab, 0)
 			r.WaitForStderr("Rebooting ")
-			lab.Fault("inject", "power-off", waitForReboot(lab, since))
+			lab.Fault("inject", "power-off", waitForStoppedPods(lab, since))
 		}},
 		{"roll is killed and its node rejoins etcd", killableRoll,
 			9, "", func(lab *e2etest.Lab, r *e2etest.Process) {
