@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -93,7 +94,7 @@ func TestCertificateReturnsServerCertificate(t *testing.T) {
 			cert := newCertificate(t)
 			tt.cfg.Certificates = []tls.Certificate{cert}
 			at, want := serveTLS(t, tt.listen, tt.cfg), Fingerprint(cert.Leaf)
-			got, err := newClient(t, &Config{}, 5*time.Second).Certificate(t.Context(), at)
+			got, err := newClient(t, &Config{}).Certificate(t.Context(), at)
 			if err != nil || got.Fingerprint != want || got.NotAfter.IsZero() {
 				t.Errorf("Certificate(%s) = %+v, %v; want the fingerprint %s", at, got, err, want)
 			}
@@ -120,7 +121,6 @@ func TestConnectionErrorReasons(t *testing.T) {
 		{
 			name:       "the port is closed",
 			at:         closedPort(t),
-			timeout:    5 * time.Second,
 			wantReason: cluster.Refused,
 			wantDetail: "connection refused",
 		},
@@ -137,13 +137,13 @@ func TestConnectionErrorReasons(t *testing.T) {
 				_, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.9\r\n")
 				_, _ = io.Copy(io.Discard, c)
 			}),
-			timeout:    5 * time.Second,
 			wantReason: cluster.Failed,
 			wantDetail: "tls: first record does not look like a TLS handshake",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			c := newClient(t, &Config{}, tt.timeout)
+			c := newClient(t, &Config{})
+			c.timeout = cmp.Or(tt.timeout, c.timeout)
 			_, err := c.Certificate(t.Context(), tt.at)
 			missing, ok := errors.AsType[*cluster.MissingError](err)
 			if !ok || missing.Reason != tt.wantReason || !strings.HasPrefix(missing.Detail, tt.wantDetail) {
@@ -222,7 +222,7 @@ func TestCertificateRequiresPrivateKey(t *testing.T) {
 		stolen := newCertificate(t)
 		stolen.PrivateKey = newCertificate(t).PrivateKey
 		at := serveTLS(t, "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{stolen}, MaxVersion: version, ClientAuth: tls.RequireAnyClientCert})
-		if got, err := newClient(t, &Config{}, 5*time.Second).Certificate(t.Context(), at); err == nil {
+		if got, err := newClient(t, &Config{}).Certificate(t.Context(), at); err == nil {
 			t.Errorf("Certificate of a server without the key, in TLS %#x = %+v; want an error", version, got)
 		}
 	}

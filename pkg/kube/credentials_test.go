@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // The drill plan shows the reason why the Lease is unavailable.
@@ -39,7 +38,7 @@ func TestLeaseUnavailableReasons(t *testing.T) {
 		if err != nil {
 			cfg = Without(err)
 		}
-		_, err = newClient(t, cfg, time.Second).TakeLease(t.Context(), nil, "ann@desk", true)
+		_, err = newClient(t, cfg).TakeLease(t.Context(), nil, "ann@desk", true)
 		if err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), path) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: TakeLease = %v; want an error with %q that names the file", tt.name, err, tt.want)
 		}

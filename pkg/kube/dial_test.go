@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"k8s.io/client-go/rest"
 
@@ -129,7 +128,7 @@ func TestSelectProxy(t *testing.T) {
 		"default kubeconfig":      {cfg: &Config{current: withURL}, addr: "198.51.100.1:6443", want: "kubeconfig.example"},
 		"maybe another cluster's": {cfg: &Config{current: withURL}, hasDirectPath: true, addr: "198.51.100.1:6443"},
 	} {
-		c := newClient(t, tt.cfg, time.Minute)
+		c := newClient(t, tt.cfg)
 		if tt.hasDirectPath {
 			c.Look(t.Context(), direct)
 		}
@@ -146,7 +145,7 @@ func TestSelectProxy(t *testing.T) {
 // A proxy that inspects TLS responds for any address, so a VIP that is down would look like another host.
 func TestEnvironmentProxyDoesNotReplaceANodeThatIsDown(t *testing.T) {
 	setProxyVariables(t, "192.0.2.1")
-	c := newClient(t, &Config{}, time.Minute)
+	c := newClient(t, &Config{})
 	c.router.remember("192.0.2.1:6443", pathDirect)
 	for addr, wantProxy := range map[string]bool{
 		"192.0.2.50:6443":  false,

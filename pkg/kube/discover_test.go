@@ -116,7 +116,7 @@ func probeNode(t *testing.T, cfg *Config, serving *tls.Certificate, node cluster
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	at := netip.MustParseAddrPort(server.Listener.Addr().String())
-	c = newClient(t, cfg, time.Minute)
+	c = newClient(t, cfg)
 	c.port, node.Addr = at.Port(), at.Addr()
 	snap := &cluster.Snapshot{Nodes: []cluster.Node{node}}
 	c.Source(true)(t.Context(), cluster.Subject{Addr: at.Addr()})(snap)
@@ -246,7 +246,7 @@ func TestDefaultKubeconfig(t *testing.T) {
 		if err := os.WriteFile(writeDefaultKubeconfig(t, nil), []byte("clusters: ["), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if c := newClient(t, LoadDefault(), time.Second); c.HasKubeconfig() {
+		if c := newClient(t, LoadDefault()); c.HasKubeconfig() {
 			t.Error("HasKubeconfig() = true")
 		}
 	})

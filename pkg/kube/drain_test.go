@@ -101,7 +101,7 @@ func TestBlockingListsBudgetsThatPreventDrain(t *testing.T) {
 	if got, err := c.Blocking(t.Context(), nil, "cp-1"); err == nil {
 		t.Errorf("without a kube-apiserver address, Blocking = %v; want an error", got)
 	}
-	if got, err := newClient(t, &Config{}, time.Second).Blocking(t.Context(), []netip.Addr{at.Addr()}, "cp-1"); err != nil || len(got) > 0 {
+	if got, err := newClient(t, &Config{}).Blocking(t.Context(), []netip.Addr{at.Addr()}, "cp-1"); err != nil || len(got) > 0 {
 		t.Errorf("without credentials, Blocking = %v, %v; want no budgets and no error", got, err)
 	}
 }

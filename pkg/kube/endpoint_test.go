@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -76,7 +75,7 @@ func TestAskEndpointSendsServerName(t *testing.T) {
 	t.Cleanup(s.Close)
 	byAddress, byName := s.URL, strings.Replace(s.URL, "127.0.0.1", "localhost", 1)
 	at := []netip.Addr{netip.MustParseAddr("127.0.0.1")}
-	c := newClient(t, &Config{}, 5*time.Second)
+	c := newClient(t, &Config{})
 	for endpoint, want := range map[string][2]string{ // the certificates of the endpoint and of the kubeconfig
 		byAddress: {Fingerprint(s.Certificate()), Fingerprint(named.Leaf)},
 		byName:    {Fingerprint(named.Leaf), ""},

@@ -18,9 +18,10 @@ import (
 	"time"
 )
 
-func newClient(t *testing.T, cfg *Config, timeout time.Duration) *Client {
+// newClient returns a client whose timeout does not expire on a busy machine. A test that waits for the timeout shortens it.
+func newClient(t *testing.T, cfg *Config) *Client {
 	t.Helper()
-	c, err := New(cfg, timeout)
+	c, err := New(cfg, time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +45,7 @@ func TestLookReturnsStatusAndCertificate(t *testing.T) {
 			w.Header().Set("Date", time.Now().Add(time.Hour).UTC().Format(http.TimeFormat))
 			w.WriteHeader(status)
 		})
-		got := newClient(t, &Config{}, 5*time.Second).Look(t.Context(), at)
+		got := newClient(t, &Config{}).Look(t.Context(), at)
 		if !got.Answered || got.Status != status || got.Error != "" {
 			t.Errorf("Look of a server that returns %d = %+v", status, got)
 		}
@@ -65,7 +66,7 @@ func TestLookReturnsStatusAndCertificate(t *testing.T) {
 
 func TestLookFollowsNoRedirect(t *testing.T) {
 	_, at := serve(t, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) })
-	if got := newClient(t, &Config{}, 5*time.Second).Look(t.Context(), at); got.Status != http.StatusFound {
+	if got := newClient(t, &Config{}).Look(t.Context(), at); got.Status != http.StatusFound {
 		t.Errorf("Look of a server that redirects = %+v; want status 302", got)
 	}
 }
@@ -78,7 +79,7 @@ func TestLookIgnoresEndlessBody(t *testing.T) {
 			}
 		}
 	})
-	if got := newClient(t, &Config{}, 10*time.Second).Look(t.Context(), at); !got.Answered || got.Error != "" {
+	if got := newClient(t, &Config{}).Look(t.Context(), at); !got.Answered || got.Error != "" {
 		t.Errorf("Look of a server with an endless response body = %+v; want a response", got)
 	}
 }
@@ -88,7 +89,7 @@ func TestLookLimitsHeaderSize(t *testing.T) {
 	_, at := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Large", strings.Repeat("x", 1<<20))
 	})
-	if got := newClient(t, &Config{}, 10*time.Second).Look(t.Context(), at); got.Answered || got.Error == "" {
+	if got := newClient(t, &Config{}).Look(t.Context(), at); got.Answered || got.Error == "" {
 		t.Errorf("Look of a server with a MiB of headers = %+v; want an error and no response", got)
 	}
 }
@@ -104,7 +105,7 @@ func TestClientCertificateIsSentOnlyForReadyz(t *testing.T) {
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	at := netip.MustParseAddrPort(s.Listener.Addr().String())
-	c := newClient(t, &Config{certificates: []tls.Certificate{newCertificate(t)}}, 5*time.Second)
+	c := newClient(t, &Config{certificates: []tls.Certificate{newCertificate(t)}})
 	if got := c.Look(t.Context(), at); !got.Answered || <-clientCertCounts != 1 || !isAuthenticated(c) {
 		t.Errorf("Look with a certificate = %+v; want a response to an authenticated request", got)
 	}
@@ -144,7 +145,7 @@ func TestLookDoesNotWaitForBody(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	if got := newClient(t, &Config{}, time.Second).Look(t.Context(), at); got.Status != 200 || got.Reason != "" || got.Error != "" {
+	if got := newClient(t, &Config{}).Look(t.Context(), at); got.Status != 200 || got.Reason != "" || got.Error != "" {
 		t.Errorf("Look = %+v; want status 200 without an error", got)
 	}
 }
@@ -223,7 +224,7 @@ func TestLoad(t *testing.T) {
 			t.Setenv("KUBECONFIG", tt.env)
 			cfg, err := Load(tt.flag)
 			if tt.wantErr == "" {
-				if err != nil || isAuthenticated(newClient(t, cfg, time.Second)) {
+				if err != nil || isAuthenticated(newClient(t, cfg)) {
 					t.Errorf("Load(%q) = %+v, %v; want an anonymous config", tt.flag, cfg, err)
 				}
 				return
@@ -272,14 +273,14 @@ func TestLoadReadsClientCertificate(t *testing.T) {
 	}
 	path := file(cert.PrivateKey)
 	cfg, err := Load(path)
-	if err != nil || cfg.Path != path || !isAuthenticated(newClient(t, cfg, time.Second)) {
+	if err != nil || cfg.Path != path || !isAuthenticated(newClient(t, cfg)) {
 		t.Fatalf("Load = %+v, %v; want the certificate of %s", cfg, err, path)
 	}
 	leaf, err := x509.ParseCertificate(cert.Certificate[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := newClient(t, cfg, time.Second).Server(t.Context()); got == nil || !got.ClientExpires.Equal(leaf.NotAfter) || got.ServerName != "127.0.0.1" {
+	if got := newClient(t, cfg).Server(t.Context()); got == nil || !got.ClientExpires.Equal(leaf.NotAfter) || got.ServerName != "127.0.0.1" {
 		t.Errorf("the server is %+v; want 127.0.0.1 and a client certificate that expires at %s", got, leaf.NotAfter)
 	}
 	if _, err := Load(file(other.PrivateKey)); err == nil || !strings.Contains(err.Error(), "client certificate: ") {

@@ -82,7 +82,7 @@ func newTokenClient(t *testing.T, port uint16) *Client {
 		TLSClientConfig: rest.TLSClientConfig{Insecure: true},
 		ContentConfig:   rest.ContentConfig{ContentType: "application/json"},
 	}
-	c := newClient(t, &Config{full: full}, 5*time.Second)
+	c := newClient(t, &Config{full: full})
 	c.port = port
 	return c
 }
@@ -225,7 +225,7 @@ func TestLeaseRenewalAfterSleep(t *testing.T) {
 
 func TestLeaseWithoutCredentials(t *testing.T) {
 	var held *HeldError
-	if _, err := newClient(t, &Config{}, time.Second).TakeLease(t.Context(), nil, "ann", false); err == nil || errors.As(err, &held) {
+	if _, err := newClient(t, &Config{}).TakeLease(t.Context(), nil, "ann", false); err == nil || errors.As(err, &held) {
 		t.Errorf("TakeLease = %v; want an error other than HeldError", err)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/netip"
 	"testing"
-	"time"
 
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -47,7 +46,7 @@ func TestServiceAt(t *testing.T) {
 	if got := c.ServiceAt(t.Context(), nodes, netip.MustParseAddr("10.5.0.50")); got.Known() || got.Reason == cluster.NotAsked {
 		t.Errorf("without permission to list Services, ServiceAt = %+v; want a failed query", got)
 	}
-	if got := newClient(t, &Config{}, time.Second).ServiceAt(t.Context(), nodes, netip.MustParseAddr("10.5.0.50")); got.Reason != cluster.NotAsked {
+	if got := newClient(t, &Config{}).ServiceAt(t.Context(), nodes, netip.MustParseAddr("10.5.0.50")); got.Reason != cluster.NotAsked {
 		t.Errorf("without credentials, ServiceAt = %+v; want no query", got)
 	}
 }

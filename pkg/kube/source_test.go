@@ -20,7 +20,7 @@ import (
 func startControlPlane(t *testing.T, handle func(net.Conn)) (c *Client, at netip.Addr, server, apid string) {
 	t.Helper()
 	at = netip.MustParseAddr("127.0.0.2")
-	c = newClient(t, &Config{Unused: "why"}, 4*time.Second)
+	c = newClient(t, &Config{Unused: "why"})
 	cert := newCertificate(t)
 	apidConfig := &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequireAndVerifyClientCert}
 	c.talosPort = serveTLS(t, "127.0.0.2:0", apidConfig).Port()
@@ -87,6 +87,7 @@ func TestSourceFallsBackToApid(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, at, _, apid := startControlPlane(t, tt.handle)
+			c.timeout = 4 * time.Second
 			for _, readyz := range []bool{true, false} {
 				v := querySource(t, c, at, true, readyz).VIPs[0]
 				if v.Apid.Value.Fingerprint != apid || v.APIServer.Value.Reason != tt.reason || v.APIServer.Value.Error == "" {
@@ -110,10 +111,14 @@ func TestCanceledSourceRecordsNothing(t *testing.T) {
 
 // A source that times out records the timeout.
 func TestSourceRecordsTimeout(t *testing.T) {
-	c, at, _, _ := startControlPlane(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
 	for _, readyz := range []bool{true, false} {
 		ctx, cancel := context.WithCancelCause(t.Context())
-		time.AfterFunc(50*time.Millisecond, func() { cancel(context.DeadlineExceeded) })
+		c, at, _, _ := startControlPlane(t, func(c net.Conn) {
+			if _, err := c.Read(make([]byte, 1)); err == nil { // the client has connected and started its handshake
+				cancel(context.DeadlineExceeded)
+			}
+			_, _ = io.Copy(io.Discard, c)
+		})
 		snap := &cluster.Snapshot{VIPs: []cluster.VIP{{Addr: at}}}
 		c.Source(readyz)(ctx, cluster.Subject{Addr: at, VIP: true})(snap)
 		if got := snap.VIPs[0].APIServer.Value; got.Reason != cluster.Silent || got.Error == "" {
@@ -131,7 +136,7 @@ func TestCanceledSourceKeepsCertificate(t *testing.T) {
 		<-r.Context().Done()
 		panic(http.ErrAbortHandler) // otherwise the server would still respond
 	})
-	c := newClient(t, &Config{}, 30*time.Second)
+	c := newClient(t, &Config{})
 	c.port = at.Port()
 	snap := &cluster.Snapshot{Nodes: []cluster.Node{{Addr: at.Addr()}}}
 	c.Source(true)(ctx, cluster.Subject{Addr: at.Addr()})(snap)
