@@ -277,16 +277,21 @@ func statusForVoteResult(answer quorum.VoteResult) Status {
 }
 
 // Without predicts the effect of losing the given nodes. Each argument is a node's name or address, or a
-// member's hostname or ID. Anything else yields an *UnknownNameError.
+// member's hostname or ID. Anything else yields an *UnknownNameError. A hostname that several nodes share
+// selects the node whose loss leaves the fewest votes.
 func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
 	analyzed := a.diagnosis.Etcd
 	loss := &EtcdLoss{Nodes: []string{}, Needed: analyzed.Quorum.Voters.QuorumSize(), VIPs: []LostVIP{}}
+	votesWithout := func(node string) int {
+		certain, _ := analyzed.Quorum.VotesWithout(append([]string{node}, loss.Nodes...)...)
+		return certain
+	}
 	for _, name := range query {
 		found, err := a.resolveNodeOrMember(name)
 		if err != nil {
 			return nil, err
 		}
-		loss.Nodes = text.AppendUnique(loss.Nodes, found)
+		loss.Nodes = text.AppendUnique(loss.Nodes, worstOf(found, votesWithout))
 	}
 	certain, most := analyzed.Quorum.VotesWithout(loss.Nodes...)
 	loss.Healthy, loss.Silent = certain, most-certain
@@ -318,17 +323,17 @@ func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
 	return loss, nil
 }
 
-// resolveNodeOrMember returns the name of the matching node, or the ID of a matching member that has no known
-// node.
-func (a *Assessment) resolveNodeOrMember(query string) (string, error) {
-	known, found := []string{}, ""
+// resolveNodeOrMember returns the names of the matching nodes, or the ID of a matching member that has no known
+// node. Several nodes match if they share a hostname.
+func (a *Assessment) resolveNodeOrMember(query string) ([]string, error) {
 	if query != "" && a.Snapshot.Node(query) != nil { // the name takes precedence over another node's hostname
-		return query, nil
+		return []string{query}, nil
 	}
+	known, found := []string{}, []string{}
 	for _, n := range a.Snapshot.Each() {
 		known = append(known, n.Name)
 		if slices.Contains([]string{n.Name, n.Hostname.Value, n.KubernetesName.Value, n.At()}, query) {
-			found = n.Name
+			found = append(found, n.Name)
 		}
 	}
 	bare := func(id string) string { return strings.TrimLeft(id, "0") } // scripts pass IDs with and without leading zeros
@@ -336,12 +341,23 @@ func (a *Assessment) resolveNodeOrMember(query string) (string, error) {
 		if m.Node == nil {
 			known = append(known, m.Label())
 		}
-		if found == "" && (query == m.Hostname || bare(query) == bare(m.ID)) {
-			found = m.Name()
+		if len(found) == 0 && (query == m.Hostname || bare(query) == bare(m.ID)) {
+			found = append(found, m.Name())
 		}
 	}
-	if found == "" || query == "" {
-		return "", NameWorker(a.Snapshot, &UnknownNameError{"control plane node or etcd member", query, known})
+	if len(found) == 0 || query == "" {
+		return nil, NameWorker(a.Snapshot, &UnknownNameError{"control plane node or etcd member", query, known})
 	}
 	return found, nil
+}
+
+// worstOf returns the item with the lowest score. Among equal scores, it returns the last item.
+func worstOf[T any](items []T, score func(T) int) T {
+	worst := items[0]
+	for _, item := range items[1:] {
+		if score(item) <= score(worst) {
+			worst = item
+		}
+	}
+	return worst
 }

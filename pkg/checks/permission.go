@@ -65,12 +65,21 @@ const (
 // restart a component that the action depends on, or the node could not start again. The answer is unknown if
 // facts are missing, or if the other nodes have not been up long enough to be reliable.
 //
-// The node is given by name or address. An unknown node yields an *UnknownNameError.
+// The node is given by name or address. An unknown node yields an *UnknownNameError. A hostname that several nodes
+// share yields the least favorable of their answers.
 func (a *Assessment) CanI(action Action, query string) (Permission, error) {
-	name, err := a.resolveNodeOrMember(query)
+	names, err := a.resolveNodeOrMember(query)
 	if err != nil {
 		return Permission{}, err
 	}
+	var permissions []Permission
+	for _, name := range names {
+		permissions = append(permissions, a.permissionFor(action, name))
+	}
+	return worstOf(permissions, func(p Permission) int { return slices.Index([]string{No, CannotSay, Yes}, p.Answer) }), nil
+}
+
+func (a *Assessment) permissionFor(action Action, name string) Permission {
 	p := Permission{Action: action.Name, Node: name, Address: name, Answer: Yes, VIPs: []MovedVIP{}, Warnings: a.policy.Warnings(action, name)}
 	if n := a.Snapshot.Node(name); n != nil {
 		p.Address = n.At()
@@ -84,7 +93,7 @@ func (a *Assessment) CanI(action Action, query string) (Permission, error) {
 	if p.Answer == Yes {
 		p.Reason = a.policy.WhySafe(action, name)
 	}
-	return p, nil
+	return p
 }
 
 // Block adds a blocker and updates the answer. The first certain blocker decides, or else the first blocker.

@@ -37,6 +37,19 @@ func TestNodeWithPacketLoss(t *testing.T) {
 	}
 }
 
+// A hostname that two nodes share can refer to either node, so a result must hold for both.
+func TestSharedHostnameYieldsTheWorstResult(t *testing.T) {
+	for stopped, needed := range map[int]string{2: "cp-3", 3: "cp-2"} {
+		a := Assess(snap.Healthy(3, snap.SetHostname(2, "cp"), snap.SetHostname(3, "cp"), snap.EtcdStopped(stopped)))
+		if got, err := a.CanI(Reboot, "cp"); err != nil || got.Answer != No || got.Node != needed {
+			t.Errorf("etcd is stopped on cp-%d: CanI = %+v, %v; want no for %s", stopped, got, err, needed)
+		}
+		if got, err := a.Without("cp"); err != nil || got.Quorum != Fail || !slices.Equal(got.Nodes, []string{needed}) {
+			t.Errorf("etcd is stopped on cp-%d: Without = %+v, %v; want no quorum without %s", stopped, got, err, needed)
+		}
+	}
+}
+
 func TestCanI(t *testing.T) {
 	noCampaigns := snap.ForEachNode(func(i int) snap.Change { return snap.SetCampaigningLinks(i) })
 	campaignsUnknown := func(i int) snap.Change {
