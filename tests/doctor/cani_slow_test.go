@@ -128,7 +128,7 @@ func testCanI(l *e2etest.Lab, p *canICase, fault, dir string) {
 		l.Fault("inject", strings.Fields(strings.ReplaceAll(fault, "NODE", next))...)
 		time.Sleep(faultSettleTime(fault))
 	}
-	r := l.RunVipctl("can-i", "reboot", owner, "-o", "json")
+	r := l.RunVipctl("can-i", "reboot", at, "-o", "json") // the fault can give another node the owner's hostname
 	var answer report.Permission
 	if err := json.Unmarshal([]byte(r.Stdout), &answer); err != nil {
 		l.T.Fatalf("%v\n%s", err, r)
@@ -172,7 +172,7 @@ func rejoinsElection(l *e2etest.Lab, node string, bootsBefore int) bool {
 			continue
 		}
 		for _, c := range doc.VIPs[0].Election.Candidates {
-			if c.Node == node {
+			if c.Hostname == node { // Node is empty if two nodes share the hostname
 				return true
 			}
 		}

@@ -132,7 +132,7 @@ type Ownership struct {
 		Owners                      []string
 		Witnesses                   []Witness
 		Election                    *struct {
-			Candidates []struct{ Node, Role string }
+			Candidates []struct{ Node, Hostname, Role string }
 			Predicted  *struct {
 				OwnerIsEtcdLeader bool
 				Now               struct{ LowerSeconds, UpperSeconds float64 }
