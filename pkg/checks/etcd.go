@@ -277,22 +277,19 @@ func statusForVoteResult(answer quorum.VoteResult) Status {
 }
 
 // Without predicts the effect of losing the given nodes. Each argument is a node's name or address, or a
-// member's hostname or ID. Anything else yields an *UnknownNameError. A hostname that several nodes share
-// selects the node whose loss leaves the fewest votes.
+// member's hostname or ID. Anything else yields an *UnknownNameError. If nodes share a hostname, the
+// prediction is for the selection of nodes that leaves the fewest votes.
 func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
 	analyzed := a.diagnosis.Etcd
-	loss := &EtcdLoss{Nodes: []string{}, Needed: analyzed.Quorum.Voters.QuorumSize(), VIPs: []LostVIP{}}
-	votesWithout := func(node string) int {
-		certain, _ := analyzed.Quorum.VotesWithout(append([]string{node}, loss.Nodes...)...)
+	selections, err := a.possibleSelections(query)
+	if err != nil {
+		return nil, err
+	}
+	votesWithout := func(nodes []string) int {
+		certain, _ := analyzed.Quorum.VotesWithout(nodes...)
 		return certain
 	}
-	for _, name := range query {
-		found, err := a.resolveNodeOrMember(name)
-		if err != nil {
-			return nil, err
-		}
-		loss.Nodes = text.AppendUnique(loss.Nodes, worstOf(found, votesWithout))
-	}
+	loss := &EtcdLoss{Nodes: worstOf(selections, votesWithout), Needed: analyzed.Quorum.Voters.QuorumSize(), VIPs: []LostVIP{}}
 	certain, most := analyzed.Quorum.VotesWithout(loss.Nodes...)
 	loss.Healthy, loss.Silent = certain, most-certain
 	loss.Tolerance = quorum.FaultTolerance(certain, len(analyzed.Quorum.Voters.Votes))
@@ -323,9 +320,31 @@ func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
 	return loss, nil
 }
 
-// resolveNodeOrMember returns the names of the matching nodes, or the ID of a matching member that has no known
-// node. Several nodes match if they share a hostname.
-func (a *Assessment) resolveNodeOrMember(query string) ([]string, error) {
+// possibleSelections returns every set of nodes and members that the names can refer to. A repeated name counts once.
+func (a *Assessment) possibleSelections(names []string) ([][]string, error) {
+	selections := [][]string{{}}
+	for i, name := range names {
+		if slices.Contains(names[:i], name) {
+			continue
+		}
+		matches, err := a.ResolveNodeOrMember(name)
+		if err != nil {
+			return nil, err
+		}
+		var extended [][]string
+		for _, selection := range selections {
+			for _, match := range matches {
+				extended = append(extended, text.AppendUnique(slices.Clone(selection), match))
+			}
+		}
+		selections = extended
+	}
+	return selections, nil
+}
+
+// ResolveNodeOrMember returns the names of the matching nodes, or the ID of a matching member that has no known
+// node. Several nodes match if they share a hostname. A query without a match yields an *UnknownNameError.
+func (a *Assessment) ResolveNodeOrMember(query string) ([]string, error) {
 	if query != "" && a.Snapshot.Node(query) != nil { // the name takes precedence over another node's hostname
 		return []string{query}, nil
 	}

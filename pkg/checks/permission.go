@@ -68,7 +68,7 @@ const (
 // The node is given by name or address. An unknown node yields an *UnknownNameError. A hostname that several nodes
 // share yields the least favorable of their answers.
 func (a *Assessment) CanI(action Action, query string) (Permission, error) {
-	names, err := a.resolveNodeOrMember(query)
+	names, err := a.ResolveNodeOrMember(query)
 	if err != nil {
 		return Permission{}, err
 	}
@@ -76,7 +76,8 @@ func (a *Assessment) CanI(action Action, query string) (Permission, error) {
 	for _, name := range names {
 		permissions = append(permissions, a.permissionFor(action, name))
 	}
-	return worstOf(permissions, func(p Permission) int { return slices.Index([]string{No, CannotSay, Yes}, p.Answer) }), nil
+	rank := map[string]int{No: 0, CannotSay: 1, Yes: 2}
+	return worstOf(permissions, func(p Permission) int { return rank[p.Answer] }), nil
 }
 
 func (a *Assessment) permissionFor(action Action, name string) Permission {

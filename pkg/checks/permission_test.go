@@ -50,6 +50,15 @@ func TestSharedHostnameYieldsTheWorstResult(t *testing.T) {
 	}
 }
 
+func TestWithoutSharedHostnameIgnoresTheOrderOfNames(t *testing.T) {
+	a := Assess(snap.Healthy(3, snap.SetHostname(2, "cp"), snap.SetHostname(3, "cp")))
+	for names, want := range map[string]Status{"cp,cp-3": Fail, "cp-3,cp": Fail, "cp,cp-2": Fail, "cp,cp": Pass} {
+		if got, err := a.Without(strings.Split(names, ",")...); err != nil || got.Quorum != want {
+			t.Errorf("Without(%s) = %+v, %v; want quorum %s", names, got, err, want)
+		}
+	}
+}
+
 func TestCanI(t *testing.T) {
 	noCampaigns := snap.ForEachNode(func(i int) snap.Change { return snap.SetCampaigningLinks(i) })
 	campaignsUnknown := func(i int) snap.Change {

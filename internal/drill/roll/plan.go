@@ -91,9 +91,9 @@ func (r *Roll) orderNodes(broken []string) error {
 	assessment := checks.Assess(r.latest.Snapshot)
 	var requested []string
 	for _, name := range r.Left {
-		switch p, err := assessment.CanI(checks.Reboot, name); {
-		case err == nil:
-			requested = append(requested, p.Node)
+		switch matches, err := assessment.ResolveNodeOrMember(name); {
+		case err == nil: // a hostname that nodes share selects the last node, regardless of its health
+			requested = append(requested, matches[len(matches)-1])
 		case !r.Continue: // with --continue, an unknown node was removed after the roll began
 			return &usererr.UsageError{Err: err}
 		}

@@ -61,6 +61,18 @@ func TestInterruptedNodeComesFirst(t *testing.T) {
 	})
 }
 
+func TestSharedHostnameSelectsTheSameNodeRegardlessOfHealth(t *testing.T) {
+	for name, stopped := range map[string]int{"etcd is stopped on cp-2": 2, "etcd is stopped on cp-3": 3} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			r := c.stepAfter("", together(snap.SetHostname(2, "cp"), snap.SetHostname(3, "cp"), snap.EtcdStopped(stopped)), nil).Roll
+			r.All, r.Left, r.Attempt = false, []string{"cp"}, nil
+			if err := r.orderNodes(nil); err != nil || !slices.Equal(r.Left, []string{"cp-3"}) {
+				t.Errorf("order = %q, %v; want cp-3", r.Left, err)
+			}
+		})
+	}
+}
+
 func TestPlanRepairsOnlyNodesThatBlockOthersFirst(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change snap.Change
