@@ -116,6 +116,15 @@ var releasedScripts = []releasedScript{
 		isNightly: true, // TestRollChecksEachCall and TestInterceptDetectsTimeout
 	},
 	{
+		name: "bad patch of every node under a long timeout", // stopped after one node in release 58f0108c
+		script: `echo 'cluster: {apiServer: {extraArgs: {no-such-flag: "1"}}}' >patch.yaml
+			export ALL=$(address $A),$(address $B),$(address $OWNER)
+			if vipctl roll $A --yes --no-reboot --node-timeout 90s -- timeout 30m sh -c 'talosctl -n $ALL patch mc --patch @patch.yaml # {}'
+			then exit 1; fi
+			kubectl get --raw /readyz`,
+		isNightly: true, // TestRollChecksEachCall
+	},
+	{
 		name:         "direct repair of a node that would not return", // worked in release 0e4faa28
 		talosVersion: "v1.12.6",
 		script: `echo 'cluster: {etcd: {extraArgs: {no-such-flag: "1"}}}' >bad.yaml

@@ -5,7 +5,7 @@ package roll
 //   - A call that takes down another control plane node is refused.
 //   - A call that takes down the target, or may restart another node, runs once the safety policy allows that.
 //   - Only one node changes at a time. A call waits until the other nodes that the command has changed have settled.
-//   - A change that runs under timeout(1) waits only for etcd, because its caller would give up during a longer wait.
+//   - A change whose deadline is near may overlap a normal restart, but neither a restart of etcd nor a failure.
 //   - A change to the target may be its repair. It lifts the target's own blockers that preceded the command.
 
 import (
@@ -23,6 +23,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
 
@@ -73,12 +74,20 @@ func (t *turn) findCallObstacle(call heldCall, queryErr error) *condition {
 	for _, change := range t.changesExcept(t.namesOf(call)...) {
 		// A script calls talosctl again as soon as the change was accepted, so the effects may lag behind the call.
 		elapsed := min(t.now.Sub(call.since), t.now.Sub(change.From))
-		if err := t.checkSettled(change.Node, elapsed >= t.effectDelayOn(change.Node), call.isUrgent()); err != nil {
-			return &condition{stage: change.Node + " has settled", limit: t.timeout, err: err}
+		if err := t.checkSettled(change.Node, elapsed >= t.effectDelayOn(change.Node), t.isUrgent(call)); err != nil {
+			return &condition{stage: change.Node + " has settled", limit: t.settleLimit(change.Node), err: err}
 		}
 	}
 
 	return t.findPolicyObstacle(call, isRetry)
+}
+
+// settleLimit returns how long a call waits for a node that the command has changed.
+func (t *turn) settleLimit(name string) time.Duration {
+	if n := t.latest.find(t.before.Snapshot.Node(name)); n != nil && t.latest.nodes.CrashLoopingComponent(n) != "" {
+		return chaos.RebootLimit
+	}
+	return t.timeout
 }
 
 // findPolicyObstacle returns the blockers of a call as a condition, or nil.
@@ -91,7 +100,7 @@ func (t *turn) findPolicyObstacle(call heldCall, isRetry bool) *condition {
 		blockers = append(blockers, t.blockersOfChange(name)...)
 		earlier = append(earlier, t.before.policy.Blockers(t.request(safety.Reconfigure, name))...)
 	}
-	if call.isUrgent() {
+	if t.isUrgent(call) {
 		blockers = slices.DeleteFunc(blockers, func(b checks.Blocker) bool { return b.ID != checks.BlockerQuorum })
 	}
 	if len(blockers) == 0 {
@@ -177,13 +186,13 @@ func (t *turn) effectDelayOn(name string) time.Duration {
 }
 
 // checkSettled returns an error unless a changed node has had the time to begin any restart, has finished that restart, and
-// works at least as well as before the command.
-func (t *turn) checkSettled(name string, hasHadTime, onlyEtcd bool) error {
+// works at least as well as before the command. For an urgent call, only etcd must have finished its restart.
+func (t *turn) checkSettled(name string, hasHadTime, isUrgent bool) error {
 	was := t.before.Snapshot.Node(name)
 	n := t.latest.find(was)
 	isSettled := n != nil && !t.latest.nodes.IsRestarting(n) && !t.hasNewFailure(was)
-	if n != nil && onlyEtcd {
-		isSettled = isSettled || t.latest.etcd.HasHealthyMember(n)
+	if n != nil && isUrgent && t.latest.nodes.IsRestarting(n) {
+		isSettled = t.latest.etcd.HasHealthyMember(n)
 	}
 	if !isSettled {
 		return withDoctorHint(fmt.Errorf("%s has not recovered from the command's change", name))

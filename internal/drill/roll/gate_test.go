@@ -34,7 +34,10 @@ func (s *script) talosctl(args string, effects ...func()) {
 	ctx, cancel := context.WithTimeout(s.ctx, cmp.Or(s.timeout, forever))
 	defer cancel()
 	pending := newPendingCall(ctx, call, call.Nodes)
-	pending.args, pending.hasDeadline = strings.Fields(args), s.isTimeoutVisible
+	pending.args = strings.Fields(args)
+	if s.isTimeoutVisible {
+		pending.deadline, _ = ctx.Deadline()
+	}
 	if submit(s.calls, pending).refusal != nil || ctx.Err() != nil {
 		return
 	}
@@ -78,6 +81,21 @@ func (s *script) patchAPIServers(nodes ...int) {
 	}
 }
 
+// breakAPIServers applies a patch with which each kube-apiserver crashes after a delay. Each call has the given timeout.
+func breakAPIServers(timeout, delay time.Duration) func(*script) {
+	return func(s *script) {
+		s.timeout, s.isTimeoutVisible = timeout, true
+		for _, i := range []int{2, 3, 1} {
+			s.talosctl("patch mc -n "+snap.NodeName(i), func() {
+				s.patchAPIServer(i, time.Second)
+				s.during(delay, forever, together(podCrashLooping(i, apiServerPod), editPod(i, apiServerPod, func(p *cluster.StaticPod) {
+					p.Status.StartedAt = time.Now()
+				})))
+			})
+		}
+	}
+}
+
 func calling(args string) func(*script) { return func(s *script) { s.rebootWith(args) } }
 
 var (
@@ -98,7 +116,29 @@ var gateTests = map[string]struct {
 	accept   []string
 
 	wantRan, wantError, wantCaveat string
+	wantFailure                    chaos.Result // the default is a stop
 }{
+	"bad patch under a long timeout": {
+		run: breakAPIServers(30*time.Minute, 40*time.Second), noReboot: true,
+		wantRan: "patch", wantError: "cp-2 has not recovered", wantFailure: chaos.ResultNotRecovered,
+	},
+	"bad patch that fails within a short timeout": {
+		run: breakAPIServers(20*time.Second, time.Second), noReboot: true,
+		wantRan: "patch", wantError: "never ran", wantFailure: chaos.ResultNotRecovered,
+	},
+	"urgent change while an etcd member restarts": {
+		run: func(s *script) {
+			s.timeout, s.isTimeoutVisible = 20*time.Second, true
+			s.talosctl("patch mc -n cp-3", func() { s.patchAPIServer(3, time.Second) })
+			s.changeEtcd(3)
+			s.changeEtcd(2)
+		},
+		fault: talos115, noReboot: true, wantRan: "patch apply-config apply-config", wantCaveat: "also changed",
+	},
+	"urgent etcd change while another member is down": {
+		run:   func(s *script) { s.timeout, s.isTimeoutVisible = 20*time.Second, true; s.changeEtcd(3) },
+		fault: together(talos115, snap.EtcdStopped(2)), noReboot: true, wantError: "never ran",
+	},
 	"the caller gives up": {
 		run: func(s *script) { s.patchAPIServers(2, 3) }, noReboot: true,
 		wantRan: "patch", wantError: "never ran for cp-3",
@@ -242,7 +282,7 @@ var gateTests = map[string]struct {
 			s.rebootWith("etcd defrag") // the reboot itself bypasses the shim
 			time.Sleep(2 * time.Minute)
 			s.talosctl("etcd defrag", s.cause(forever, newBoot(3)))
-			s.isTimeoutVisible = true // the safety policy alone would allow the call
+			s.timeout, s.isTimeoutVisible = 10*time.Second, true // the safety policy alone would allow the call
 			s.talosctl("-n cp-1 patch mc")
 		},
 		wantRan: "etcd defrag etcd defrag", wantError: "cp-3 rebooted", wantCaveat: "in advance",
@@ -318,7 +358,7 @@ func TestRollChecksEachCall(t *testing.T) {
 			if tt.wantError == "" && result != chaos.ResultPass {
 				t.Errorf("result = %s, %v; want a pass", result, err)
 			}
-			if tt.wantError != "" && (result != chaos.ResultStopped || !strings.Contains(err.Error(), tt.wantError) || r.Current != nil) {
+			if tt.wantError != "" && (result != cmp.Or(tt.wantFailure, chaos.ResultStopped) || !strings.Contains(err.Error(), tt.wantError) || r.Current != nil) {
 				t.Errorf("result = %s, %v; want a stop with %q, and an incomplete action", result, err, tt.wantError)
 			}
 			caveats := strings.Join(c.caveats, "\n")
@@ -333,5 +373,14 @@ func TestRollChecksEachCall(t *testing.T) {
 				t.Errorf("saved calls = %+v; want only the call that ran", saved.Calls)
 			}
 		})
+	}
+}
+
+func TestCallWithoutVerdictIsRefused(t *testing.T) {
+	ctx, closeShim := context.WithCancel(t.Context())
+	closeShim()
+	call := talosctl.Parse(strings.Fields("-n cp-1,cp-2,cp-3 patch mc"))
+	if v := submit(make(chan *PendingCall, 1), newPendingCall(ctx, call, call.Nodes)); v.refusal == nil {
+		t.Error("a queued call may run after the shim was closed")
 	}
 }

@@ -26,11 +26,6 @@ type heldCall struct {
 	others      []string // the other control plane nodes that the call targets
 }
 
-// isUrgent reports whether the call is a change that its caller would abandon if it were held during a restart.
-func (c heldCall) isUrgent() bool {
-	return c.source.hasDeadline && c.MayRestart() && !c.TakesNodeDown()
-}
-
 // verdict is the response to a call. A call runs unless it is refused or must be split.
 type verdict struct {
 	call      *PendingCall
@@ -96,11 +91,11 @@ func (t *turn) respond(call heldCall, refusal error, fx *effects) {
 		fx.messages = append(fx.messages, "Refused the command's call of talosctl "+string(call.Verb))
 		return
 	}
+	if t.isUrgent(call) && len(t.changesExcept(t.namesOf(call)...)) > 0 {
+		fx.messages = append(fx.messages, "warning: the command's timeout is too short to verify each node, so several kube-apiservers can restart at once")
+	}
 	t.unsent = text.Without(t.unsent, t.namesOf(call)...)
 	t.dropped = slices.DeleteFunc(slices.Clone(t.dropped), func(earlier heldCall) bool { return slices.Equal(earlier.source.args, call.source.args) })
-	if call.isUrgent() && len(t.changesExcept(t.namesOf(call)...)) > 0 {
-		fx.messages = append(fx.messages, "warning: talosctl runs under a timeout, so several kube-apiservers can restart at once")
-	}
 	if call.isForTarget {
 		t.observed = append(slices.Clip(t.observed), call.Call)
 	}

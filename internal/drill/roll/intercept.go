@@ -6,7 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/shim"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
@@ -18,7 +18,7 @@ type PendingCall struct {
 	talosctl.Call
 	hosts       []string        // the names and addresses of the call's nodes; nil if unknown
 	args        []string        // identifies a repetition of the call
-	hasDeadline bool            // the call runs under timeout(1)
+	deadline    time.Time       // see findDeadline
 	isDivisible bool            // the shim can make the call once for each node
 	ctx         context.Context // done when the caller has exited
 	verdict     chan verdict    // has room for the verdict
@@ -81,7 +81,7 @@ func handleCall(ctx context.Context, invocation shim.Invocation, own talosContex
 	}
 	pending := newPendingCall(ctx, call, resolveHosts(ctx, call, selected))
 	pending.args = invocation.Args
-	pending.hasDeadline = slices.ContainsFunc(child.Ancestors(invocation.PID), func(name string) bool { return name == "timeout" || name == "gtimeout" })
+	pending.deadline = findDeadline(child.Ancestors(invocation.PID))
 	pending.isDivisible = len(parts) > 1 && len(parts) == len(nodes)
 
 	v := submit(calls, pending)
@@ -109,10 +109,7 @@ func submit(calls chan<- *PendingCall, call *PendingCall) verdict {
 	if len(call.verdict) > 0 { // the roll refused the call as it ended
 		return <-call.verdict
 	}
-	if call.TakesNodeDown() {
-		return verdict{refusal: errNodeFinished}
-	}
-	return verdict{}
+	return verdict{refusal: errNodeFinished}
 }
 
 // Close removes the shim.

@@ -105,12 +105,17 @@ func TestInterceptDetectsTimeout(t *testing.T) {
 	if _, err := exec.LookPath("timeout"); err != nil {
 		t.Skip("requires timeout")
 	}
-	for script, want := range map[string]bool{
-		"timeout 60 talosctl patch mc":               true,
-		"timeout 60 sh -c 'talosctl patch mc; true'": true,
-		"timeout 60 true; talosctl patch mc":         false,
+	for script, want := range map[string]time.Duration{
+		"timeout 60 talosctl patch mc":                                  time.Minute,
+		"timeout -k 5 --signal=INT --foreground 1.5m talosctl patch mc": 90 * time.Second,
+		"timeout 1d talosctl patch mc":                                  24 * time.Hour,
+		"timeout 60 sh -c 'talosctl patch mc; true'":                    45 * time.Second,
+		"timeout 4m timeout 1h talosctl patch mc":                       3 * time.Minute,
+		"timeout 0 talosctl patch mc":                                   0,
+		"timeout 60 true; talosctl patch mc":                            0,
 	} {
 		t.Run(script, func(t *testing.T) {
+			earliestStart := time.Now().Add(-time.Second) // start times are rounded down
 			c := newInterceptedCommand(t, "sh", "-c", script)
 			t.Setenv("PATH", filepath.Join(c.Directory, "bin")+":"+os.Getenv("PATH"))
 			calls, interceptErr := c.Intercept()
@@ -120,8 +125,10 @@ func TestInterceptDetectsTimeout(t *testing.T) {
 			}
 			select {
 			case call := <-calls:
-				if call.hasDeadline != want {
-					t.Errorf("hasDeadline = %t; want %t", call.hasDeadline, want)
+				start := call.deadline.Add(-want)
+				isPlausible := start.After(earliestStart) && start.Before(time.Now())
+				if call.deadline.IsZero() != (want == 0) || (want > 0 && !isPlausible) {
+					t.Errorf("deadline = %s; want %s after the start", call.deadline, want)
 				}
 				call.verdict <- verdict{}
 				<-exited

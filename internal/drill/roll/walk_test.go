@@ -60,7 +60,10 @@ func (w *walk) newCall() event {
 	nodes := pick(w, "cp-2", "cp-2", "cp-2", "192.0.2.2", "cp-2", "worker-1", "cp-3", "cp-2,cp-1", "192.0.2.3")
 	call := talosctl.Parse(strings.Fields(verb + " -n " + nodes))
 	pending := newPendingCall(w.t.Context(), call, call.Nodes)
-	pending.args, pending.hasDeadline = []string{fmt.Sprint(w.random.Int())}, w.oneIn(4)
+	pending.args = []string{fmt.Sprint(w.random.Int())}
+	if w.oneIn(4) {
+		pending.deadline = time.Now().Add(pick(w, 10*time.Second, time.Minute))
+	}
 	w.undecided[pending] = isDisruptive && slices.Contains([]string{"cp-3", "cp-2,cp-1", "192.0.2.3"}, nodes)
 	return called{call: pending}
 }

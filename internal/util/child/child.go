@@ -5,6 +5,7 @@ package child
 import (
 	"context"
 	"os/exec"
+	"time"
 )
 
 // Command is like exec.CommandContext, but also kills the command's child processes when ctx is done.
@@ -31,3 +32,10 @@ func (t *Tail) Write(text []byte) (int, error) {
 func (t *Tail) lastBytes() []byte { return t.buf[max(0, len(t.buf)-tailSize):] }
 
 func (t *Tail) String() string { return string(t.lastBytes()) }
+
+// Ancestor is a process that has started another process, directly or indirectly.
+type Ancestor struct {
+	Name      string
+	Args      []string // including the program; nil if unknown
+	StartedAt time.Time
+}

@@ -16,4 +16,4 @@ func Kill(cmd *exec.Cmd) error { return cmd.Process.Kill() }
 func StoppedProcess(*exec.Cmd) string { return "" }
 
 // Ancestors returns nil, because vipctl does not read the process table of this system.
-func Ancestors(int) []string { return nil }
+func Ancestors(int) []Ancestor { return nil }

@@ -94,15 +94,16 @@ func processesOf(cmd *exec.Cmd) (found []process) {
 	return found
 }
 
-// Ancestors returns the names of the processes between the given process and this one.
-func Ancestors(id int) (names []string) {
+// Ancestors returns the processes between the given process and this one.
+func Ancestors(id int) (ancestors []Ancestor) {
 	byID := map[int]process{}
 	for _, p := range listProcesses() {
 		byID[p.id] = p
 	}
 	for p := byID[byID[id].parent]; p.id != 0 && p.id != os.Getpid(); p = byID[p.parent] {
-		names = append(names, p.name)
+		args, startedAt := readInvocation(p.id)
+		ancestors = append(ancestors, Ancestor{Name: p.name, Args: args, StartedAt: startedAt})
 		delete(byID, p.id) // a reused ID could form a cycle
 	}
-	return names
+	return ancestors
 }

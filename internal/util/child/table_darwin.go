@@ -1,6 +1,12 @@
 package child
 
-import "golang.org/x/sys/unix"
+import (
+	"encoding/binary"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
 
 // stateStopped is SSTOP in sys/proc.h.
 const stateStopped = 4
@@ -17,4 +23,22 @@ func listProcesses() (processes []process) {
 		})
 	}
 	return processes
+}
+
+// readInvocation returns the arguments and the start time of a process, or zero values.
+func readInvocation(id int) (args []string, startedAt time.Time) {
+	entry, err := unix.SysctlKinfoProc("kern.proc.pid", id)
+	if err != nil {
+		return nil, time.Time{}
+	}
+	// The data consists of the number of arguments, the padded path of the program, the arguments and the environment.
+	const countSize = 4
+	data, err := unix.SysctlRaw("kern.procargs2", id)
+	if err != nil || len(data) < countSize {
+		return nil, time.Time{}
+	}
+	_, afterPath, _ := strings.Cut(string(data[countSize:]), "\x00")
+	args = strings.Split(strings.TrimLeft(afterPath, "\x00"), "\x00")
+	count := int(binary.NativeEndian.Uint32(data))
+	return args[:min(count, len(args))], time.Unix(entry.Proc.P_starttime.Unix())
 }

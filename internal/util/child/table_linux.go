@@ -4,7 +4,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // listProcesses returns the processes in /proc. See proc_pid_stat(5).
@@ -24,4 +28,25 @@ func listProcesses() (processes []process) {
 		}
 	}
 	return processes
+}
+
+// readInvocation returns the arguments and the start time of a process, or zero values.
+func readInvocation(id int) (args []string, startedAt time.Time) {
+	const (
+		startTimeField = 19                    // counted from the field after the name
+		clockTick      = 10 * time.Millisecond // USER_HZ is 100 on every architecture that Go supports
+	)
+	commandLine, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", id)) // the process may have exited
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", id))
+	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
+	if len(fields) <= startTimeField {
+		return nil, time.Time{}
+	}
+	var uptime unix.Timespec
+	ticks, err := strconv.ParseInt(fields[startTimeField], 10, 64)
+	if err != nil || unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime) != nil {
+		return nil, time.Time{}
+	}
+	age := time.Duration(uptime.Nano()) - time.Duration(ticks)*clockTick
+	return strings.Split(strings.TrimSuffix(string(commandLine), "\x00"), "\x00"), time.Now().Add(-age)
 }
