@@ -5,6 +5,7 @@ package roll
 import (
 	"flag"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ var releaseDir = flag.String("release", "", "directory with the vipctl binary of
 type releasedScript struct {
 	name, talosVersion, script string
 	wantBooted                 string
+	faults                     []string // arguments of "vipctl lab fault inject"
 	bootTime                   time.Duration
 	// sharesLab is true if the script changes no node.
 	sharesLab bool
@@ -125,6 +127,14 @@ var releasedScripts = []releasedScript{
 		isNightly: true, // TestRollChecksEachCall
 	},
 	{
+		name:   "kube-apiserver change while only the owner's switch port allows the VIP", // worked in release 58f0108c
+		faults: []string{"port-security $A", "port-security $B"},
+		script: `echo 'cluster: {apiServer: {extraArgs: {v: "2"}}}' >patch.yaml
+			vipctl roll $A $OWNER --yes --no-reboot -- talosctl -n {} patch mc --patch @patch.yaml
+			kubectl get --raw /readyz`,
+		isNightly: true, // TestHandover
+	},
+	{
 		name:         "direct repair of a node that would not return", // worked in release 0e4faa28
 		talosVersion: "v1.12.6",
 		script: `echo 'cluster: {etcd: {extraArgs: {no-such-flag: "1"}}}' >bad.yaml
@@ -164,6 +174,9 @@ func (s releasedScript) run(t *testing.T, l *rollLab) {
 	t.Helper()
 	for _, program := range []string{"kubectl", "with-proxy"} {
 		l.prependPath(filepath.Dir(e2etest.ProgramPath(t, program)))
+	}
+	for _, fault := range s.faults {
+		l.Fault("inject", strings.Fields(l.expand(fault))...)
 	}
 	l.since = truth.Now()
 	if r := l.shell("set -e; " + s.script); r.Code != 0 {

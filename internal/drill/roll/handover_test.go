@@ -1,9 +1,11 @@
 package roll
 
 import (
+	"cmp"
 	"context"
-	"net/netip"
+	"errors"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,35 +15,139 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-func TestRollMovesTheVIPBeforeItsAPIServerRestarts(t *testing.T) {
+// election passes the VIP to the next node at each request, starting from cp-1.
+type election struct {
+	*simulation
+	moves int
+	// rejecting are the nodes on which the VIP is unreachable after a move, and delay is how long it is on the other nodes.
+	rejecting []int
+	delay     time.Duration
+	err       error // the result of each request, although it takes effect
+	firstMove time.Time
+}
+
+func (e *election) owner() int { return e.moves%e.size + 1 }
+
+func (e *election) move(context.Context, *cluster.Snapshot, Move) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.acted = append(e.acted, "move")
+	if e.moves++; e.moves == 1 {
+		e.firstMove = time.Now()
+	}
+	return e.err
+}
+
+func (e *election) apply(s *cluster.Snapshot) {
+	snap.MoveVIP(e.owner())(s)
+	if e.isVIPDown() {
+		snap.VIPUnreachable(s)
+	}
+}
+
+func (e *election) isVIPDown() bool {
+	return e.moves > 0 && (slices.Contains(e.rejecting, e.owner()) || time.Since(e.firstMove) < e.delay)
+}
+
+// newRestartingRoll returns a roll that restarts each kube-apiserver.
+func (e *election) newRestartingRoll(c *simulation) *Roll {
+	e.simulation = c
+	c.during(0, forever, e.apply)
+	c.command = func(c *simulation, i int) error {
+		c.patchAPIServer(i, 10*time.Second)
+		return nil
+	}
+	r := c.newRoll(patch)
+	r.Env.MoveVIP = e.move
+	return r
+}
+
+func TestHandover(t *testing.T) {
+	onlyOwner := func(r *Roll) { r.All, r.Left = false, []string{"cp-1"} }
 	for name, tt := range map[string]struct {
-		nodes    []string
-		restarts bool
-		want     string
+		election              election
+		setUp                 func(*Roll)
+		want                  chaos.Result // the default is a pass
+		wantActed, wantCaveat string
 	}{
-		"an earlier node has restarted": {restarts: true, want: "cp-2 cp-3 move cp-1"},
-		"the owner is the only node":    {nodes: []string{"cp-1"}, restarts: true, want: "cp-1 move"},
-		"nothing restarts":              {want: "cp-2 cp-3 cp-1"},
+		"an earlier node has restarted": {wantActed: "cp-2 cp-3 move cp-1"},
+		"the owner is the only node":    {setUp: onlyOwner, wantActed: "cp-1 move"},
+		"the new owner is slow":         {election: election{delay: 13 * time.Second}, wantActed: "cp-2 cp-3 move cp-1"},
+		"only the former owner serves": {
+			election: election{rejecting: []int{2, 3}}, wantActed: "cp-2 cp-3 move move move cp-1", wantCaveat: "did not respond on cp-2 and cp-3",
+		},
+		"the request fails, but takes effect": {
+			election: election{rejecting: []int{2}, err: errInjected}, wantActed: "cp-2 cp-3 move move cp-1", wantCaveat: "did not respond on cp-2,",
+		},
+		"undo after the command": {
+			election: election{rejecting: []int{2, 3}}, setUp: onlyOwner, wantActed: "cp-1 move move move", wantCaveat: "did not respond",
+		},
+		"the undo fails": {
+			election: election{rejecting: []int{1, 2, 3}}, want: chaos.ResultNotRecovered, wantActed: "cp-2 cp-3 move move move",
+		},
+		"no time for an undo": {
+			setUp: func(r *Roll) { onlyOwner(r); r.NodeTimeout = 5 * time.Second }, want: chaos.ResultStopped, wantActed: "cp-1",
+		},
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
-			c.command = func(c *simulation, i int) error {
-				if tt.restarts {
-					c.patchAPIServer(i, 10*time.Second)
-				}
-				return nil
+			r := tt.election.newRestartingRoll(c)
+			if tt.setUp != nil {
+				tt.setUp(r)
 			}
-			r := c.newRoll("talosctl -n {} patch mc")
-			r.All, r.Left = tt.nodes == nil, tt.nodes
-			r.Env.MoveVIP = func(context.Context, netip.Addr, string) (string, error) {
-				c.acted = append(c.acted, "move")
-				c.during(0, forever, snap.MoveVIP(2))
-				return "cp-2", nil
+			want := cmp.Or(tt.want, chaos.ResultPass)
+			if result, err := c.run(t.Context(), r); result != want || strings.Join(c.acted, " ") != tt.wantActed {
+				t.Errorf("result = %s, %v after %q; want %s after %s", result, err, c.acted, want, tt.wantActed)
 			}
-			if result, err := c.run(t.Context(), r); result != chaos.ResultPass || strings.Join(c.acted, " ") != tt.want {
-				t.Errorf("result = %s, %v after %q; want a pass after %s", result, err, c.acted, tt.want)
+			if caveats := strings.Join(c.caveats, " "); !strings.Contains(caveats, tt.wantCaveat) || (caveats == "") != (tt.wantCaveat == "") {
+				t.Errorf("caveats = %q; want %q", caveats, tt.wantCaveat)
+			}
+			out := c.outcomes[len(c.outcomes)-1]
+			if measuredFrom := r.Env.World.Start.Add(out.FaultAt); tt.election.moves > 0 && measuredFrom.After(tt.election.firstMove) {
+				t.Errorf("the measurement began %s after the handover", measuredFrom.Sub(tt.election.firstMove))
+			}
+			if out.Owner != "cp-1" {
+				t.Errorf("old owner = %q; want the owner before the handover", out.Owner)
 			}
 		})
 	}
+}
+
+func TestNoHandoverWithoutARestart(t *testing.T) {
+	simulate(t, "patch", func(t *testing.T, c *simulation) {
+		r := new(election).newRestartingRoll(c)
+		c.command = causes(noChange)
+		if result, err := c.run(t.Context(), r); result != chaos.ResultPass || strings.Join(c.acted, " ") != allNodes {
+			t.Errorf("result = %s, %v after %q; want a pass without a move", result, err, c.acted)
+		}
+	})
+}
+
+func TestInterruptDuringHandover(t *testing.T) {
+	simulate(t, "one Ctrl-C lets the undo finish, and spares the node", func(t *testing.T, c *simulation) {
+		e := &election{rejecting: []int{2, 3}}
+		r := e.newRestartingRoll(c)
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		r.Env.MoveVIP = func(ctx context.Context, s *cluster.Snapshot, m Move) error {
+			interrupt()
+			return e.move(ctx, s, m)
+		}
+		if result, err := c.run(ctx, r); result != chaos.ResultInterrupted || strings.Join(c.acted, " ") != "cp-2 cp-3 move move move" {
+			t.Errorf("result = %s, %v after %q; want an interrupt after the undo", result, err, c.acted)
+		}
+	})
+	simulate(t, "a second Ctrl-C does not wait for the request", func(t *testing.T, c *simulation) {
+		r, abandon := new(election).newRestartingRoll(c), make(chan struct{})
+		r.Env.Abandon = abandon
+		r.Env.MoveVIP = func(ctx context.Context, _ *cluster.Snapshot, _ Move) error {
+			close(abandon)
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		if result, err := c.run(t.Context(), r); result != chaos.ResultNotRecovered || !errors.Is(err, errAbandoned) {
+			t.Errorf("result = %s, %v; want an abandoned roll", result, err)
+		}
+	})
 }
 
 func TestRollWarnsAboutHarmToClientsAndContinues(t *testing.T) {

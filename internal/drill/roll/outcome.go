@@ -29,6 +29,7 @@ func (s *step) describeCluster() {
 // recordResult stores the result of the ended turn, with its caveats.
 func (s *step) recordResult() {
 	t := &s.turn
+	s.caveats = t.handoverCaveats
 	if s.out.Phase == chaos.Planned {
 		s.recordRefusal()
 		return
@@ -36,7 +37,7 @@ func (s *step) recordResult() {
 	s.out.NewOwner, s.out.SplitBrain = t.latest.Owner, t.hadSplitBrain
 	n := t.latest.find(t.node)
 	if n != nil && analysis.TalosAPIResponds(n) {
-		s.caveats = append(t.describeEndpointRisks(n), t.describeSideEffects(n)...)
+		s.caveats = slices.Concat(s.caveats, t.describeEndpointRisks(n), t.describeSideEffects(n))
 		if t.failure != nil && s.mayReinstall() {
 			s.caveats = append(s.caveats, reinstallWarning)
 		}
@@ -60,8 +61,10 @@ func (s *step) recordResult() {
 func (s *step) recordRefusal() {
 	switch result := s.turn.result; {
 	case result == chaos.ResultInterrupted:
-		s.end(chaos.Aborted, result, s.turn.failure)
-	case result == chaos.ResultRefused && s.out.Round > 1:
+		s.end(chaos.Aborted, result, nil)
+	case result == chaos.ResultNotRecovered: // a handover has failed
+		s.end(chaos.NotRecovered, result, s.turn.failure)
+	case result == chaos.ResultRefused && (s.out.Round > 1 || s.turn.hasHandedOver):
 		s.end(chaos.Refused, chaos.ResultStopped, s.turn.failure)
 	default:
 		s.end(chaos.Refused, result, s.turn.failure)

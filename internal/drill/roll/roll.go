@@ -42,8 +42,8 @@ type Env struct {
 	Roles []string
 	// Collect queries the cluster. The VIP need not have an owner.
 	Collect func(context.Context) (chaos.State, error)
-	// MoveVIP moves a VIP away from a node without disrupting the node, and returns the new owner.
-	MoveVIP func(ctx context.Context, vip netip.Addr, from string) (owner string, err error)
+	// MoveVIP makes the owner of a VIP in the snapshot resign, without disrupting that node or waiting for the next owner.
+	MoveVIP func(context.Context, *cluster.Snapshot, Move) error
 	// StartCommand starts the command for a node, and terminates the command when ctx is done.
 	StartCommand func(ctx context.Context, node cluster.Node) (exited <-chan error, err error)
 	// SuspendCommand pauses or resumes the running command. It returns false if that is not possible.
@@ -95,7 +95,7 @@ func (r *Roll) Run(ctx context.Context) error {
 		}
 		s := r.newStep(name, i+1)
 		s.run(ctx)
-		if s.out.Result == chaos.ResultInterrupted {
+		if s.out.Result == chaos.ResultInterrupted && !s.turn.hasHandedOver {
 			return ctx.Err()
 		}
 		if s.out.Result == chaos.ResultPass && !r.DryRun {

@@ -249,8 +249,8 @@ func (c *simulation) env() Env {
 			}
 			return chaos.State{Snapshot: a.Snapshot, Owner: a.VIPs[0].Owner}, ctx.Err()
 		},
-		MoveVIP: func(context.Context, netip.Addr, string) (string, error) {
-			return "", errors.New("etcd is unreachable")
+		MoveVIP: func(context.Context, *cluster.Snapshot, Move) error {
+			return errors.New("etcd is unreachable")
 		},
 		ProtectCommand: func() {},
 		StartCommand:   c.startCommand,

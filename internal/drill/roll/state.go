@@ -3,6 +3,7 @@ package roll
 import (
 	"cmp"
 	"errors"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -32,6 +33,16 @@ func newState(now chaos.State) *state {
 
 // find returns the current state of a node, or nil.
 func (s *state) find(was *cluster.Node) *cluster.Node { return analysis.FindSameNode(s.Snapshot, was) }
+
+// findVIP returns the analysis of a VIP. A VIP that the cluster does not have has no owner.
+func (s *state) findVIP(addr netip.Addr) *analysis.VIP {
+	for i := range s.vips {
+		if s.vips[i].Addr == addr {
+			return &s.vips[i]
+		}
+	}
+	return &analysis.VIP{Addr: addr}
+}
 
 // downComponent returns the first core component of a node that is not known to work, in the order of a boot. It returns ""
 // if all of them work.

@@ -21,6 +21,7 @@ type step struct {
 	probes     chaos.Observation
 	release    func()       // releases the recovery record; nil until the action was prepared
 	exited     <-chan error // receives the command's result; nil unless the command is running
+	moved      chan moved   // has room for one result for each VIP
 	terminate  func()
 	canSuspend bool // the result of the last call to Env.SuspendCommand
 }
@@ -29,7 +30,7 @@ type step struct {
 const terminationTimeout = 5 * time.Second
 
 func (r *Roll) newStep(node string, round int) *step {
-	s := &step{Roll: r, journal: r.newJournal(node, round), terminate: func() {}}
+	s := &step{Roll: r, journal: r.newJournal(node, round), terminate: func() {}, moved: make(chan moved, len(r.Env.VIPs))}
 	s.turn = newTurn(r.task(), node, r.Attempt, time.Now())
 	s.turn.observed, s.turn.latest = nil, r.latest
 	return s
@@ -74,20 +75,32 @@ func (s *step) awaitEvent(ctx context.Context) event {
 	}
 	select {
 	case <-interrupt:
-		if s.turn.phase != checking {
-			_ = s.record(chaos.KindInterrupted, "Interrupted. Stopping after this node (press Ctrl-C again to exit now)")
-		}
+		s.recordInterrupt()
 		return interrupted{}
 	case <-s.Env.Abandon:
 		return abandoned{}
 	case err := <-s.exited:
 		s.exited = nil
 		return exited{err: err}
+	case e := <-s.moved:
+		return e
 	case call := <-calls:
 		return called{call: call}
 	case <-time.After(min(pollInterval, time.Until(s.turn.deadline))):
 		return ticked{}
 	}
+}
+
+// recordInterrupt tells the user what must finish before the roll can stop.
+func (s *step) recordInterrupt() {
+	if s.turn.isIdle() {
+		return
+	}
+	when := "after this node"
+	if s.turn.phase == checking {
+		when = "once the VIP responds"
+	}
+	_ = s.record(chaos.KindInterrupted, "Interrupted. Stopping "+when+" (press Ctrl-C again to exit now)")
 }
 
 // query queries the cluster, and sends the result unless the turn ends first.
@@ -97,9 +110,12 @@ func (s *step) query(ctx, detached context.Context) {
 	}
 	var delayed <-chan time.Time
 	interrupt := ctx.Done()
+	if !s.turn.isIdle() { // awaitEvent handles the interrupt
+		interrupt = nil
+	}
 	if s.turn.phase != checking {
 		s.probes.Compact(s.out, s.Limits, s.elapsed())
-		interrupt, delayed = nil, time.After(s.turn.before.queryTime+queryMargin)
+		delayed = time.After(s.turn.before.queryTime + queryMargin)
 	}
 	queryCtx, cancel := context.WithCancel(detached)
 	defer cancel()
@@ -112,7 +128,8 @@ func (s *step) query(ctx, detached context.Context) {
 		select {
 		case e := <-result:
 			s.latest = cmp.Or(e.state, s.latest)
-			if interrupt != nil && ctx.Err() != nil {
+			if s.turn.phase == checking && !s.turn.isInterrupted && ctx.Err() != nil {
+				s.recordInterrupt()
 				s.send(detached, interrupted{})
 			}
 			s.send(detached, e)
@@ -135,7 +152,7 @@ func (s *step) send(ctx context.Context, e event) {
 	var fx effects
 	s.turn, fx = previous.next(time.Now(), e)
 
-	if previous.phase == checking && previous.latest != s.turn.latest {
+	if previous.phase == checking && !previous.hasHandedOver && previous.latest != s.turn.latest {
 		s.describeCluster()
 	}
 	if fx.terminate {
@@ -165,12 +182,19 @@ func (s *step) send(ctx context.Context, e event) {
 	}
 	s.show(fx.messages...)
 	s.showWait(&s.turn)
-	for _, addr := range fx.moveVIPs {
-		s.handOver(ctx, addr)
+	for _, move := range fx.moves {
+		s.startMove(ctx, move)
 	}
 	if fx.start {
 		s.send(ctx, started{obstacle: s.start(ctx)})
 	}
+}
+
+// startMove sends a request of the handover in the background. The downtime is measured from the first disruption.
+func (s *step) startMove(ctx context.Context, move Move) {
+	s.out.FaultAt = cmp.Or(s.out.FaultAt, s.elapsed())
+	snapshot := s.turn.latest.Snapshot
+	go func() { s.moved <- moved{vip: move.VIP, err: s.Env.MoveVIP(ctx, snapshot, move)} }()
 }
 
 func describePause(canSuspend bool) string {
@@ -234,7 +258,7 @@ func (s *step) act(ctx context.Context) (err error) {
 		return err
 	}
 
-	s.out.FaultAt = s.elapsed()
+	s.out.FaultAt = cmp.Or(s.out.FaultAt, s.elapsed())
 	if len(s.Command) > 0 {
 		ctx, s.terminate = context.WithCancel(ctx)
 		s.exited, err = s.Env.StartCommand(ctx, *node)

@@ -19,7 +19,8 @@ import (
 type phase int
 
 const (
-	// checking waits until the cluster has settled and the safety policy allows the action. The node is untouched.
+	// checking waits until the cluster has settled and the safety policy allows the action. The node is untouched, apart
+	// from a handover of its VIPs.
 	checking phase = iota
 	// acting waits for the command to exit. The reboot request of a roll without a command counts as its command.
 	acting
@@ -46,7 +47,7 @@ type turn struct {
 	now   time.Time // the time of the latest event
 
 	latest *state        // the result of the latest successful query
-	before *state        // the cluster just before the action
+	before *state        // the cluster just before the handover or the action, whichever came first
 	node   *cluster.Node // the target in before
 	known  checks.Scope  // the problems in before
 
@@ -61,9 +62,12 @@ type turn struct {
 	changes      []checks.Restart // the calls that may have restarted a node
 	reconfigured []string         // the other nodes whose configuration the command has changed
 
+	hasHandedOver   bool       // a handover has started; see handover.go
+	handovers       []handover // those in progress
+	handoverCaveats []string
+
 	exitedAt            time.Time // when the command exited
 	isCommandIncomplete bool      // the command has failed, or one of its calls was refused
-	hasHandedOver       bool      // see handover.go
 	isInterrupted       bool      // the user has pressed Ctrl-C; see awaitReboot
 
 	// failure is the first reason why the target cannot pass. A turn with a failure still waits for the cluster to settle.
@@ -84,6 +88,11 @@ type (
 	queryDelayed struct{}
 	// started responds to effects.start. If there is an obstacle, the action has not begun.
 	started struct{ obstacle *condition }
+	// moved responds to an entry of effects.moves.
+	moved struct {
+		vip netip.Addr
+		err error
+	}
 	// called is a talosctl call of the command, which waits for a verdict.
 	called struct{ call *PendingCall }
 	// withdrawn means that the caller has exited before it received a verdict.
@@ -100,9 +109,9 @@ type (
 // effects are what the caller of next must do. The caller also suspends the command while the phase is paused, and
 // terminates the command when the turn has ended.
 type effects struct {
-	start     bool         // start the action, and send started as the next event
-	terminate bool         // terminate the command
-	moveVIPs  []netip.Addr // move these VIPs away from the target
+	start     bool   // start the action, and send started as the next event
+	terminate bool   // terminate the command
+	moves     []Move // start these requests, and send moved when each has finished
 	verdicts  []verdict
 	messages  []string // progress messages
 }
@@ -133,12 +142,15 @@ func newTurn(task task, target string, earlier *runstate.Attempt, now time.Time)
 // accepted, or a hazard that a second query confirms. A hazard is a failure of another node. As the first failure, it
 // terminates the command, unless the target is already going down. After checking, one Ctrl-C lets the target finish.
 //
+// A handover is a condition of the phases checking and converging. One Ctrl-C lets it finish, including its undo.
+//
 // The invariants are:
 //
 //  1. The turn ends at the first event at or after its deadline, in any phase.
 //  2. No call that takes down another control plane node is allowed.
 //  3. The target never passes if etcd lost quorum during the turn, unless the user has accepted the blocker quorum.
 //  4. The target never passes after a call was dropped, unless the command has repeated that call.
+//  5. No VIP is moved at or after the deadline, and the action never starts during a handover.
 func (t turn) next(now time.Time, e event) (turn, effects) {
 	var fx effects
 	if t.phase == ended {
@@ -151,10 +163,10 @@ func (t turn) next(now time.Time, e event) (turn, effects) {
 	t.handle(now, e, &fx)
 	t.failIfCallsWereDropped()
 	if t.phase != ended && !now.Before(t.deadline) {
-		fx.start = false
 		t.end(cmp.Or(t.waitingFor, t.describeTimeout()))
 	}
 	if t.phase == ended {
+		fx.start, fx.moves = false, nil
 		t.refuseHeldCalls(&fx)
 	}
 	return t, fx
@@ -176,6 +188,8 @@ func (t *turn) handle(now time.Time, e event, fx *effects) {
 		if t.waitFor(e.obstacle); e.obstacle == nil {
 			t.enter(acting)
 		}
+	case moved:
+		t.recordMove(e)
 	case called:
 		t.hold(e.call, fx)
 	case withdrawn:
@@ -185,7 +199,7 @@ func (t *turn) handle(now time.Time, e event, fx *effects) {
 		t.isCommandIncomplete = t.isCommandIncomplete || e.err != nil
 		t.enter(converging)
 	case interrupted:
-		if t.isInterrupted = true; t.phase == checking {
+		if t.isInterrupted = true; t.isIdle() {
 			t.end(&condition{err: context.Canceled})
 		}
 	case abandoned:
@@ -195,12 +209,25 @@ func (t *turn) handle(now time.Time, e event, fx *effects) {
 
 // check handles a query in the phase checking.
 func (t *turn) check(queryErr error, fx *effects) {
-	obstacle := t.findObstacle(queryErr)
-	if t.waitFor(obstacle); obstacle == nil && !t.planHandover(fx) { // the next query checks the result of a handover
+	if !t.isIdle() {
+		t.since = t.now // the handover does not count toward maxWait
+		if queryErr == nil {
+			t.advanceHandovers(fx)
+		}
+	}
+	if t.isIdle() && t.isInterrupted {
+		t.end(&condition{err: context.Canceled})
+		return
+	}
+	obstacle := cmp.Or(t.requireNoHandover(), t.findObstacle(queryErr))
+	if obstacle == nil && !t.hasHandedOver {
 		t.before, t.node = t.latest, t.latest.Snapshot.Node(t.target)
 		t.known = t.knownProblems(t.node)
-		fx.start = true
+		t.startHandovers(fx)
+		obstacle = t.requireNoHandover()
 	}
+	t.waitFor(obstacle)
+	fx.start = obstacle == nil
 }
 
 // observe handles a query after the action has started.
@@ -210,12 +237,13 @@ func (t *turn) observe(queryErr error, fx *effects) {
 	t.decideCalls(queryErr, fx)
 
 	if queryErr == nil && !t.isRunning() {
-		t.planHandover(fx)
+		t.advanceHandovers(fx)
+		t.startHandovers(fx)
 		for _, risk := range t.describeEndpointRisks(t.latest.find(t.node)) {
 			fx.messages = append(fx.messages, "warning: "+risk)
 		}
 	}
-	unmet := t.evaluate(queryErr)
+	unmet := cmp.Or(t.requireNoHandover(), t.evaluate(queryErr))
 	switch {
 	case t.isRunning():
 	case unmet != nil:
@@ -252,7 +280,7 @@ func (t *turn) watchOtherNodes(queryErr error, fx *effects) {
 // waitFor sets the condition that the turn waits for, and ends the turn if that wait is futile. unmet may be nil.
 func (t *turn) waitFor(unmet *condition) {
 	t.waitingFor = unmet
-	isCheckOverdue := t.phase == checking && t.now.Sub(t.since) >= t.maxWait()
+	isCheckOverdue := t.isIdle() && t.now.Sub(t.since) >= t.maxWait()
 	if unmet != nil && (t.hasExpired(unmet) || isCheckOverdue) {
 		t.end(unmet)
 	}
@@ -272,6 +300,8 @@ func (t *turn) end(unmet *condition) {
 		t.failure = cmp.Or(t.failure, t.describeQuorumLoss())
 	}
 	switch {
+	case len(t.handovers) > 0:
+		t.result = chaos.ResultNotRecovered
 	case t.phase == checking && errors.Is(t.failure, context.Canceled):
 		t.result = chaos.ResultInterrupted
 	case t.phase == checking && errors.Is(t.failure, chaos.ErrSplitBrain):
@@ -306,6 +336,9 @@ func (t *turn) setPaused(isPaused bool) {
 
 // isCommandComplete reports whether the command has succeeded, and none of its calls was refused.
 func (t *turn) isCommandComplete() bool { return !t.exitedAt.IsZero() && !t.isCommandIncomplete }
+
+// isIdle reports whether neither the action has started nor a handover is in progress.
+func (t *turn) isIdle() bool { return t.phase == checking && len(t.handovers) == 0 }
 
 // isRunning reports whether the command has started and has not exited.
 func (t *turn) isRunning() bool { return t.phase == acting || t.phase == paused }

@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
 )
 
 // transitions repeats the doc comment of turn.next. Every phase can also stay, or end.
@@ -29,12 +30,14 @@ var transitions = map[phase][]phase{
 // walk sends random events to the turn of cp-2, and applies the calls that the turn allows to a simulated cluster.
 type walk struct {
 	*simulation
-	t      *testing.T
-	random *rand.Rand
-	turn   turn
+	t        *testing.T
+	random   *rand.Rand
+	turn     turn
+	election election
 	// undecided has the calls without a verdict, and whether each would take down another control plane node.
 	undecided  map[*PendingCall]bool
 	mustStart  bool
+	moves      []Move // the requests without a result
 	lostQuorum bool
 	hasDropped bool // a held call never ran
 }
@@ -72,6 +75,11 @@ func (w *walk) nextEvent() event {
 	switch {
 	case w.mustStart:
 		return started{obstacle: pick(w, nil, nil, nil, nil, nil, nil, &condition{stage: "Lease", err: errInjected})}
+	case len(w.moves) > 0 && w.oneIn(2):
+		move := w.moves[0]
+		w.moves = w.moves[1:]
+		w.election.moves++
+		return moved{vip: move.VIP, err: pick(w, nil, errInjected)}
 	case w.oneIn(300):
 		return pick[event](w, interrupted{}, interrupted{}, abandoned{})
 	case w.oneIn(15):
@@ -98,7 +106,13 @@ func (w *walk) step() {
 	previous, e := w.turn, w.nextEvent()
 	var fx effects
 	w.turn, fx = previous.next(time.Now(), e)
-	w.mustStart = fx.start
+	w.mustStart, w.moves = fx.start, append(w.moves, fx.moves...)
+	if len(fx.moves) > 0 && (w.turn.phase == ended || len(w.moves) > 1) {
+		w.t.Errorf("%T moved the VIP after the end of the turn, or during another move", e)
+	}
+	if fx.start && len(w.turn.handovers) > 0 {
+		w.t.Errorf("%T started the action during a handover", e)
+	}
 
 	if again, _ := previous.next(time.Now(), e); !reflect.DeepEqual(again.waited, w.turn.waited) || again.phase != w.turn.phase {
 		w.t.Errorf("%T has another result the second time", e)
@@ -140,6 +154,11 @@ func TestRandomWalkKeepsTheInvariants(t *testing.T) {
 			w := &walk{simulation: c, t: t, random: rand.New(rand.NewPCG(seed, 0)), undecided: map[*PendingCall]bool{}}
 			r := c.newRoll("./script {}", pick(w, nil, nil, []string{"quorum"})...)
 			r.NoReboot, r.NodeTimeout = w.oneIn(2), pick(w, 10*time.Second, time.Minute, 3*time.Minute)
+			if r.NoReboot && w.oneIn(2) { // cp-2 owns the VIP, and the roll has restarted the kube-apiserver of cp-3
+				w.election = election{simulation: c, moves: 1, rejecting: pick(w, nil, []int{3}, []int{1, 3})}
+				c.during(0, forever, w.election.apply)
+				r.Restarts = []checks.Restart{{Node: "cp-3"}}
+			}
 			for w.turn = newTurn(r.task(), "cp-2", nil, time.Now()); w.turn.phase != ended && !t.Failed(); {
 				w.step()
 			}

@@ -41,15 +41,18 @@ func TestHandOver(t *testing.T) {
 func testHandOver(t *testing.T) {
 	assignClusterAddresses(t)
 	for _, tt := range []struct {
-		name, role, from     string
-		unready              string // the address of a kube-apiserver that is not ready
-		wantOwner, wantError string
-		wantQueue            string
+		name, role, node string
+		unready          string // the address of a kube-apiserver that is not ready
+		isUndo           bool
+		wantError        string
+		wantQueue        string
 	}{
-		{name: "revokes only the lease of the owner", role: "os:admin", from: "cp-1", wantOwner: "cp-2", wantQueue: "cp-2 cp-3"},
-		{name: "the VIP has already moved", role: "os:admin", from: "cp-3", wantOwner: "cp-1", wantQueue: "cp-1 cp-2 cp-3"},
-		{name: "the successor is not ready", role: "os:admin", from: "cp-1", unready: "10.5.0.3", wantError: "not ready", wantQueue: "cp-1 cp-2 cp-3"},
-		{name: "the lease is unknown", role: "os:operator", from: "cp-1", wantError: "os:admin", wantQueue: "cp-1 cp-2 cp-3"},
+		{name: "revokes only the lease of the owner", role: "os:admin", node: "cp-1", wantQueue: "cp-2 cp-3"},
+		{name: "the VIP has already moved", role: "os:admin", node: "cp-3", wantQueue: "cp-1 cp-2 cp-3"},
+		{name: "the successor is not ready", role: "os:admin", node: "cp-1", unready: "10.5.0.3", wantError: "not ready", wantQueue: "cp-1 cp-2 cp-3"},
+		{name: "an undo passes an unready node", role: "os:admin", node: "cp-3", isUndo: true, unready: "10.5.0.3", wantQueue: "cp-2 cp-3"},
+		{name: "an undo ends at the former owner", role: "os:admin", node: "cp-1", isUndo: true, wantQueue: "cp-1 cp-2 cp-3"},
+		{name: "the lease is unknown", role: "os:operator", node: "cp-1", wantError: "os:admin", wantQueue: "cp-1 cp-2 cp-3"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			network := talostest.New(t)
@@ -59,9 +62,17 @@ func testHandOver(t *testing.T) {
 			member := startElection(t, nodes)
 			startAPIServers(t, nodes, tt.unready)
 
-			owner, err := HandOver(t.Context(), *newObserver(t, network), talostest.VIP, tt.from)
-			if owner != tt.wantOwner || (err != nil) != (tt.wantError != "") || !strings.Contains(fmt.Sprint(err), tt.wantError) {
-				t.Errorf("HandOver() = %q, %v; want %q and the error %q", owner, err, tt.wantOwner, tt.wantError)
+			o, move := newObserver(t, network), HandOver
+			if tt.isUndo {
+				move = HandBack
+			}
+			now, err := o.Collect(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = move(t.Context(), o, now.Snapshot, talostest.VIP, tt.node)
+			if (err != nil) != (tt.wantError != "") || !strings.Contains(fmt.Sprint(err), tt.wantError) {
+				t.Errorf("error = %v; want %q", err, tt.wantError)
 			}
 			if got := electionQueue(t, member); got != tt.wantQueue {
 				t.Errorf("candidates = %s; want %s", got, tt.wantQueue)
@@ -181,7 +192,8 @@ func newObserver(t *testing.T, network *talostest.Network) *observer.Observer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o, err := observer.New(observer.Config{Settings: &config.Config{}, Talosconfig: talosconfig, Kube: client}, observer.CollectOptions{})
+	opts := observer.CollectOptions{Facts: talos.Everything, QueueIfAdmin: true}
+	o, err := observer.New(observer.Config{Settings: &config.Config{}, Talosconfig: talosconfig, Kube: client}, opts)
 	if err != nil {
 		t.Fatal(err)
 	}

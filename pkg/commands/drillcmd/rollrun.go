@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -83,8 +82,11 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 		Save:           func(p runstate.Progress) error { return d.run.KeepRoll(p) },
 		OnOutcome:      func(out chaos.Outcome, caveats []string) { o.recordNode(ctx, d, out, caveats) },
 		Abandon:        d.abandon,
-		MoveVIP: func(ctx context.Context, vip netip.Addr, from string) (string, error) {
-			return vipmove.HandOver(ctx, *d.env.Observer, vip, from)
+		MoveVIP: func(ctx context.Context, snapshot *cluster.Snapshot, move roll.Move) error {
+			if move.IsUndo {
+				return vipmove.HandBack(ctx, d.env.Observer, snapshot, move.VIP, move.Target)
+			}
+			return vipmove.HandOver(ctx, d.env.Observer, snapshot, move.VIP, move.Target)
 		},
 	}
 	if len(o.Command) == 0 || o.RunsOnlyTalosctl() {
@@ -203,6 +205,7 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	if ownsVIP && !several && !o.NoReboot && len(o.Left) > 1 {
 		lines = append(lines, now.Owner+" owns the VIP and goes last, so the VIP moves only once.")
 	}
+	lines = append(lines, o.DescribeHandovers(now.Snapshot)...)
 	if len(o.Env.VIPs) == 0 {
 		lines = append(lines, "No node has a VIP, so the downtime is not measured.")
 	}
