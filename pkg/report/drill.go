@@ -159,8 +159,10 @@ type Drill struct {
 	// Caveats state what was not measured. For a roll, they also state what it did not verify or repair, and its side
 	// effects on the node.
 	Caveats []string `json:"caveats,omitempty"`
-	// FaultAt is the instant just before the request that injected the fault was sent. It is null if no fault
-	// was injected.
+	// HasNewProblems is true if the cluster had a problem after this node of a roll that it did not have before the roll.
+	HasNewProblems bool `json:"hasNewProblems,omitempty"`
+	// FaultAt is the instant just before the request that injected the fault was sent, or before a roll moved the VIP away.
+	// It is null if no fault was injected.
 	FaultAt *Instant `json:"faultAt" jsonschema:"nullable"`
 	// Downtime is the result of the drill. It is omitted if Outage is null, and in reports of earlier releases.
 	Downtime *Downtime `json:"downtime,omitempty"`

@@ -64,6 +64,7 @@ func (r *DrillReport) Grids(wide bool) []Grid {
 		}
 		results.Footer = r.wideClosingLines()
 	}
+	results.Footer = append(r.newProblemLines(), results.Footer...)
 	if len(results.Rows) > 0 && len(results.Footer) > 0 {
 		results.Footer = slices.Insert(results.Footer, 0, "")
 	}
@@ -109,6 +110,9 @@ func formatResult(result chaos.Result, isDryRun bool) string {
 
 // formatResult returns the text of the RESULT column for a drill.
 func (d Drill) formatResult(isDryRun bool) string {
+	if d.Result == chaos.ResultPass && d.HasNewProblems && !isDryRun {
+		return passWithNewProblems
+	}
 	if d.Result == chaos.ResultPass && d.isFarSlowerThanExpected() {
 		return "PASS (slow)"
 	}
@@ -170,7 +174,7 @@ func maxUpperBounds(all []*Outage) (undetected, highest float64) {
 
 // headline summarizes the whole run.
 func (r *DrillReport) headline() string {
-	result := formatResult(r.Result, r.DryRun)
+	result := Drill{Result: r.Result, HasNewProblems: r.newProblemLines() != nil}.formatResult(r.DryRun)
 	switch {
 	case r.Roll != nil:
 		return result + ": " + r.rollProgress() + r.describeLongestDowntime()

@@ -118,6 +118,12 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 		suite.AddTestcase(t)
 	}
 	suite.Time = fmt.Sprintf("%.3f", downtime)
+	if problems := r.newProblemLines(); problems != nil { // a failure would break the pipeline of a deliberate migration
+		suite.AddTestcase(junit.Testcase{
+			Name: "the cluster has no new problem", Classname: class,
+			Skipped: &junit.Result{Message: text.Printable(problems[0])}, SystemOut: &junit.Output{Data: text.PrintableLines(problems)},
+		})
+	}
 	if r.Error != "" {
 		suite.AddTestcase(junit.Testcase{Name: "the run completes", Classname: class, Error: &junit.Result{Message: r.Error, Data: text.Printable(r.Hint)}})
 	}

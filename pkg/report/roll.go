@@ -22,6 +22,44 @@ type Roll struct {
 	// CommandAffectsOtherNodes is true if the roll stopped because its command disrupted another node than the one in
 	// progress, or tried to.
 	CommandAffectsOtherNodes bool `json:"commandAffectsOtherNodes,omitempty"`
+	// NewProblems are the problems that the cluster had at the end of the run, but not before the roll.
+	NewProblems []RollProblem `json:"newProblems,omitempty"`
+}
+
+// RollProblem is a problem that began during a roll.
+type RollProblem struct {
+	// ID names the doctor check that the problem belongs to.
+	ID      string    `json:"id"`
+	Message string    `json:"message"`
+	Nodes   []string  `json:"nodes,omitempty"`
+	Fix     []FixStep `json:"fix"`
+}
+
+// FixStep is an instruction or a shell command.
+type FixStep struct {
+	Text      string `json:"text"`
+	IsCommand bool   `json:"isCommand,omitempty"`
+}
+
+// passWithNewProblems is the result of a node that works, in a cluster that is worse off than before the roll.
+const passWithNewProblems = "PASS (new problems)"
+
+// newProblemLines describes each new problem of a roll with its fix, followed by an empty line.
+func (r *DrillReport) newProblemLines() (lines []string) {
+	if r.Roll == nil {
+		return nil
+	}
+	for _, p := range r.Roll.NewProblems {
+		lines = append(lines, "New problem: "+p.Message+".")
+		for _, step := range p.Fix {
+			if step.IsCommand {
+				step.Text = prompt + step.Text
+			}
+			lines = append(lines, step.Text)
+		}
+		lines = append(lines, "")
+	}
+	return lines
 }
 
 // NodeVersions are the Talos versions of a node before and after a roll. A version is "" if it is unknown.
@@ -49,7 +87,7 @@ func (r *Roll) formatVersions(node string) string {
 // Back reports the result for the most recent node: when it was back, and the downtime of the VIPs.
 func (r *DrillReport) Back() string {
 	last := r.Drills[len(r.Drills)-1]
-	node, owner := last.Target+" is done.", cmp.Or(last.NewOwner, "an unknown node")
+	node, owner := last.Target+" is done.", last.NewOwner
 	if back := last.formatRecoveryTime(); back != "" {
 		node = last.Target + " was back after " + back + "."
 	}
@@ -59,6 +97,9 @@ func (r *DrillReport) Back() string {
 	vip := fmt.Sprintf("%s stayed on %s.", r.VIP, owner)
 	if !last.isUndisrupted() {
 		vip = fmt.Sprintf("%s is on %s. Downtime: %s.", r.VIP, owner, last.formatDowntime())
+	}
+	if last.NewOwner == "" {
+		vip = fmt.Sprintf("%s has no known owner. Downtime: %s.", r.VIP, last.formatDowntime())
 	}
 	return strings.Join(slices.Concat([]string{node, vip}, describeOtherVIPs([]Drill{last})), " ")
 }

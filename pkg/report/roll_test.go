@@ -130,3 +130,26 @@ func TestRollShowsCaveatsInEveryFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestRollShowsNewProblemsInEveryFormat(t *testing.T) {
+	for _, hasVIP := range []bool{true, false} {
+		r := sampleRoll()
+		if !hasVIP {
+			r.VIP = ""
+		}
+		r.Result, r.Drills[0].HasNewProblems = chaos.ResultPass, true
+		r.Roll.NewProblems = []RollProblem{{ID: "vip-used", Message: "tokens are rejected", Fix: []FixStep{{Text: "restore-issuer", IsCommand: true}}}}
+		for _, format := range []string{Table, Wide, Markdown, JUnit, HTML, JSON, YAML} {
+			if out := render(t, Style{}, format, r); !strings.Contains(out, "tokens are rejected") || !strings.Contains(out, "restore-issuer") {
+				t.Errorf("-o %s lacks the problem or its fix:\n%s", format, out)
+			}
+		}
+		list := NewRunList()
+		list.Add(r.RunID, r.StartedAt, false, r)
+		for _, out := range []string{render(t, Style{}, Table, r), render(t, Style{}, Table, list), r.headline()} {
+			if !strings.Contains(out, passWithNewProblems) {
+				t.Errorf("the pass is not qualified:\n%s", out)
+			}
+		}
+	}
+}

@@ -31,6 +31,8 @@ type KeptRun struct {
 	Context string      `json:"context,omitempty"`
 	VIP     string      `json:"vip,omitempty"`
 	Drills  []KeptDrill `json:"drills"`
+	// HasNewProblems is true if a roll ended with a problem that the cluster did not have before.
+	HasNewProblems bool `json:"hasNewProblems,omitempty"`
 
 	disruptedNothing bool
 }
@@ -54,6 +56,7 @@ func (l *RunList) Add(id string, began time.Time, unfinished bool, doc *DrillRep
 	run := KeptRun{RunID: id, BeganAt: began, Unfinished: unfinished, Drills: []KeptDrill{}}
 	if doc != nil {
 		run.Result, run.DryRun, run.Context, run.VIP = doc.Result, doc.DryRun, doc.Context, doc.VIP
+		run.HasNewProblems = doc.newProblemLines() != nil
 		run.disruptedNothing = !unfinished && !slices.ContainsFunc(doc.Drills, Drill.faultInjected)
 		for _, d := range doc.Drills {
 			if doc.Roll != nil {
@@ -139,6 +142,6 @@ func (r KeptRun) rows() (drills []Drill) {
 		return drills
 	}
 	longest := withLongestDowntime(drills)
-	longest.Result = r.Result
+	longest.Result, longest.HasNewProblems = r.Result, r.HasNewProblems
 	return []Drill{longest}
 }

@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -26,7 +28,8 @@ func (e *Env) CollectState(ctx context.Context) (chaos.State, error) {
 
 // stateFromAssessment is like CollectState, but uses an existing assessment.
 func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
-	if !e.VIP.IsValid() {
+	isRemoved := e.Options.IsRoll && now.Snapshot.VIP(e.VIP) == nil
+	if !e.VIP.IsValid() || isRemoved {
 		return chaos.State{Snapshot: now.Snapshot, Leader: now.Etcd().Leader}, nil
 	}
 	v, err := FindVIP(now, e.VIP)
@@ -36,12 +39,31 @@ func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
 	switch {
 	case v.Verdict == vip.SplitBrain:
 		err := fmt.Errorf("%w: %s", chaos.ErrSplitBrain, v.Reason)
-		return chaos.State{}, usererr.WithCommandHint(err, "to see how to fix this, run", "vipctl doctor")
+		var state chaos.State
+		if e.Options.IsRoll { // the roll may have caused the split brain, and then reports how to undo it
+			state.Snapshot = now.Snapshot
+		}
+		return state, usererr.WithCommandHint(err, "to see how to fix this, run", "vipctl doctor")
 	case v.Verdict == vip.Owned || e.Options.IsRoll:
 		return chaos.State{Snapshot: now.Snapshot, Owner: v.Owner, Leader: now.Etcd().Leader, Timing: now.TimingOf(e.VIP)}, nil
 	default:
 		return chaos.State{}, usererr.WithCommandHint(usererr.Refusef("%s: %s", e.VIP, v.Reason), "to see how to fix this, run", "vipctl doctor")
 	}
+}
+
+// ProbeEndpoint resolves and probes a cluster endpoint that may be configured on only some of the nodes.
+func (e *Env) ProbeEndpoint(ctx context.Context, snapshot *cluster.Snapshot, endpoint string) regression.EndpointProbe {
+	if snapshot.ClusterEndpoint == nil || snapshot.ClusterEndpoint.Name != endpoint {
+		snapshot = &cluster.Snapshot{Nodes: slices.Clone(snapshot.Nodes), VIPs: snapshot.VIPs, Forwarded: snapshot.Forwarded}
+		for _, n := range snapshot.Each() {
+			n.Endpoint = cluster.Got(endpoint)
+		}
+		e.Observer.Kube.AskEndpoint(ctx, snapshot)
+	}
+	if snapshot.ClusterEndpoint == nil {
+		return regression.EndpointProbe{}
+	}
+	return regression.EndpointProbe{Endpoint: *snapshot.ClusterEndpoint, Server: snapshot.EndpointServer}
 }
 
 // FindVIP returns the VIP with the given address, or a refusal if there is none.

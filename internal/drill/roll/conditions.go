@@ -77,6 +77,9 @@ func (t *turn) findObstacle(queryErr error) *condition {
 
 // evaluate returns the first condition that the latest query does not meet, or nil.
 func (t *turn) evaluate(queryErr error) *condition {
+	if errors.Is(queryErr, chaos.ErrSplitBrain) && !t.isRunning() { // a former owner releases the VIP when its lease expires
+		return &condition{stage: awaitingRecovery, limit: repairLimit, err: queryErr, isOutage: true}
+	}
 	if queryErr != nil {
 		return &condition{stage: awaitingRecovery, err: queryErr, isOutage: true}
 	}
@@ -101,6 +104,7 @@ func (t *turn) evaluate(queryErr error) *condition {
 		t.requireChangesSettled(),
 		t.requireReadable(n),
 		t.requireNoLoss(n),
+		t.requireNoUnintendedHarm(),
 		t.requireNoNewRisk(n),
 	)
 }
@@ -214,7 +218,7 @@ func (t *turn) requireReadable(n *cluster.Node) *condition {
 	return nil
 }
 
-// unreadableFacts names the failed queries whose results can show a mistake that takes effect at the next boot.
+// unreadableFacts names the failed queries whose results can show a mistake, although the node works.
 func unreadableFacts(n *cluster.Node) (facts []string) {
 	if analysis.IsRequestFailure(n.FailingControllers) {
 		facts = append(facts, "controller log")
@@ -224,6 +228,15 @@ func unreadableFacts(n *cluster.Node) (facts []string) {
 	}
 	if analysis.IsRequestFailure(n.StaticPods) {
 		facts = append(facts, "static pods")
+	}
+	if analysis.IsRequestFailure(n.VIPs) {
+		facts = append(facts, "VIPs")
+	}
+	if analysis.IsRequestFailure(n.Endpoint) {
+		facts = append(facts, "cluster endpoint")
+	}
+	if analysis.IsRequestFailure(n.Tokens) {
+		facts = append(facts, "token issuer")
 	}
 	return facts
 }

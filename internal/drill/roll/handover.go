@@ -66,7 +66,7 @@ func (t *turn) startHandovers(fx *effects) {
 		return
 	}
 	for _, addr := range t.vips {
-		if _, isOwner := n.Holds(addr); !isOwner {
+		if _, isOwner := n.Holds(addr); !isOwner || slices.Contains(t.latest.removedVIPs, addr) {
 			continue
 		}
 		if t.deadline.Sub(t.now) < handoverLimit {
@@ -99,7 +99,7 @@ func (t *turn) recordMove(e moved) {
 func (t *turn) advanceHandovers(fx *effects) {
 	var unfinished []handover
 	for _, h := range t.handovers {
-		owner := t.latest.findVIP(h.VIP).SoleOwner()
+		owner := t.latest.diagnosis.VIP(h.VIP).SoleOwner()
 		switch {
 		case h.retryAt.IsZero():
 		case t.isHandoverFinished(h, owner):
@@ -130,7 +130,7 @@ func (t *turn) isHandoverFinished(h handover, owner string) bool {
 
 // servesAsBefore reports whether a VIP has one owner, and responds at least as well as before the turn.
 func (t *turn) servesAsBefore(addr netip.Addr) bool {
-	before, now := t.before.findVIP(addr), t.latest.findVIP(addr)
+	before, now := t.before.diagnosis.VIP(addr), t.latest.diagnosis.VIP(addr)
 	owner := now.SoleOwner()
 	if owner == "" || cmp.Or(now.RespondingNode(), owner) != owner {
 		return false

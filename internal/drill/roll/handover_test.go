@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -146,31 +145,6 @@ func TestInterruptDuringHandover(t *testing.T) {
 		}
 		if result, err := c.run(t.Context(), r); result != chaos.ResultNotRecovered || !errors.Is(err, errAbandoned) {
 			t.Errorf("result = %s, %v; want an abandoned roll", result, err)
-		}
-	})
-}
-
-func TestRollWarnsAboutHarmToClientsAndContinues(t *testing.T) {
-	issuer := func(url string) func(int) snap.Change {
-		return func(i int) snap.Change {
-			return snap.EditNode(i, func(n *cluster.Node) { n.Tokens = cluster.Got(cluster.TokenSettings{Issuers: []string{url}}) })
-		}
-	}
-	simulate(t, "new endpoint", func(t *testing.T, c *simulation) {
-		const endpoint = "https://192.0.2.99:6443"
-		c.during(0, forever, snap.ForEachNode(issuer("https://old")))
-		c.command = func(c *simulation, i int) error {
-			c.patchAPIServer(i, 10*time.Second)
-			c.during(0, forever, issuer(endpoint)(i))
-			c.during(0, forever, snap.EditNode(i, func(n *cluster.Node) { n.Endpoint = cluster.Got(endpoint) }))
-			return nil
-		}
-		if result, err := c.run(t.Context(), c.newRoll("talosctl -n {} patch mc")); result != chaos.ResultPass {
-			t.Errorf("result = %s, %v; want a pass", result, err)
-		}
-		want := regexp.MustCompile(`(?s)cp-2 now rejects.*192.0.2.99.*command for cp-3.*will be down.*command for cp-1`)
-		if progress := strings.Join(c.progress, "\n"); !want.MatchString(progress) || strings.Count(progress, "cp-2 now rejects") != 1 {
-			t.Errorf("want each warning once, before the next command:\n%s", progress)
 		}
 	})
 }

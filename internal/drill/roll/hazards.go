@@ -43,8 +43,8 @@ func (t *turn) mayStillDisrupt() bool {
 
 // findHazard returns a split brain or a new failure of another node in the latest state of the cluster, or nil.
 func (t *turn) findHazard() error {
-	for _, v := range t.latest.vips { // a query fails only for a split brain of the first VIP
-		if v.Ownership == vip.SplitBrain && slices.Contains(t.vips, v.Addr) {
+	for _, v := range t.latest.diagnosis.VIPs { // a query fails only for a split brain of the first VIP
+		if v.Ownership == vip.SplitBrain && t.before.diagnosis.VIP(v.Addr).Ownership != vip.SplitBrain {
 			return fmt.Errorf("%w %s", chaos.ErrSplitBrain, v.Addr)
 		}
 	}

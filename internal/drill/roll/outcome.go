@@ -34,10 +34,10 @@ func (s *step) recordResult() {
 		s.recordRefusal()
 		return
 	}
-	s.out.NewOwner, s.out.SplitBrain = t.latest.Owner, t.hadSplitBrain
+	s.out.NewOwner, s.out.SplitBrain = t.latest.Owner, t.hadSplitBrain || t.result == chaos.ResultSplitBrain
 	n := t.latest.find(t.node)
 	if n != nil && analysis.TalosAPIResponds(n) {
-		s.caveats = slices.Concat(s.caveats, t.describeEndpointRisks(n), t.describeSideEffects(n))
+		s.caveats = slices.Concat(s.caveats, t.describeSideEffects(n))
 		if t.failure != nil && s.mayReinstall() {
 			s.caveats = append(s.caveats, reinstallWarning)
 		}
@@ -133,6 +133,9 @@ func (t *turn) describeSideEffects(n *cluster.Node) (caveats []string) {
 	if t.node.Etcd.Known() && n.Etcd.Known() && n.Etcd.Value.MemberID != t.node.Etcd.Value.MemberID {
 		caveats = append(caveats, "The node rejoined etcd as a new member.")
 	}
+	for _, addr := range t.latest.findVIPsRemovedFrom(t.node, n) {
+		caveats = append(caveats, "The VIP "+addr.String()+" was removed.")
+	}
 	if loss := describeLoss(t.node, n); loss != "" && !strings.Contains(fmt.Sprint(t.failure), loss) {
 		caveats = append(caveats, "The node "+loss+".")
 	}
@@ -161,6 +164,8 @@ func (t *turn) describeUnverified(n *cluster.Node) []string {
 		return []string{"The new etcd arguments take effect only after a reboot."}
 	case !t.arePodsObservable(n):
 		return []string{"Static pods not verified: Talos does not report their status."}
+	case !slices.Equal(n.VIPs.Value, t.node.VIPs.Value):
+		return nil
 	case !t.hasManifestChanged(n) && !hasRestarted("kubelet") && !hasRestarted("etcd"):
 		return []string{"Change not verified: no control plane component restarted."}
 	}

@@ -23,6 +23,7 @@ const planAttempts = 3
 // overridden blockers. From then on, --accept covers only those blockers.
 func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blocker, err error) {
 	j := r.newJournal("", 0)
+	r.setBaseline(r.Baseline) // that of a continued roll
 	if err := r.resume(ctx); err != nil {
 		return now, nil, err
 	}

@@ -34,6 +34,10 @@ func (r *Roll) resume(ctx context.Context) error {
 		risks := r.latest.policy.Risks(r.Current.Name, r.Env.VIPs)
 		r.Attempt = &runstate.Attempt{Node: r.Current, Problems: r.Overrides.Scope.With(risks...)}
 	}
+	if r.Baseline == nil {
+		r.setBaseline(reconstructBaseline(*r.latest.Snapshot, r.Attempt.Node))
+		r.latest = r.compare(ctx, r.latest.State)
+	}
 	j.out.Target = r.Attempt.Node.Name
 	return r.awaitInterrupted(ctx, &j)
 }
@@ -51,7 +55,7 @@ func (r *Roll) awaitInterrupted(ctx context.Context, j *journal) error {
 			j.show("warning: skipping " + t.target + ", which is no longer in the cluster")
 			return nil
 		}
-		if t.isUndisrupted(n) {
+		if t.isUndisrupted(n) && !r.hasRemovedVIP(n) {
 			return nil
 		}
 		if t.waitingFor = t.evaluateInterrupted(n); t.waitingFor == nil {
@@ -79,13 +83,20 @@ func (r *Roll) awaitInterrupted(ctx context.Context, j *journal) error {
 // talosctl upgrade, whose repetition would overwrite the image for a rollback.
 func (r *Roll) completeInterrupted(t *turn, n *cluster.Node, j *journal) {
 	hasUpgraded := t.isUpgrade() && t.runsOnlyTalosctl() && hasImageChanged(t.node, n)
-	if r.NoReboot || (r.Current == nil && !hasUpgraded) {
+	isComplete := !r.NoReboot && (r.Current != nil || hasUpgraded)
+	if !isComplete && !r.hasRemovedVIP(n) {
 		return
 	}
 	j.show(strings.Join(slices.Concat([]string{t.target + " is done."}, t.describeUnverified(n), t.describeSideEffects(n)), " "))
 	r.recordVersions(t.node, n)
 	r.Left = text.Without(r.Left, t.target)
 	r.Done, r.Attempt, r.Current = append(r.Done, t.target), nil, nil
+}
+
+// hasRemovedVIP reports whether the command has removed a VIP from the interrupted node, and the user has accepted that.
+// A patch that deletes a setting fails if it is repeated.
+func (r *Roll) hasRemovedVIP(n *cluster.Node) bool {
+	return r.NoReboot && r.Current != nil && len(r.latest.findVIPsRemovedFrom(r.Current, n)) > 0
 }
 
 // evaluateInterrupted is like evaluate, but ignores the other nodes. They may have changed since, and Plan checks them.

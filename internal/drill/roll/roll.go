@@ -15,6 +15,8 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -30,7 +32,9 @@ type Roll struct {
 	NodeTimeout time.Duration
 	WindowEnd   time.Time // the end of the change window; zero for no limit
 
-	latest *state // the most recent state of the cluster
+	latest    *state               // the most recent state of the cluster
+	baseline  *diagnosis.Diagnosis // of Progress.Baseline
+	confirmed []regression.Problem // the problems despite which the roll has continued
 }
 
 // Env connects a roll to the cluster and to its caller.
@@ -40,8 +44,12 @@ type Env struct {
 	VIPs  []netip.Addr
 	// Roles are those of the talosconfig that the command receives.
 	Roles []string
-	// Collect queries the cluster. The VIP need not have an owner.
+	// Collect queries the cluster. The VIP need not have an owner. With chaos.ErrSplitBrain, it can also return a state.
 	Collect func(context.Context) (chaos.State, error)
+	// ProbeEndpoint resolves and probes a cluster endpoint.
+	ProbeEndpoint func(ctx context.Context, snapshot *cluster.Snapshot, endpoint string) regression.EndpointProbe
+	// Confirm reports new problems, and returns ErrDeclined if the user does not want to continue with the next node.
+	Confirm func(ctx context.Context, next string, problems []regression.Problem) error
 	// MoveVIP makes the owner of a VIP in the snapshot resign, without disrupting that node or waiting for the next owner.
 	MoveVIP func(context.Context, *cluster.Snapshot, Move) error
 	// StartCommand starts the command for a node, and terminates the command when ctx is done.
@@ -89,6 +97,9 @@ func (r *Roll) Run(ctx context.Context) error {
 		return err
 	}
 	for i, name := range slices.Clone(r.Left) {
+		if err := r.confirmProblems(ctx, name); err != nil {
+			return err
+		}
 		begun := time.Now()
 		if err := cmp.Or(ctx.Err(), r.checkChangeWindow(name, begun)); err != nil {
 			return err
@@ -127,12 +138,12 @@ func (r *Roll) save() error {
 func (r *Roll) collect(ctx context.Context) (*state, error) {
 	begun := time.Now()
 	collected, err := r.Env.Collect(ctx)
-	if err != nil {
+	if collected.Snapshot == nil {
 		return nil, err
 	}
-	now := newState(collected)
+	now := r.compare(ctx, collected)
 	now.queryTime = time.Since(begun)
-	return now, nil
+	return now, err
 }
 
 // refresh updates r.latest while no node is in progress. It retries for restartLimit, because this machine's network may be

@@ -17,6 +17,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -49,6 +50,7 @@ type simulation struct {
 	progress    []string
 	outcomes    []chaos.Outcome
 	caveats     []string
+	prompts     []string // the nodes before which the roll required a confirmation
 }
 
 // effect is a change that applies for a period.
@@ -69,6 +71,9 @@ func (c *simulation) snapshot() *cluster.Snapshot {
 	defer c.mu.Unlock()
 	s := snap.Healthy(c.size)
 	s.TakenAt = time.Now()
+	for i := range s.LeaderLeases {
+		s.LeaderLeases[i].RenewedAt = s.TakenAt
+	}
 	for _, n := range s.Each() {
 		n.ID, n.BootID, n.Schematic = "id-"+n.Name, cluster.Got("first"), cluster.Got(oldSchematic)
 		running := cluster.APIServerPod{Phase: "Running", Ready: true, StartedAt: snap.TestTime.Add(-time.Hour)}
@@ -242,15 +247,25 @@ func (c *simulation) env() Env {
 				time.Sleep(c.queryTimeout)
 			}
 			if len(a.VIPs) == 0 {
-				return chaos.State{}, errors.New("the VIP was not found on any node")
+				return chaos.State{Snapshot: a.Snapshot}, nil
 			}
 			if len(a.VIPs[0].Owners) > 1 {
-				return chaos.State{}, chaos.ErrSplitBrain
+				return chaos.State{Snapshot: a.Snapshot}, chaos.ErrSplitBrain
 			}
 			return chaos.State{Snapshot: a.Snapshot, Owner: a.VIPs[0].Owner}, ctx.Err()
 		},
 		MoveVIP: func(context.Context, *cluster.Snapshot, Move) error {
 			return errors.New("etcd is unreachable")
+		},
+		ProbeEndpoint: func(_ context.Context, _ *cluster.Snapshot, endpoint string) regression.EndpointProbe {
+			if endpoint == loadBalancer {
+				return regression.EndpointProbe{Server: cluster.Got(cluster.APIServer{Answered: true, Status: 200})}
+			}
+			return regression.EndpointProbe{Server: cluster.Got(noRoute)}
+		},
+		Confirm: func(_ context.Context, next string, _ []regression.Problem) error {
+			c.prompts = append(c.prompts, next)
+			return nil
 		},
 		ProtectCommand: func() {},
 		StartCommand:   c.startCommand,

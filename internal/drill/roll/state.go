@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -21,27 +23,27 @@ type state struct {
 	chaos.State
 	nodes     *analysis.Nodes
 	etcd      *analysis.Etcd
-	vips      []analysis.VIP
+	diagnosis *diagnosis.Diagnosis
 	policy    *safety.Policy
 	queryTime time.Duration
+	// The remaining fields are relative to the baseline of the roll.
+	problems    []regression.Problem
+	removedVIPs []netip.Addr
 }
 
 func newState(now chaos.State) *state {
 	d := rules.Diagnose(now.Snapshot)
-	return &state{State: now, nodes: d.Nodes, etcd: d.Etcd, vips: d.VIPs, policy: safety.NewPolicy(d)}
+	return &state{State: now, nodes: d.Nodes, etcd: d.Etcd, diagnosis: d, policy: safety.NewPolicy(d)}
 }
 
 // find returns the current state of a node, or nil.
 func (s *state) find(was *cluster.Node) *cluster.Node { return analysis.FindSameNode(s.Snapshot, was) }
 
-// findVIP returns the analysis of a VIP. A VIP that the cluster does not have has no owner.
-func (s *state) findVIP(addr netip.Addr) *analysis.VIP {
-	for i := range s.vips {
-		if s.vips[i].Addr == addr {
-			return &s.vips[i]
-		}
-	}
-	return &analysis.VIP{Addr: addr}
+// findVIPsRemovedFrom returns the VIPs that a node has lost with the user's consent since an earlier state.
+func (s *state) findVIPsRemovedFrom(was, n *cluster.Node) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(s.removedVIPs), func(addr netip.Addr) bool {
+		return !n.VIPs.Known() || slices.Contains(n.VIPs.Value, addr) || !slices.Contains(was.VIPs.Value, addr)
+	})
 }
 
 // downComponent returns the first core component of a node that is not known to work, in the order of a boot. It returns ""

@@ -155,6 +155,9 @@ func (s *step) send(ctx context.Context, e event) {
 	if previous.phase == checking && !previous.hasHandedOver && previous.latest != s.turn.latest {
 		s.describeCluster()
 	}
+	if s.turn.before != nil {
+		s.setBaseline(s.turn.before.Snapshot)
+	}
 	if fx.terminate {
 		s.terminate()
 		_ = s.record(chaos.KindFailed, "Terminated the command, because another node has failed")

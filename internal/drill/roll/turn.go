@@ -27,7 +27,7 @@ const (
 	// paused is like acting, but the command is suspended, because another node may be down.
 	paused
 	// converging waits until the node meets every condition of evaluate: the node runs what was requested, serves, and would
-	// survive its next boot, and the cluster has no new failure.
+	// survive its next boot, and the cluster has no new failure and no unintended harm (see baseline.go).
 	converging
 	// verifying waits until the node has met those conditions for stablePeriod.
 	verifying
@@ -81,7 +81,7 @@ type event any
 type (
 	// queried is the result of a query of the cluster. The query began after all earlier events.
 	queried struct {
-		state *state // nil if the query failed
+		state *state // nil if the query failed, except for a split brain
 		err   error
 	}
 	// queryDelayed means that a query is taking longer than usual, as when another node has just failed.
@@ -239,9 +239,6 @@ func (t *turn) observe(queryErr error, fx *effects) {
 	if queryErr == nil && !t.isRunning() {
 		t.advanceHandovers(fx)
 		t.startHandovers(fx)
-		for _, risk := range t.describeEndpointRisks(t.latest.find(t.node)) {
-			fx.messages = append(fx.messages, "warning: "+risk)
-		}
 	}
 	unmet := cmp.Or(t.requireNoHandover(), t.evaluate(queryErr))
 	switch {
@@ -250,7 +247,7 @@ func (t *turn) observe(queryErr error, fx *effects) {
 		t.enter(converging)
 	case t.phase == converging:
 		t.enter(verifying)
-	case t.now.Sub(t.since) >= stablePeriod:
+	case t.now.Sub(t.since) >= stablePeriod && !t.mayProblemBeTransient():
 		t.end(nil)
 	}
 	t.waitFor(unmet)
@@ -310,7 +307,7 @@ func (t *turn) end(unmet *condition) {
 		t.result = chaos.ResultRefused
 	case unmet != nil && unmet.isOutage:
 		t.result = chaos.ResultNotRecovered
-	case t.hadSplitBrain:
+	case t.hadSplitBrain || errors.Is(t.failure, chaos.ErrSplitBrain):
 		t.result = chaos.ResultSplitBrain
 	case t.failure != nil:
 		t.result = chaos.ResultStopped

@@ -26,6 +26,8 @@ type Progress struct {
 	Overrides Overrides `json:"overrides,omitzero"`
 	// Restarts has an entry for each node that passed. It is empty if an earlier release saved the roll.
 	Restarts []checks.Restart `json:"restarts,omitempty"`
+	// Baseline is the cluster before the first change. It is nil until then, and if an earlier release saved the roll.
+	Baseline *cluster.Snapshot `json:"baseline,omitempty"`
 	// Attempt is nil between nodes, and if an earlier release saved the roll.
 	Attempt *Attempt `json:"attempt,omitempty"`
 	// Current is the state of the node in progress, recorded before the action. The action is complete if the node

@@ -90,3 +90,13 @@ func (d *Diagnosis) runRules(finalRules []Rule) Symptoms {
 func (d *Diagnosis) APIServerAddress(addr netip.Addr) string {
 	return netip.AddrPortFrom(addr, cluster.APIServerPort(d.Snapshot.Nodes, addr)).String()
 }
+
+// VIP returns the analysis of a VIP. An address that is not a VIP has no owner, and was not probed.
+func (d *Diagnosis) VIP(addr netip.Addr) *analysis.VIP {
+	for i := range d.VIPs {
+		if d.VIPs[i].Addr == addr {
+			return &d.VIPs[i]
+		}
+	}
+	return &analysis.VIP{Addr: addr}
+}

@@ -107,6 +107,34 @@ func (d *Diagnosis) MoveEndpointSteps(host, port string) []remedy.Step {
 	return append(steps, checkAgain...)
 }
 
+// RestoreIssuerSteps returns the steps that give nodes the token issuer and audience of an earlier diagnosis.
+func (d *Diagnosis) RestoreIssuerSteps(earlier *Diagnosis, nodes []string) []remedy.Step {
+	pins, isKnown := earlier.tokenPins()
+	if !isKnown || len(pins) < 2 {
+		return []remedy.Step{remedy.Instruction("Otherwise, restore service-account-issuer and api-audiences on " + text.List(nodes) + ". See " + VIPGuide)}
+	}
+	return append([]remedy.Step{
+		remedy.Instruction("Otherwise, restore the issuer, and then restart the pods that received a token in between:"),
+		d.rollPatches(nodes, fmt.Sprintf(`{"cluster":{"apiServer":{"extraArgs":{%s}}}}`, strings.Join(pins, ","))),
+	}, d.documentAlternative("KubeServiceAccountConfig")...)
+}
+
+// RestoreEndpointSteps returns the steps that give nodes an earlier cluster endpoint.
+func (d *Diagnosis) RestoreEndpointSteps(endpoint string, nodes []string) []remedy.Step {
+	return append([]remedy.Step{
+		remedy.Instruction("Unless workers and other clients can reach the new endpoint, restore the earlier one:"),
+		d.rollPatches(nodes, fmt.Sprintf(`{"cluster":{"controlPlane":{"endpoint":%q}}}`, endpoint)),
+	}, d.documentAlternative("KubeClusterConfig")...)
+}
+
+// documentAlternative follows a v1alpha1 patch that Talos rejects if the configuration has a document of the given kind.
+func (d *Diagnosis) documentAlternative(kind string) []remedy.Step {
+	if !d.Nodes.Any(func(n *cluster.Node) bool { return analysis.RunsTalosMinorAtLeast(n, documentsSince) }) {
+		return nil
+	}
+	return []remedy.Step{remedy.Instruction("If your configuration has a " + kind + ", restore the value in that document instead.")}
+}
+
 // tokenPins returns the extra arguments that keep the current issuer and audience. Several values are already explicit.
 func (d *Diagnosis) tokenPins() (pins []string, isKnown bool) {
 	current := d.Nodes.Each()[0].Tokens.Value

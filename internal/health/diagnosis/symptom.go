@@ -33,6 +33,8 @@ type Type struct {
 	Blocks, MayBlock []string
 	// MayBePlanned is true if maintenance causes the same symptom. Such a symptom does not block a roll.
 	MayBePlanned bool
+	// Harm is what the symptom means if a roll has caused it.
+	Harm Harm
 	// Supersedes lists less specific types, which are dropped on the nodes that have this symptom.
 	Supersedes []*Type
 	// FaultKey identifies the fault in stopped rolls, and must never change. It defaults to Summary, so set it to the
@@ -63,6 +65,18 @@ type Type struct {
 	// Shared names what can cause the symptom on all nodes at once.
 	Shared string
 }
+
+// Harm classifies a symptom that a change has caused. A higher value is worse.
+type Harm int
+
+const (
+	// Harmless is a change that is only half done, or that affects only this machine. The roll continues.
+	Harmless Harm = iota - 1
+	// PossiblyIntended is harm that a migration can intend, and the default. The user decides whether the roll continues.
+	PossiblyIntended
+	// Unintended is harm that nobody intends. The roll stops.
+	Unintended
+)
 
 // The actions that a symptom can block, named as in "vipctl can-i".
 var (

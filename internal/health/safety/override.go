@@ -5,6 +5,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
+	"github.com/vipctl/vipctl/internal/health/rules/vips"
 )
 
 // OverridableBlockerIDs returns the IDs of the blockers that a drill can override.
@@ -14,7 +15,7 @@ func OverridableBlockerIDs() []string {
 
 // RollOverridableBlockerIDs returns the IDs of the blockers that a roll can override. isOverridable restricts BlockerQuorum.
 func RollOverridableBlockerIDs() []string {
-	return append(OverridableBlockerIDs(), BlockerQuorum, BlockerStability, Upgrade.Name)
+	return append(OverridableBlockerIDs(), BlockerQuorum, BlockerStability, Upgrade.Name, vips.ConfiguredID)
 }
 
 // isOverridable reports whether --accept can override a blocker. For a manual action, the result is that of a roll.

@@ -21,6 +21,8 @@ type Policy struct {
 	nodes     *analysis.Nodes
 	etcd      *analysis.Etcd
 	diagnosis *diagnosis.Diagnosis
+	// removedVIPs need neither an owner nor a successor.
+	removedVIPs []netip.Addr
 }
 
 // NewPolicy returns the policy for a diagnosed snapshot.
@@ -125,6 +127,9 @@ func (p *Policy) checkDisruption(r Request) []Blocker {
 
 	var moves []Blocker
 	for i := range p.diagnosis.VIPs {
+		if slices.Contains(p.removedVIPs, p.diagnosis.VIPs[i].Addr) {
+			continue
+		}
 		_, found := p.checkMove(&p.diagnosis.VIPs[i], r.Node)
 		moves = append(moves, found...)
 	}

@@ -15,8 +15,20 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
+// WithoutVIPs returns a policy for a roll that removes the given VIPs on purpose.
+func (p *Policy) WithoutVIPs(removed []netip.Addr) *Policy {
+	without := *p
+	without.removedVIPs = removed
+	return &without
+}
+
+func (p *Policy) remainingVIPs(addrs []netip.Addr) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(addrs), func(addr netip.Addr) bool { return slices.Contains(p.removedVIPs, addr) })
+}
+
 // checkRoll returns the blockers of a roll. A roll can be a repair, so the target's own services and the VIPs may be down.
 func (p *Policy) checkRoll(r Request) []Blocker {
+	r.VIPs = p.remainingVIPs(r.VIPs)
 	blockers := p.WithoutOldExtensionFailures(p, p.requiredCheckBlockers())
 	var repairable []string
 	for _, b := range blockers {
@@ -75,6 +87,7 @@ func (p *Policy) Failures(addrs []netip.Addr) []Blocker {
 			}
 		}
 	}
+	addrs = p.remainingVIPs(addrs)
 	for _, addr := range addrs {
 		if v := p.findVIP(addr); v == nil || v.Ownership != vip.Owned {
 			failures = append(failures, p.checkOwner(addr, "")...)
@@ -89,7 +102,7 @@ func (p *Policy) Risks(node string, addrs []netip.Addr) []Blocker {
 	var risks []Blocker
 	for _, s := range p.diagnosis.Symptoms() {
 		isInFailures := slices.Contains(requiredChecks, s.Check) || s.Check == vips.ResponseID
-		isOfOtherVIP := s.VIP.IsValid() && !slices.Contains(addrs, s.VIP)
+		isOfOtherVIP := s.VIP.IsValid() && !slices.Contains(p.remainingVIPs(addrs), s.VIP)
 		if isInFailures || isOfOtherVIP || s.Severity == diagnosis.Note || !slices.Contains(s.Nodes, node) {
 			continue
 		}

@@ -55,7 +55,7 @@ func statusForError(err error) exitStatus {
 	_, isRefused := errors.AsType[*usererr.RefusedError](err)
 	_, isLate := errors.AsType[roll.WindowError](err)
 	switch {
-	case isLate:
+	case isLate, errors.Is(err, roll.ErrDeclined):
 		return statusForResult(chaos.ResultStopped)
 	case errors.Is(err, context.Canceled):
 		return statusForResult(chaos.ResultInterrupted)

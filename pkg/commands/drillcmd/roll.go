@@ -40,6 +40,8 @@ func newRollCommand(f *factory.Factory) *cobra.Command {
 		Long: `roll reboots control plane nodes one at a time: broken nodes first, and the VIP
 owner last. A node is done when it has booted, runs its current static pods,
 serves, and has no new problem. Otherwise, roll stops. Resume with --continue.
+If a migration could intend the problem, such as a new token issuer, roll
+prompts before the next node. With --yes, it continues and reports the problem.
 
 A COMMAND after -- replaces the reboot, for example to upgrade Talos. COMMAND
 runs once per node, with {} replaced by the node's address and with a
@@ -62,6 +64,10 @@ See docs/roll.md for more examples.`,
   vipctl roll --all -- talosctl -n {} upgrade \
     --image factory.talos.dev/metal-installer/SCHEMATIC:v1.14.1
 
+  # Remove a VIP on purpose
+  vipctl roll --all --no-reboot --accept vip-configured-alike -- \
+    talosctl -n {} patch machineconfig --mode no-reboot --patch @remove-vip.yaml
+
   # Resume a stopped roll
   vipctl roll --continue`,
 		ValidArgsFunction: cobrautil.CompleteArgs(5, f.CompleteNodeNames),
@@ -81,7 +87,7 @@ See docs/roll.md for more examples.`,
 	fs.StringVar(&opts.Until, "until", "",
 		"stop before any node that would finish after this time, given as HH:MM or an RFC 3339 timestamp. Resume with --continue")
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks and show the order without disrupting any node")
-	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompt")
+	fs.BoolVarP(&opts.Yes, "yes", "y", false, "skip the confirmation prompts")
 	fs.StringSliceVar(&opts.Accept, "accept", nil,
 		"IDs of the blockers to override, as listed in a refusal (quorum requires --no-reboot, or fewer than three control plane nodes)")
 	_ = cmd.RegisterFlagCompletionFunc("accept", cobrautil.CompleteList(func(*cobra.Command) []string { return safety.RollOverridableBlockerIDs() }))

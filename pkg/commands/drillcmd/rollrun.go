@@ -71,7 +71,10 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 	if !o.DryRun {
 		command.Lock = d.env.Lock.Host
 	}
+	d.env.Observer.NamedVIPs = nil // they have been validated, and the command may remove them
 	o.Env = roll.Env{
+		ProbeEndpoint:  d.env.ProbeEndpoint,
+		Confirm:        d.confirmProblems,
 		World:          d.newWorld(),
 		VIPs:           d.env.AllVIPs(),
 		Roles:          d.env.Observer.Talosconfig.Roles(),
@@ -127,6 +130,7 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 	now, accepted, err := o.Plan(ctx)
 	d.progress.stopTimer()
 	d.doc.Roll = rollReport(o.Progress)
+	d.doc.Roll.NewProblems = reportProblems(o.Problems())
 	if err != nil || len(o.Left) == 0 {
 		return o.withQuorumHint(err)
 	}
@@ -138,15 +142,18 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 	for _, warning := range o.Warnings(d.initial) {
 		warnings = append(warnings, "warning: "+warning)
 	}
-	return d.confirmPlan(ctx, o.Left[0], append(o.describePlan(now), warnings...), accepted)
+	plan := slices.Concat([]string{"Context: " + d.doc.Context}, o.describePlan(now), warnings)
+	return d.confirmPlan(ctx, o.Left[0], plan, accepted)
 }
 
 // recordNode adds the outcome for a node to the report.
 func (o *rollOptions) recordNode(ctx context.Context, d *session, out chaos.Outcome, caveats []string) {
 	d.doc.Roll = rollReport(o.Progress)
+	d.doc.Roll.NewProblems = reportProblems(o.Problems())
 	d.doc.Roll.CommandAffectsOtherNodes = errors.Is(out.Err, roll.ErrOtherNodes)
 	d.recordOutcome(ctx, out, caveats...)
 	last := &d.doc.Drills[len(d.doc.Drills)-1]
+	last.HasNewProblems = len(d.doc.Roll.NewProblems) > 0
 	last.Hint = cmp.Or(usererr.HintOf(out.Err), last.Hint)
 	if out.Result == chaos.ResultPass && !o.DryRun {
 		d.progress.print(time.Now(), d.doc.Back())

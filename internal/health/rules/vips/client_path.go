@@ -90,7 +90,12 @@ func endpointFailure(d *diagnosis.Diagnosis, endpoint cluster.Endpoint) string {
 	if endpoint.Error != "" || !wasProbed || endpoint.Name != d.Nodes.ClientEndpoints.ClusterEndpoint() {
 		return endpoint.Error
 	}
-	if foreign := describeForeignServer(d, server, endpoint.Name); foreign != "" {
+	return DescribeEndpointFailure(d, server, endpoint.Name)
+}
+
+// DescribeEndpointFailure returns what is wrong with the response of an endpoint, or "" if nothing is known to be.
+func DescribeEndpointFailure(d *diagnosis.Diagnosis, server cluster.APIServer, endpoint string) string {
+	if foreign := describeForeignServer(d, server, endpoint); foreign != "" {
 		return "the server is not a kube-apiserver of this cluster; " + foreign
 	}
 	if server.Reason == cluster.Silent && d.Nodes.IsOverloaded() {

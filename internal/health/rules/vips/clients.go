@@ -83,7 +83,7 @@ var (
 		Impact:   "kubectl cannot connect unless another program forwards port {used}.",
 	}
 	issuersDiffer = diagnosis.Type{
-		Check: UsedID, Severity: diagnosis.Warn, IsLatent: true,
+		Check: UsedID, Severity: diagnosis.Warn, IsLatent: true, Harm: diagnosis.Harmless,
 		Summary:  "the kube-apiservers reject each other's service account tokens",
 		Evidence: "The issuer is {issuers}.",
 		Impact:   "Requests from pods fail with HTTP 401, depending on the kube-apiserver that they reach.",

@@ -86,7 +86,7 @@ var configuredVIPs = diagnosis.FromEachNode("configured VIPs", func(n *cluster.N
 
 var (
 	noVIP = diagnosis.Type{
-		Check: ConfiguredID, Severity: diagnosis.Fail,
+		Check: ConfiguredID, Severity: diagnosis.Fail, Harm: diagnosis.Harmless,
 		Summary: "no VIP is configured on any node",
 		Impact:  "Kubernetes clients depend on the address of a single node.",
 		Fix: []string{
@@ -101,7 +101,7 @@ var (
 		Evidence: "Every control plane node has this address, so routing determines which node clients reach.",
 	}
 	notConfigured = diagnosis.Type{
-		Check: ConfiguredID, Severity: diagnosis.Fail, Breaks: diagnosis.Candidacy, Needs: diagnosis.ControlPlane,
+		Check: ConfiguredID, Severity: diagnosis.Fail, Breaks: diagnosis.Candidacy, Needs: diagnosis.ControlPlane, Harm: diagnosis.Harmless,
 		Summary: "{vip} is not configured on {nodes}",
 		Fix:     []string{"If {vip} is the intended address, add the VIP to the machine configuration."},
 	}

@@ -42,7 +42,7 @@ var ElectionCheck = diagnosis.Check{
 
 var (
 	notInElection = diagnosis.Type{
-		Check: ElectionID, Severity: diagnosis.Fail,
+		Check: ElectionID, Severity: diagnosis.Fail, Harm: diagnosis.Unintended,
 		Breaks: diagnosis.Candidacy, Needs: diagnosis.Machine | diagnosis.LinkUp, Logs: evidence.VIP,
 		Summary:  "{nodes} {is|are} not in the election for {vip}",
 		Evidence: "The interfaces that are up on {node} are {links}.",

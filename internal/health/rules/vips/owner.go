@@ -39,12 +39,12 @@ var OwnerCheck = diagnosis.Check{
 
 var (
 	multipleOwners = diagnosis.Type{
-		Check: OwnerID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPOwner,
+		Check: OwnerID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPOwner, Harm: diagnosis.Unintended,
 		Summary: "{vip} has multiple owners ({owners})",
 		Loss:    "Clients of {vip} reach an unpredictable node.",
 	}
 	noOwner = diagnosis.Type{
-		Check: OwnerID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPOwner, Needs: diagnosis.OwnerNeeds, Logs: evidence.VIP,
+		Check: OwnerID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPOwner, Needs: diagnosis.OwnerNeeds, Logs: evidence.VIP, Harm: diagnosis.Unintended,
 		Summary:          "no node owns {vip}",
 		FixIfUnexplained: []string{"Check again in a minute:", "$ vipctl owner"},
 	}

@@ -68,13 +68,13 @@ var (
 		Fix:      showMembers,
 	}
 	unreachable = diagnosis.Type{
-		Check: ResponseID, Severity: diagnosis.Fail, Needs: diagnosis.ResponseNeeds,
+		Check: ResponseID, Severity: diagnosis.Fail, Needs: diagnosis.ResponseNeeds, Harm: diagnosis.Harmless,
 		Summary:  "{server} is unreachable",
 		Evidence: "The request failed: {error}.",
 		Fix:      []string{"To rule out a local network problem, run this on another machine:", "$ vipctl owner"},
 	}
 	routedElsewhere = diagnosis.Type{
-		Check: ResponseID, Severity: diagnosis.Fail, Needs: diagnosis.Machine | diagnosis.VIPOwner,
+		Check: ResponseID, Severity: diagnosis.Fail, Needs: diagnosis.Machine | diagnosis.VIPOwner, Harm: diagnosis.Harmless,
 		Summary:  "this machine routes {vip} to the wrong interface",
 		Evidence: "The route to the VIP uses {vipLink}, but the nodes are on {nodesLink}. Another local network overlaps the VIP.",
 		Impact:   "kubectl fails on this machine. Other machines are not affected.",

@@ -49,16 +49,16 @@ var SourcesCheck = diagnosis.Check{
 // The symptoms of findings. The text of the finding is their evidence.
 var (
 	foreignHost = diagnosis.Type{
-		Check: SourcesID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPARP,
+		Check: SourcesID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPARP, Harm: diagnosis.Unintended,
 		Summary: "another host uses {vip}",
 	}
 	serviceAddress = diagnosis.Type{
-		Check: SourcesID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPARP,
+		Check: SourcesID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPARP, Harm: diagnosis.Unintended,
 		Summary: "a Kubernetes Service uses {vip}",
 		Fix:     []string{"Find the Service, and remove {vip} from its external addresses:", "$ kubectl get services -A"},
 	}
 	notElected = diagnosis.Type{
-		Check: SourcesID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPARP, Needs: diagnosis.VIPOwner | diagnosis.Machine,
+		Check: SourcesID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPARP, Needs: diagnosis.VIPOwner | diagnosis.Machine, Harm: diagnosis.Unintended,
 		Summary: "{nodes} has {vip} without being elected",
 	}
 	staleARP = diagnosis.Type{

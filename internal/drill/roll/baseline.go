@@ -1,0 +1,118 @@
+package roll
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/regression"
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/health/rules/vips"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// A roll compares each query with its baseline, the cluster before the roll first changed anything. Unintended harm fails
+// the turn. Possibly intended harm qualifies the pass, and needs a confirmation before the next node. A harmless problem
+// qualifies only the pass of the last node, because no later node can complete the change.
+
+// confirmationPeriod is how long a new problem must last to count, if no other failure can explain it.
+const confirmationPeriod = 10 * time.Second
+
+// ErrDeclined means that the user has stopped the roll because of a new problem.
+var ErrDeclined = errors.New("stopped because of a new problem")
+
+// setBaseline sets the baseline, unless the roll already has one. snapshot may be nil.
+func (r *Roll) setBaseline(snapshot *cluster.Snapshot) {
+	if r.baseline == nil && snapshot != nil {
+		r.Baseline, r.baseline = snapshot, rules.Diagnose(snapshot)
+	}
+}
+
+// compare analyzes the result of a query, and compares it with the baseline if there is one yet.
+func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
+	if r.baseline == nil {
+		return newState(collected)
+	}
+	removed := r.findRemovedVIPs(collected.Snapshot)
+	for _, addr := range removed {
+		regression.RestoreCampaigns(r.Baseline, collected.Snapshot, addr)
+	}
+	probes := map[string]regression.EndpointProbe{}
+	for _, endpoint := range regression.ChangedEndpoints(r.Baseline, collected.Snapshot) {
+		probes[endpoint] = r.Env.ProbeEndpoint(ctx, collected.Snapshot, endpoint)
+	}
+	now := newState(collected)
+	comparison := regression.Comparison{Before: r.baseline, After: now.diagnosis, RequiredVIPs: r.Env.VIPs, RemovedVIPs: removed, Endpoints: probes}
+	now.problems, now.removedVIPs, now.policy = comparison.Problems(), removed, now.policy.WithoutVIPs(removed)
+	return now
+}
+
+// findRemovedVIPs returns the VIPs that the roll has begun to remove with the user's consent.
+func (r *Roll) findRemovedVIPs(snapshot *cluster.Snapshot) []netip.Addr {
+	if !slices.Contains(slices.Concat(r.Accept, r.Overrides.IDs), vips.ConfiguredID) {
+		return nil
+	}
+	return regression.LostVIPs(r.Baseline, snapshot)
+}
+
+// reconstructBaseline returns the baseline for a roll of an earlier release, which saved only the interrupted node.
+func reconstructBaseline(now cluster.Snapshot, interrupted *cluster.Node) *cluster.Snapshot {
+	now.Nodes = slices.Clone(now.Nodes)
+	if n := analysis.FindSameNode(&now, interrupted); n != nil {
+		n.VIPs, n.Endpoint, n.Tokens = interrupted.VIPs, interrupted.Endpoint, interrupted.Tokens
+	}
+	return &now
+}
+
+// requireNoUnintendedHarm keeps harm that nobody intends from reaching the next node.
+func (t *turn) requireNoUnintendedHarm() *condition {
+	if len(t.latest.problems) == 0 || t.latest.problems[0].Harm != diagnosis.Unintended {
+		return nil
+	}
+	worst := t.latest.problems[0]
+	unmet := &condition{stage: "Waiting for the check " + worst.Check + " to pass", limit: confirmationPeriod, err: errors.New(worst.SummaryText())}
+	if worst.Needs != 0 { // an election may have to wait for a stale lease
+		unmet.limit = restartLimit
+	}
+	if worst.Undo == nil {
+		unmet.err = withDoctorHint(errors.New(worst.Describe()))
+	}
+	return unmet
+}
+
+// mayProblemBeTransient reports whether the verification should continue, because a problem such as a stale ARP entry may end.
+func (t *turn) mayProblemBeTransient() bool {
+	isUnconfirmed := func(p regression.Problem) bool {
+		return p.Harm == diagnosis.PossiblyIntended && !slices.ContainsFunc(t.before.problems, p.IsSameAs)
+	}
+	hasTime := t.now.Sub(t.since) < confirmationPeriod && t.deadline.Sub(t.now) > confirmationPeriod
+	return hasTime && slices.ContainsFunc(t.latest.problems, isUnconfirmed)
+}
+
+// Problems returns the new problems that the result must name.
+func (r *Roll) Problems() []regression.Problem {
+	if r.latest == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(r.latest.problems), func(p regression.Problem) bool {
+		if r.Attempt != nil { // the node has failed, and its error has the root cause
+			return p.Undo == nil
+		}
+		return p.Harm == diagnosis.Harmless && len(r.Left) > 0
+	})
+}
+
+// confirmProblems lets the user decide on each new problem once, before it reaches the next node.
+func (r *Roll) confirmProblems(ctx context.Context, next string) error {
+	unconfirmed := slices.DeleteFunc(r.Problems(), func(p regression.Problem) bool { return slices.ContainsFunc(r.confirmed, p.IsSameAs) })
+	if len(unconfirmed) == 0 || r.Attempt != nil || ctx.Err() != nil {
+		return nil
+	}
+	r.confirmed = append(r.confirmed, unconfirmed...)
+	return r.Env.Confirm(ctx, next, unconfirmed)
+}

@@ -1,0 +1,126 @@
+// Package regression finds the problems that a cluster did not have before a change. They are the new failures of "vipctl
+// doctor", and the harm that only a comparison reveals, such as a changed token issuer. Each symptom declares its own
+// diagnosis.Harm.
+package regression
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// Comparison is a cluster before and after a change.
+type Comparison struct {
+	Before, After *diagnosis.Diagnosis
+	// RequiredVIPs are the VIPs that no node may lose, and RemovedVIPs are those that the user is removing on purpose.
+	RequiredVIPs, RemovedVIPs []netip.Addr
+	// Endpoints has the probe of each of ChangedEndpoints. An endpoint without a probe is not known to work.
+	Endpoints map[string]EndpointProbe
+}
+
+// Problem is a symptom that the change has caused.
+type Problem struct {
+	*diagnosis.Symptom
+	// Undo reverts the setting that causes the problem. It is nil if that setting is unknown.
+	Undo []remedy.Step
+}
+
+// IsSameAs reports whether two problems differ only in their nodes and evidence.
+func (p Problem) IsSameAs(other Problem) bool { return isSameFault(p.Symptom, other.Symptom) }
+
+func isSameFault(a, b *diagnosis.Symptom) bool {
+	return a.Check == b.Check && a.VIP == b.VIP && slices.Equal(a.Faults(), b.Faults())
+}
+
+// Problems returns the new problems, the most harmful first.
+func (c Comparison) Problems() (problems []Problem) {
+	compared := diagnosis.NewReport(c.After)
+	c.checkLostVIPs(compared)
+	c.checkAddedVIPs(compared)
+	c.checkVIPResponses(compared)
+	c.checkIssuers(compared)
+	c.checkEndpoints(compared)
+	for _, s := range compared.Symptoms {
+		problems = append(problems, Problem{Symptom: s, Undo: s.FixSteps()})
+	}
+	problems = append(problems, c.findNewFailures()...)
+	slices.SortStableFunc(problems, func(a, b Problem) int { return cmp.Compare(b.Harm, a.Harm) })
+	return withoutRepetitions(problems)
+}
+
+// withoutRepetitions keeps only the first problem of each VIP, and drops what a problem with an undo already covers.
+func withoutRepetitions(problems []Problem) (kept []Problem) {
+	for _, p := range problems {
+		covers := func(earlier Problem) bool {
+			if p.VIP.IsValid() {
+				return earlier.VIP == p.VIP
+			}
+			return earlier.Check == p.Check && earlier.Undo != nil && p.Undo == nil
+		}
+		if !slices.ContainsFunc(kept, covers) {
+			kept = append(kept, p)
+		}
+	}
+	return kept
+}
+
+// findNewFailures returns the failures that doctor did not report before the change, and the signs of a half-done change.
+func (c Comparison) findNewFailures() (problems []Problem) {
+	lost := LostVIPs(c.Before.Snapshot, c.After.Snapshot)
+	for _, s := range c.After.Symptoms() {
+		isHalfDone := s.Severity == diagnosis.Warn && s.Harm == diagnosis.Harmless
+		if (s.Severity != diagnosis.Fail && !isHalfDone) || c.existedBefore(s) {
+			continue
+		}
+		p := Problem{Symptom: new(*s)}
+		switch {
+		case slices.Contains(lost, s.VIP): // checkLostVIPs reports the cause
+			p.Harm = diagnosis.Harmless
+		case c.isAdded(s.VIP) && s.Harm != diagnosis.Harmless:
+			p.Undo = c.removeVIPSteps(s.VIP)
+		}
+		problems = append(problems, p)
+	}
+	return problems
+}
+
+// existedBefore reports whether the cluster had the symptom before the change.
+func (c Comparison) existedBefore(s *diagnosis.Symptom) bool {
+	if c.isAdded(s.VIP) { // another user of the address has become a conflict only now
+		return false
+	}
+	var nodes []string
+	for _, earlier := range c.Before.Symptoms() {
+		if earlier.Severity != diagnosis.Fail && earlier.Severity != s.Severity {
+			continue
+		}
+		if c.isClusterWide(s) && isSameFault(earlier, s) {
+			return true
+		}
+		if earlier.Check == s.Check && earlier.VIP == s.VIP { // a crash loop cycles through the symptoms of its check
+			nodes = append(nodes, earlier.Nodes...)
+		}
+	}
+	isNewOn := func(name string) bool {
+		if n := c.After.Nodes.Node(name); n != nil {
+			name = c.earlierStateOf(n).Name
+		}
+		return !slices.Contains(nodes, name)
+	}
+	return !c.isClusterWide(s) && !slices.ContainsFunc(s.Nodes, isNewOn)
+}
+
+// isClusterWide reports whether a symptom belongs to no node, or moves with the owner of its VIP.
+func (c Comparison) isClusterWide(s *diagnosis.Symptom) bool {
+	return len(s.Nodes) == 0 || slices.Equal(s.Nodes, c.After.VIP(s.VIP).Owners)
+}
+
+// earlierStateOf returns a node as it was before the change. A new node has no known facts.
+func (c Comparison) earlierStateOf(n *cluster.Node) *cluster.Node {
+	return cmp.Or(analysis.FindSameNode(c.Before.Snapshot, n), &cluster.Node{})
+}

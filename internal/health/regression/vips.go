@@ -1,0 +1,144 @@
+package regression
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/health/rules/vips"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+var (
+	vipLost = diagnosis.Type{
+		Check: vips.ConfiguredID, Severity: diagnosis.Fail, Harm: diagnosis.Unintended,
+		Summary: "{vip} is no longer configured on {nodes}",
+		Fix:     []string{"If a patch is missing, add the VIP again:", diagnosis.EditConfig},
+	}
+	vipIsNodeAddress = diagnosis.Type{
+		Check: vips.SourcesID, Severity: diagnosis.Fail, Harm: diagnosis.Unintended,
+		Summary: "the new VIP {vip} is the address of {nodes}",
+	}
+	vipWasAssigned = diagnosis.Type{
+		Check: vips.SourcesID, Severity: diagnosis.Fail, Harm: diagnosis.PossiblyIntended,
+		Summary:  "{nodes} already had {vip} before it became a VIP",
+		Evidence: "If a program such as kube-vip still manages the address, it will have two owners after a failover.",
+	}
+	vipStoppedResponding = diagnosis.Type{
+		Check: vips.ResponseID, Severity: diagnosis.Fail, Harm: diagnosis.Unintended, Needs: diagnosis.ResponseNeeds,
+		Summary:  "{vip} no longer responds",
+		Evidence: "Its owner {nodes} is running, but the request failed: {error}.",
+		Fix: []string{
+			"If the roll changed the network or firewall settings of {nodes}, undo that change:", diagnosis.EditConfig,
+			"Otherwise, check the path to the VIP:", "$ vipctl doctor",
+		},
+	}
+)
+
+// LostVIPs returns the VIPs that are no longer configured on at least one node.
+func LostVIPs(before, after *cluster.Snapshot) (lost []netip.Addr) {
+	for _, v := range before.VIPs {
+		if slices.ContainsFunc(after.Each(), func(n *cluster.Node) bool { return hasLostVIP(before, n, v.Addr) }) {
+			lost = append(lost, v.Addr)
+		}
+	}
+	return lost
+}
+
+func hasLostVIP(before *cluster.Snapshot, n *cluster.Node, addr netip.Addr) bool {
+	was := analysis.FindSameNode(before, n)
+	return was != nil && slices.Contains(was.VIPs.Value, addr) && lacksVIP(n, addr)
+}
+
+func lacksVIP(n *cluster.Node, addr netip.Addr) bool {
+	return n.VIPs.Known() && !slices.Contains(n.VIPs.Value, addr)
+}
+
+// RestoreCampaigns corrects a snapshot from which a VIP was removed. The VIPs of an interface share the finalizer that shows
+// their campaigns, and Talos deletes it with the first of them. For such a node, the elections in etcd are the evidence.
+func RestoreCampaigns(before, after *cluster.Snapshot, removed netip.Addr) {
+	for _, n := range after.Each() {
+		if !hasLostVIP(before, n, removed) || !analysis.HasNoCampaigns(n) {
+			continue
+		}
+		isCandidate := func(v cluster.VIP) bool {
+			isOwnKey := func(key cluster.Candidate) bool { return key.Hostname == n.Hostname.Value }
+			return !lacksVIP(n, v.Addr) && slices.ContainsFunc(analysis.NewestElection(&v).Candidates, isOwnKey)
+		}
+		if was := analysis.FindSameNode(before, n); !n.BootedSince(was) && slices.ContainsFunc(after.VIPs, isCandidate) {
+			n.Campaigns = was.Campaigns
+		}
+	}
+}
+
+// checkLostVIPs reports the loss of a VIP, which is usually due to a forgotten patch.
+func (c Comparison) checkLostVIPs(found *diagnosis.Report) {
+	for _, addr := range LostVIPs(c.Before.Snapshot, c.After.Snapshot) {
+		wasMistake := slices.ContainsFunc(c.Before.Symptoms(), func(s *diagnosis.Symptom) bool { return s.WrongVIP == addr })
+		if wasMistake || slices.Contains(c.RemovedVIPs, addr) {
+			continue
+		}
+		nodes := c.After.Nodes.NamesMatching(func(n *cluster.Node) bool { return hasLostVIP(c.Before.Snapshot, n, addr) })
+		s := found.Add(&vipLost, nodes...).On(addr)
+		if slices.Contains(c.RequiredVIPs, addr) {
+			s.AddFix("To remove the VIP on purpose, first move its clients to another address, and then run:",
+				"$ vipctl roll --continue --accept "+vips.ConfiguredID)
+		} else {
+			s.Harm = diagnosis.PossiblyIntended
+		}
+	}
+}
+
+// checkAddedVIPs reports a new VIP whose address was in use. While both uses are on one node, a snapshot shows no conflict.
+func (c Comparison) checkAddedVIPs(found *diagnosis.Report) {
+	for _, v := range c.After.VIPs {
+		if !c.isAdded(v.Addr) {
+			continue
+		}
+		for _, was := range c.Before.Nodes.Each() {
+			n := analysis.FindSameNode(c.After.Snapshot, was)
+			switch {
+			case !analysis.HasAddress(was, v.Addr), n != nil && !analysis.HasAddress(n, v.Addr):
+			case was.Addr == v.Addr:
+				found.Add(&vipIsNodeAddress, was.Name).On(v.Addr).Steps = c.removeVIPSteps(v.Addr)
+			default:
+				found.Add(&vipWasAssigned, was.Name).On(v.Addr).Steps = c.removeVIPSteps(v.Addr)
+			}
+		}
+	}
+}
+
+// checkVIPResponses reports a VIP that has become unreachable, although its owner's kube-apiserver has not failed.
+func (c Comparison) checkVIPResponses(found *diagnosis.Report) {
+	for _, v := range c.After.VIPs {
+		owner := c.After.Nodes.Node(v.SoleOwner())
+		hasStopped := c.Before.VIP(v.Addr).API.IsMeasurable && v.API.Cause == analysis.APINoResponse
+		if hasStopped && owner != nil && !c.After.Nodes.APIServers.HasFailed(owner) {
+			found.Add(&vipStoppedResponding, owner.Name).On(v.Addr).With("error", v.API.Reason)
+		}
+	}
+}
+
+// isAdded reports whether the change has introduced the VIP to the cluster.
+func (c Comparison) isAdded(addr netip.Addr) bool {
+	wasAbsent := c.Before.Nodes.Any(func(n *cluster.Node) bool { return lacksVIP(n, addr) }) && len(nodesWithVIP(c.Before, addr)) == 0
+	return wasAbsent && len(nodesWithVIP(c.After, addr)) > 0
+}
+
+func nodesWithVIP(d *diagnosis.Diagnosis, addr netip.Addr) []string {
+	return d.Nodes.NamesMatching(func(n *cluster.Node) bool { return slices.Contains(n.VIPs.Value, addr) })
+}
+
+// removeVIPSteps returns the steps that remove a new VIP. They use no roll, which would refuse a VIP with a conflict, and no
+// patch, because the style of the configuration is unknown.
+func (c Comparison) removeVIPSteps(addr netip.Addr) []remedy.Step {
+	nodes := nodesWithVIP(c.After, addr)
+	steps := []remedy.Step{remedy.Instruction("To undo the change, remove the VIP " + addr.String() + " from " + text.List(nodes) + ":")}
+	for _, n := range c.After.Nodes.FilterByNames(nodes) {
+		steps = append(steps, remedy.Command("talosctl -n %s edit machineconfig", n.At()))
+	}
+	return steps
+}

@@ -1,0 +1,42 @@
+package drillcmd
+
+import (
+	"context"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/drill/roll"
+	"github.com/vipctl/vipctl/internal/health/regression"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/pkg/report"
+)
+
+// confirmProblems implements roll.Env.Confirm.
+func (d *session) confirmProblems(ctx context.Context, next string, problems []regression.Problem) error {
+	for _, p := range problems {
+		d.progress.print(time.Now(), "warning: "+p.Describe()+".")
+	}
+	if d.env.Options.Yes || d.env.Options.DryRun {
+		return nil
+	}
+	typed, err := promptLine(ctx, d.streams, "Type "+next+" to continue anyway, or press Enter to stop and see the repair: ")
+	if err == nil && typed != next {
+		return roll.ErrDeclined
+	}
+	return err
+}
+
+// reportProblems converts the new problems of a roll for its report.
+func reportProblems(problems []regression.Problem) (converted []report.RollProblem) {
+	for _, p := range problems {
+		steps := p.Undo
+		if steps == nil { // doctor also reads the logs, and relates the problem to the older ones
+			steps = []remedy.Step{remedy.Instruction("To see how to fix the problem, run:"), remedy.Command("vipctl doctor")}
+		}
+		problem := report.RollProblem{ID: p.Check, Message: p.Describe(), Nodes: p.Nodes}
+		for _, step := range steps {
+			problem.Fix = append(problem.Fix, report.FixStep{Text: step.Text(), IsCommand: step.IsCommand()})
+		}
+		converted = append(converted, problem)
+	}
+	return converted
+}
