@@ -6,6 +6,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/safety"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -65,7 +66,7 @@ const (
 // restart a component that the action depends on, or the node could not start again. The answer is unknown if
 // facts are missing, or if the other nodes have not been up long enough to be reliable.
 //
-// The node is given by name or address. An unknown node yields an *UnknownNameError. A hostname that several nodes
+// The node is given by name or address. An unknown or retired node yields an *UnknownNameError. A hostname that several nodes
 // share yields the least favorable of their answers.
 func (a *Assessment) CanI(action Action, query string) (Permission, error) {
 	names, err := a.ResolveNodeOrMember(query)
@@ -74,10 +75,19 @@ func (a *Assessment) CanI(action Action, query string) (Permission, error) {
 	}
 	var permissions []Permission
 	for _, name := range names {
+		if a.diagnosis.Etcd.IsRetired(a.Snapshot.Node(name)) {
+			unknown := &UnknownNameError{What: "control plane node", Name: query, Known: a.currentNodes()}
+			return Permission{}, &safety.RetiredError{Node: name, Err: unknown}
+		}
 		permissions = append(permissions, a.permissionFor(action, name))
 	}
 	rank := map[string]int{No: 0, CannotSay: 1, Yes: 2}
 	return worstOf(permissions, func(p Permission) int { return rank[p.Answer] }), nil
+}
+
+// currentNodes returns the names of the nodes that are not retired.
+func (a *Assessment) currentNodes() []string {
+	return a.diagnosis.Nodes.NamesMatching(func(n *cluster.Node) bool { return !a.diagnosis.Etcd.IsRetired(n) })
 }
 
 func (a *Assessment) permissionFor(action Action, name string) Permission {
@@ -116,10 +126,11 @@ func (p *Permission) Block(b Blocker) {
 
 // InOrder returns the result of CanI for every control plane node, in the recommended order of taking the
 // nodes down. The etcd leader and the VIP owners come last, because every move of those roles is disruptive.
+// A retired node that only cluster discovery still lists is omitted.
 func (a *Assessment) InOrder(action Action) ([]Permission, error) {
 	var first, last []Permission
-	for _, n := range a.Snapshot.Each() {
-		p, err := a.CanI(action, n.Name)
+	for _, name := range a.currentNodes() {
+		p, err := a.CanI(action, name)
 		if err != nil {
 			return nil, err
 		}

@@ -3,6 +3,7 @@ package commands
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -89,6 +90,10 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 			action.Roles = strings.Join(live.Talosconfig.Roles(), ",")
 		}
 		doc, err := evaluatePermissions(f, assessment, action, node)
+		_, mayRejoin := errors.AsType[*safety.RetiredError](err) // a wiped node appears to be retired while it reboots
+		if mayRejoin && waitForRetry(ctx, f.Streams, deadline, err.Error(), &lastReason) {
+			continue
+		}
 		if err != nil {
 			return &usererr.UsageError{Err: err}
 		}
@@ -99,8 +104,7 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 			continue
 		}
 		var budgetErr error
-		checksBudgets := action.Name == safety.Upgrade.Name && live != nil // live is nil with --from
-		if checksBudgets {
+		if action.Name == safety.Upgrade.Name && live != nil { // live is nil with --from
 			doc.Blocking, budgetErr = findBlockingBudgets(ctx, live, assessment.Snapshot, doc.Items)
 		}
 		stop()
@@ -108,18 +112,26 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 			f.Streams.Errorf("warning: cannot check whether PodDisruptionBudgets would block a drain: %v", budgetErr)
 		}
 		writeErr := f.WriteDocument(doc)
-		if f.Flags.Output == report.Name {
-			printUnsafeNodes(f.Streams, doc.Items)
-		}
-		if action.Name == safety.Upgrade.Name {
-			printUpgradeHints(f.Streams, assessment.Snapshot, action.Image, doc.Items)
-		}
-		if running != nil {
-			f.Streams.Errorf("hint: %s", usererr.HintOf(running))
-		} else if checksBudgets {
-			f.Streams.WriteLines(live.KubeconfigHint(assessment.Snapshot, "check PodDisruptionBudgets"))
-		}
+		printCanIHints(f, live, assessment.Snapshot, action, doc.Items, running)
 		return cmp.Or(writeErr, saveErr, cli.Exit(canIExitCode(doc.Items)))
+	}
+}
+
+// printCanIHints prints the warnings and hints that follow the answer. running identifies a drill or roll in progress, if any.
+func printCanIHints(
+	f *factory.Factory, live *observer.Observer, snapshot *cluster.Snapshot, action checks.Action, items []checks.Permission, running error,
+) {
+	if f.Flags.Output == report.Name {
+		printUnsafeNodes(f.Streams, items)
+	}
+	isUpgrade := action.Name == safety.Upgrade.Name
+	if isUpgrade {
+		printUpgradeHints(f.Streams, snapshot, action.Image, items)
+	}
+	if running != nil {
+		f.Streams.Errorf("hint: %s", usererr.HintOf(running))
+	} else if isUpgrade && live != nil {
+		f.Streams.WriteLines(live.KubeconfigHint(snapshot, "check PodDisruptionBudgets"))
 	}
 }
 

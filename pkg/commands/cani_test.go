@@ -42,3 +42,14 @@ func TestCanIPrintsTheImageUnlessTheUsersImageIsUsable(t *testing.T) {
 		}
 	}
 }
+
+func TestShutdownRecipeOmitsARetiredNode(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "snapshot.json")
+	if err := saveSnapshot(path, snap.Healthy(4, snap.Retired(4))); err != nil {
+		t.Fatal(err)
+	}
+	stdout, _, code := vipctl(t, "can-i shutdown --from "+path)
+	if code != 0 || strings.Count(stdout, "shutdown --force") != 3 || strings.Contains(stdout, snap.NodeAddr(4).String()) {
+		t.Errorf("exit code %d, stdout %q; want 0, and commands for cp-1 to cp-3", code, stdout)
+	}
+}

@@ -28,6 +28,10 @@ func (e *Env) CollectState(ctx context.Context) (chaos.State, error) {
 
 // stateFromAssessment is like CollectState, but uses an existing assessment.
 func (e *Env) stateFromAssessment(now *checks.Assessment) (chaos.State, error) {
+	// A drill must not disrupt or probe a retired node, or make it the etcd leader. The target of a roll can appear to be retired.
+	if !e.Options.IsRoll {
+		now = checks.Assess(analysis.Analyze(now.Snapshot).WithoutRetiredNodes())
+	}
 	isRemoved := e.Options.IsRoll && now.Snapshot.VIP(e.VIP) == nil
 	if !e.VIP.IsValid() || isRemoved {
 		return chaos.State{Snapshot: now.Snapshot, Leader: now.Etcd().Leader}, nil

@@ -77,6 +77,9 @@ func (r *Roll) expectedBlockers(node string, broken []string) []checks.Blocker {
 func (r *Roll) brokenNodes() []string {
 	broken := r.latest.nodes.NamesMatching(func(n *cluster.Node) bool { return r.latest.downComponent(n) != "" })
 	for _, n := range r.latest.Snapshot.Each() {
+		if r.latest.etcd.IsRetired(n) {
+			continue
+		}
 		for _, b := range r.blockers(n.Name) {
 			if b.Certain && b.ID != checks.BlockerSuccessor && !slices.Contains(b.Nodes(), n.Name) {
 				broken = append(broken, b.Nodes()...)
@@ -86,21 +89,35 @@ func (r *Roll) brokenNodes() []string {
 	return broken
 }
 
+// requestedNodes resolves the names in Left.
+func (r *Roll) requestedNodes(assessment *checks.Assessment) (requested []string, err error) {
+	for _, name := range r.Left {
+		matches, err := assessment.ResolveNodeOrMember(name)
+		if err == nil {
+			_, err = assessment.CanI(checks.Reboot, name) // fails for a retired node
+		}
+		switch {
+		case err == nil: // a hostname that nodes share selects the last node, regardless of its health
+			requested = append(requested, matches[len(matches)-1])
+		case !r.Continue: // with --continue, an unknown node was removed after the roll began
+			return nil, &usererr.UsageError{Err: err}
+		}
+	}
+	return requested, nil
+}
+
 // orderNodes sets Left to the requested nodes. The interrupted node and the broken nodes come first, and the VIP owners
 // after the other nodes. An unreachable node comes last, because the roll must stop there.
 func (r *Roll) orderNodes(broken []string) error {
 	assessment := checks.Assess(r.latest.Snapshot)
-	var requested []string
-	for _, name := range r.Left {
-		switch matches, err := assessment.ResolveNodeOrMember(name); {
-		case err == nil: // a hostname that nodes share selects the last node, regardless of its health
-			requested = append(requested, matches[len(matches)-1])
-		case !r.Continue: // with --continue, an unknown node was removed after the roll began
-			return &usererr.UsageError{Err: err}
-		}
+	requested, err := r.requestedNodes(assessment)
+	if err != nil {
+		return err
 	}
 	all, err := assessment.InOrder(checks.Reboot)
-	var first, healthy, unreachable []string
+	// InOrder omits a wiped target that has yet to return. The roll must not go past that node.
+	first := r.latest.nodes.NamesMatching(func(n *cluster.Node) bool { return r.isInterrupted(n) && r.latest.etcd.IsRetired(n) })
+	var healthy, unreachable []string
 	for _, p := range all {
 		n := r.latest.Snapshot.Node(p.Node)
 		isRequested := r.All || slices.Contains(requested, n.Name) || r.isInterrupted(n)

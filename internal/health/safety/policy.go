@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -23,16 +24,31 @@ type Policy struct {
 	diagnosis *diagnosis.Diagnosis
 	// removedVIPs need neither an owner nor a successor.
 	removedVIPs []netip.Addr
+
+	withoutRetired func() *Policy
 }
 
 // NewPolicy returns the policy for a diagnosed snapshot.
 func NewPolicy(d *diagnosis.Diagnosis) *Policy {
-	return &Policy{snapshot: d.Snapshot, nodes: d.Nodes, etcd: d.Etcd, diagnosis: d}
+	p := &Policy{snapshot: d.Snapshot, nodes: d.Nodes, etcd: d.Etcd, diagnosis: d}
+	p.withoutRetired = sync.OnceValue(p.excludeRetiredNodes)
+	return p
 }
 
 // Blockers returns every reason why the request is unsafe now, certain blockers first. It is the only safety policy:
 // overrides are not an input, but a filter on the result (see checks.Override).
 func (p *Policy) Blockers(r Request) []Blocker {
+	applicable := p.forTarget(r.Node)
+	blockers := applicable.findBlockers(r)
+	for i := range blockers {
+		if applicable != p {
+			blockers[i].isPermanent = false // a node that appears to be retired may rejoin after a wipe
+		}
+	}
+	return blockers
+}
+
+func (p *Policy) findBlockers(r Request) []Blocker {
 	var found []Blocker
 	switch {
 	case r.Action == Failover:

@@ -16,9 +16,10 @@ import (
 // CheckHealth returns the conditions that must hold before and after a drill, and that the cluster does not meet: the
 // required checks pass, every kube-apiserver serves, and one node owns the VIP, if there is one.
 func (p *Policy) CheckHealth(addr netip.Addr) []Blocker {
-	unmet := p.requiredCheckBlockers()
+	remaining := p.withoutRetired()
+	unmet := remaining.requiredCheckBlockers()
 	if addr.IsValid() {
-		unmet = append(unmet, p.checkOwner(addr, "")...)
+		unmet = append(unmet, remaining.checkOwner(addr, "")...)
 	}
 	for i := range unmet {
 		unmet[i].Overridable = slices.Contains(OverridableBlockerIDs(), unmet[i].ID)

@@ -17,9 +17,9 @@ import (
 
 // WithoutVIPs returns a policy for a roll that removes the given VIPs on purpose.
 func (p *Policy) WithoutVIPs(removed []netip.Addr) *Policy {
-	without := *p
+	without := NewPolicy(p.diagnosis)
 	without.removedVIPs = removed
-	return &without
+	return without
 }
 
 func (p *Policy) remainingVIPs(addrs []netip.Addr) []netip.Addr {

@@ -24,8 +24,9 @@ type Move struct {
 // ExpectedFailovers returns the expected failover of each VIP that the node owns.
 func (p *Policy) ExpectedFailovers(node string) []Move {
 	var moves []Move
-	for i := range p.diagnosis.VIPs {
-		if move, _ := p.checkMove(&p.diagnosis.VIPs[i], node); move != nil {
+	applicable := p.forTarget(node)
+	for i := range applicable.diagnosis.VIPs {
+		if move, _ := applicable.checkMove(&applicable.diagnosis.VIPs[i], node); move != nil {
 			moves = append(moves, *move)
 		}
 	}

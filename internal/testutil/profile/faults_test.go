@@ -16,7 +16,7 @@ var notFaults = strings.Fields(`
 	AccessedThroughProxy AddEstablishedConnection AddLogGroups BootedAfterShutdown DropClosingConnections EnableNDISCNotify
 	IPv6VIP Load MoveVIP NewLogGroup OwnershipFactsOnly PeersConnectedTo PrivateSecondVIP
 	Reconnected ReduceToEtcdCommandFacts
-	ReduceToOwnerCommandFacts SetDiscoveredNodeCount SetTalosReleaseOnMetal SetUptimeOnAll TwoVIPs UniqueClusterID`)
+	ReduceToOwnerCommandFacts SetDiscoveredNodeCount ListedByDiscovery Retired SetTalosReleaseOnMetal SetUptimeOnAll TwoVIPs UniqueClusterID`)
 
 func TestEveryFaultOfSnapIsCrossed(t *testing.T) {
 	parse := func(name string) *ast.File {

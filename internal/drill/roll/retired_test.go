@@ -1,0 +1,73 @@
+package roll
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/chaos"
+)
+
+func TestRollOmitsARetiredNode(t *testing.T) {
+	for name, edit := range map[string]func(*Roll){
+		"all nodes": func(*Roll) {},
+		"continued": func(r *Roll) { r.All, r.Continue, r.Left = false, true, []string{"cp-1", "cp-2", "cp-3", "cp-4"} },
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.size = 4
+			c.during(0, forever, snap.Retired(4))
+			r := c.newRoll("")
+			edit(r)
+			if result, err := c.run(t.Context(), r); result != chaos.ResultPass || strings.Join(c.acted, " ") != allNodes {
+				t.Errorf("result = %s, %v after %q; want a pass after %s", result, err, c.acted, allNodes)
+			}
+		})
+	}
+	simulate(t, "named", func(t *testing.T, c *simulation) {
+		c.size = 4
+		c.during(0, forever, snap.Retired(4))
+		r := c.newRoll("")
+		r.All, r.Left = false, []string{"cp-4"}
+		_, _, err := r.Plan(t.Context())
+		if _, isUsage := errors.AsType[*usererr.UsageError](err); !isUsage {
+			t.Errorf("error = %v; want a usage error", err)
+		}
+	})
+}
+
+// Until a wiped target is back, a snapshot cannot tell it from a retired node.
+func TestRollWaitsForAWipedTarget(t *testing.T) {
+	wipe := func(c *simulation, downtime time.Duration) *Roll {
+		c.size, c.queryTimeout = 4, 10*time.Second // the other nodes tolerate a further failure
+		c.command = func(c *simulation, i int) error {
+			c.reboot(i)
+			c.during(5*time.Second, downtime, snap.Retired(i))
+			return nil
+		}
+		return c.newRoll("talosctl -n {} reset --reboot --system-labels-to-wipe EPHEMERAL")
+	}
+	simulate(t, "returns late", func(t *testing.T, c *simulation) {
+		r := wipe(c, nodeTimeout-time.Minute)
+		r.All, r.Left = false, []string{"cp-2"}
+		if result, err := c.run(t.Context(), r); result != chaos.ResultPass {
+			t.Errorf("result = %s, %v; want a pass", result, err)
+		}
+	})
+	simulate(t, "never returns", func(t *testing.T, c *simulation) {
+		if result, err := c.run(t.Context(), wipe(c, forever)); result != chaos.ResultNotRecovered {
+			t.Fatalf("result = %s, %v; want %s", result, err, chaos.ResultNotRecovered)
+		}
+		if _, err := c.run(t.Context(), c.continuedRoll(t)); !errors.Is(err, ErrNotRecovered) || len(c.acted) != 1 {
+			t.Errorf("continued roll: error = %v after %q; want ErrNotRecovered after one node", err, c.acted)
+		}
+		r := c.continuedRoll(t)
+		r.DryRun = true
+		if _, _, err := r.Plan(t.Context()); err == nil || !slices.Contains(r.Left, "cp-2") {
+			t.Errorf("dry run: error = %v, nodes = %q; want a refusal that keeps cp-2", err, r.Left)
+		}
+	})
+}
