@@ -83,6 +83,10 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 	lastReason, settleDeadline := "", time.Now().Add(min(time.Until(deadline), settle.Limit))
 	for {
 		assessment, live, saveErr := collectSettled(ctx, f, snapshot, settleDeadline)
+		if waitForNodes(ctx, f.Streams, deadline, saveErr, &lastReason) {
+			settleDeadline = time.Now().Add(min(time.Until(deadline), settle.Limit))
+			continue
+		}
 		if assessment == nil {
 			return saveErr
 		}

@@ -172,6 +172,9 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 	lastReason := ""
 	for deadline := time.Now().Add(opts.Wait); ; {
 		assessment, live, err := opts.collectOrLoad(ctx, f, query)
+		if waitForNodes(ctx, f.Streams, deadline, err, &lastReason) {
+			continue
+		}
 		if assessment == nil {
 			return nil, 0, err
 		}
@@ -180,13 +183,7 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 		if opts.period > 0 {
 			doc.Timeline = assessment.Timeline(opts.period)
 		}
-		code := cli.ExitOK
-		if doc.Verdict == checks.Fail || (doc.Verdict == checks.Warn && opts.FailOn == "warn") {
-			code = cli.ExitProblemFound
-		}
-		if doc.Verdict == checks.Fail && slices.ContainsFunc(assessment.VIPs, func(v checks.VIP) bool { return v.Verdict == vip.SplitBrain }) {
-			code = cli.ExitSplitBrain
-		}
+		code := opts.exitCode(assessment, doc.Verdict)
 		reason := "none of the checks could be evaluated"
 		if len(doc.Problems) > 0 {
 			reason = doc.Problems[0].What
@@ -199,6 +196,17 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 			return doc, code, err // err is set if --save failed or every Talos node is unreachable
 		}
 	}
+}
+
+func (opts *doctorOptions) exitCode(assessment *checks.Assessment, verdict checks.Status) cli.ExitCode {
+	isSplitBrain := func(v checks.VIP) bool { return v.Verdict == vip.SplitBrain }
+	switch {
+	case verdict == checks.Fail && slices.ContainsFunc(assessment.VIPs, isSplitBrain):
+		return cli.ExitSplitBrain
+	case verdict == checks.Fail, verdict == checks.Warn && opts.FailOn == "warn":
+		return cli.ExitProblemFound
+	}
+	return cli.ExitOK
 }
 
 // deferToRunningDrill replaces the fixes while a drill or roll is running, because a repair would interfere with the run.
@@ -236,6 +244,12 @@ func waitForRetry(ctx context.Context, streams *cli.Streams, deadline time.Time,
 	}
 	_ = pause.For(ctx, observer.PollInterval)
 	return true
+}
+
+// waitForNodes calls waitForRetry if err means that no node responds yet. Otherwise it returns false.
+func waitForNodes(ctx context.Context, streams *cli.Streams, deadline time.Time, err error, lastReason *string) bool {
+	reason := observer.DescribeOutage(err)
+	return reason != "" && waitForRetry(ctx, streams, deadline, reason, lastReason)
 }
 
 func completeCheckIDs(*cobra.Command) (words []string) {
