@@ -66,7 +66,7 @@ const (
 // restart a component that the action depends on, or the node could not start again. The answer is unknown if
 // facts are missing, or if the other nodes have not been up long enough to be reliable.
 //
-// The node is given by name or address. An unknown or retired node yields an *UnknownNameError. A hostname that several nodes
+// The node is given by name or address. An unknown node yields an *UnknownNameError. A hostname that several nodes
 // share yields the least favorable of their answers.
 func (a *Assessment) CanI(action Action, query string) (Permission, error) {
 	names, err := a.ResolveNodeOrMember(query)
@@ -75,10 +75,6 @@ func (a *Assessment) CanI(action Action, query string) (Permission, error) {
 	}
 	var permissions []Permission
 	for _, name := range names {
-		if a.diagnosis.Etcd.IsRetired(a.Snapshot.Node(name)) {
-			unknown := &UnknownNameError{What: "control plane node", Name: query, Known: a.currentNodes()}
-			return Permission{}, &safety.RetiredError{Node: name, Err: unknown}
-		}
 		permissions = append(permissions, a.permissionFor(action, name))
 	}
 	rank := map[string]int{No: 0, CannotSay: 1, Yes: 2}

@@ -3,7 +3,6 @@ package commands
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -94,10 +93,6 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 			action.Roles = strings.Join(live.Talosconfig.Roles(), ",")
 		}
 		doc, err := evaluatePermissions(f, assessment, action, node)
-		_, mayRejoin := errors.AsType[*safety.RetiredError](err) // a wiped node appears to be retired while it reboots
-		if mayRejoin && waitForRetry(ctx, f.Streams, deadline, err.Error(), &lastReason) {
-			continue
-		}
 		if err != nil {
 			return &usererr.UsageError{Err: err}
 		}

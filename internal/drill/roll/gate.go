@@ -121,7 +121,7 @@ func (t *turn) findPolicyObstacle(call heldCall, isRetry bool) *condition {
 func (t *turn) isTargetAlreadyDown(queryErr error) bool {
 	n := t.latest.find(t.node)
 	isDown := queryErr != nil || n == nil || analysis.IsShuttingDown(n) || !t.latest.etcd.HasHealthyMember(n)
-	areOthersSafe := len(t.before.Snapshot.Nodes) < quorum.MinVoters || (queryErr == nil && t.areOtherNodesWorking())
+	areOthersSafe := t.before.nodeCount() < quorum.MinVoters || (queryErr == nil && t.areOtherNodesWorking())
 	return t.observed.has(talosctl.Call.TakesNodeDown) && isDown && areOthersSafe
 }
 

@@ -21,7 +21,7 @@ func (s *step) describeCluster() {
 	reboot, _ := chaos.ModeNamed("graceful")
 	s.out.SetInitialState(s.latest.State)
 	isPredictable := !s.NoReboot || s.out.Target != s.out.Owner // the downtime of a reconfigured owner depends on the change
-	if isPredictable && len(s.Env.VIPs) > 0 && !s.ExpectsQuorumLoss(s.latest.Snapshot) {
+	if isPredictable && len(s.Env.VIPs) > 0 && !s.turn.expectsQuorumLoss(s.latest) {
 		s.out.Predicted = chaos.Predict(chaos.Drill{Mode: reboot, Target: s.out.Target}, s.latest.State)
 	}
 }
@@ -106,7 +106,7 @@ func (t *turn) describeIncidents() (caveats []string) {
 		caveats = append(caveats, text.List(slices.Sorted(slices.Values(t.wentDown)))+" went down while this node was in progress.")
 	}
 	isFailure := t.failure != nil && t.failure.Error() == t.describeQuorumLoss().Error()
-	if t.expectsQuorumLoss(t.before.Snapshot) {
+	if t.expectsQuorumLoss(t.before) {
 		caveats = append(caveats, "Downtime was expected, because etcd needs this node (--accept quorum).")
 	} else if t.hasLostQuorum && !isFailure {
 		caveats = append(caveats, "etcd lost quorum while this node was in progress.")
@@ -177,7 +177,7 @@ func (t *turn) describeRemainingProblems(n *cluster.Node, isLast bool) (caveats 
 	if t.latest.nodes.APIServers.Probe(n).Status == 0 { // Env.DescribeUnmeasured of drillenv reports missing credentials
 		caveats = append(caveats, "Readiness not verified: this host cannot query the node's kube-apiserver.")
 	}
-	causes := slices.DeleteFunc(t.latest.policy.Failures(t.vips), func(b checks.Blocker) bool { return b.Restates() != "" })
+	causes := slices.DeleteFunc(t.latest.policy.ForTarget(n.Name).Failures(t.vips), func(b checks.Blocker) bool { return b.Restates() != "" })
 	for _, b := range append(causes, t.latest.policy.Risks(n.Name, t.vips)...) {
 		if isLast || slices.Contains(b.Nodes(), n.Name) {
 			caveats = text.AppendUnique(caveats, "Still not resolved: "+b.Reason+".")

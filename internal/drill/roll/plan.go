@@ -3,6 +3,7 @@ package roll
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -93,8 +94,9 @@ func (r *Roll) brokenNodes() []string {
 func (r *Roll) requestedNodes(assessment *checks.Assessment) (requested []string, err error) {
 	for _, name := range r.Left {
 		matches, err := assessment.ResolveNodeOrMember(name)
-		if err == nil {
-			_, err = assessment.CanI(checks.Reboot, name) // fails for a retired node
+		if err == nil && r.latest.isRetired(matches[len(matches)-1]) {
+			err = usererr.WithHint(fmt.Errorf("%s has left the cluster: it is unreachable and not an etcd member", name),
+				"omit a retired node. If %s should rejoin, check its power and network", name)
 		}
 		switch {
 		case err == nil: // a hostname that nodes share selects the last node, regardless of its health

@@ -25,6 +25,9 @@ func TestRollOmitsARetiredNode(t *testing.T) {
 			if result, err := c.run(t.Context(), r); result != chaos.ResultPass || strings.Join(c.acted, " ") != allNodes {
 				t.Errorf("result = %s, %v after %q; want a pass after %s", result, err, c.acted, allNodes)
 			}
+			if len(c.caveats)+len(r.Problems()) > 0 {
+				t.Errorf("caveats = %q, problems = %q; want none", c.caveats, describeProblems(r))
+			}
 		})
 	}
 	simulate(t, "named", func(t *testing.T, c *simulation) {

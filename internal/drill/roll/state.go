@@ -39,6 +39,11 @@ func newState(now chaos.State) *state {
 // find returns the current state of a node, or nil.
 func (s *state) find(was *cluster.Node) *cluster.Node { return analysis.FindSameNode(s.Snapshot, was) }
 
+func (s *state) isRetired(name string) bool { return s.etcd.IsRetired(s.Snapshot.Node(name)) }
+
+// nodeCount returns the number of control plane nodes that are not retired.
+func (s *state) nodeCount() int { return len(s.Snapshot.Nodes) - s.nodes.Count(s.etcd.IsRetired) }
+
 // findVIPsRemovedFrom returns the VIPs that a node has lost with the user's consent since an earlier state.
 func (s *state) findVIPsRemovedFrom(was, n *cluster.Node) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(s.removedVIPs), func(addr netip.Addr) bool {

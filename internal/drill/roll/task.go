@@ -7,8 +7,8 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // task is what a roll does to a node, with the user's settings.
@@ -62,10 +62,10 @@ func (r *Roll) RunsOnlyTalosctl() bool { return r.task().runsOnlyTalosctl() }
 func (t task) runsOnlyTalosctl() bool { return len(t.command) > 0 && talosctl.IsProgram(t.command[0]) }
 
 // ExpectsQuorumLoss reports whether each reboot costs etcd its quorum, and the user has accepted the downtime.
-func (r *Roll) ExpectsQuorumLoss(snapshot *cluster.Snapshot) bool {
-	return r.task().expectsQuorumLoss(snapshot)
+func (r *Roll) ExpectsQuorumLoss(now chaos.State) bool {
+	return r.task().expectsQuorumLoss(newState(now))
 }
 
-func (t task) expectsQuorumLoss(snapshot *cluster.Snapshot) bool {
-	return !t.noReboot && len(snapshot.Nodes) < quorum.MinVoters && slices.Contains(t.accept, checks.BlockerQuorum)
+func (t task) expectsQuorumLoss(now *state) bool {
+	return !t.noReboot && now.nodeCount() < quorum.MinVoters && slices.Contains(t.accept, checks.BlockerQuorum)
 }

@@ -267,7 +267,7 @@ func (t *turn) watchOtherNodes(queryErr error, fx *effects) {
 	if hazard != nil && t.hazard != nil && t.failure == nil {
 		t.failure, fx.terminate = hazard, t.mayStillDisrupt()
 	}
-	isUnknown := queryErr != nil && len(t.before.Snapshot.Nodes) > 1 // the only node is unreachable during its own reboot
+	isUnknown := queryErr != nil && t.before.nodeCount() > 1 // the only node is unreachable during its own reboot
 	if hazard != nil || (!isUnknown && t.areOtherNodesWorking()) {
 		t.hazard = hazard
 	}

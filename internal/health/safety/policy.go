@@ -38,7 +38,7 @@ func NewPolicy(d *diagnosis.Diagnosis) *Policy {
 // Blockers returns every reason why the request is unsafe now, certain blockers first. It is the only safety policy:
 // overrides are not an input, but a filter on the result (see checks.Override).
 func (p *Policy) Blockers(r Request) []Blocker {
-	applicable := p.forTarget(r.Node)
+	applicable := p.ForTarget(r.Node)
 	blockers := applicable.findBlockers(r)
 	for i := range blockers {
 		if applicable != p {

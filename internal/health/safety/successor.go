@@ -24,7 +24,7 @@ type Move struct {
 // ExpectedFailovers returns the expected failover of each VIP that the node owns.
 func (p *Policy) ExpectedFailovers(node string) []Move {
 	var moves []Move
-	applicable := p.forTarget(node)
+	applicable := p.ForTarget(node)
 	for i := range applicable.diagnosis.VIPs {
 		if move, _ := applicable.checkMove(&applicable.diagnosis.VIPs[i], node); move != nil {
 			moves = append(moves, *move)

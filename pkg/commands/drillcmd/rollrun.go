@@ -225,7 +225,7 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	if !o.WindowEnd.IsZero() {
 		lines = append(lines, "The roll stops before any node that would not be back by "+o.WindowEnd.Local().Format("15:04 on Monday")+".")
 	}
-	if o.ExpectsQuorumLoss(now.Snapshot) {
+	if o.ExpectsQuorumLoss(now) {
 		lines = append(lines, "The Kubernetes API will be down while each node reboots."+describeLastBoot(now.Snapshot))
 	}
 	return lines
