@@ -96,7 +96,7 @@ type rollResult struct {
 	ended time.Duration
 
 	RunID, Error string
-	Roll         struct{ Done, Left []string }
+	Roll         report.Roll
 	Drills       []struct {
 		Target, Error string
 		NewOwner      string

@@ -19,7 +19,7 @@ import (
 )
 
 func init() {
-	rollScenarios = slices.Concat(rollScenarios, harmfulRolls, degradedClusterRolls, identityRolls, commandRolls)
+	rollScenarios = slices.Concat(rollScenarios, harmfulRolls, degradedClusterRolls, identityRolls, commandRolls, vipRolls)
 }
 
 // harmfulRolls break something or have no effect.
