@@ -38,9 +38,12 @@ func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 	if r.baseline == nil {
 		return newState(collected)
 	}
-	removed := r.findRemovedVIPs(collected.Snapshot)
-	for _, addr := range removed {
+	var removed []netip.Addr
+	for _, addr := range regression.LostVIPs(r.Baseline, collected.Snapshot) {
 		regression.RestoreCampaigns(r.Baseline, collected.Snapshot, addr)
+		if r.mayRemove(addr) {
+			removed = append(removed, addr)
+		}
 	}
 	probes := map[string]regression.EndpointProbe{}
 	for _, endpoint := range regression.ChangedEndpoints(r.Baseline, collected.Snapshot) {
@@ -52,12 +55,10 @@ func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 	return now
 }
 
-// findRemovedVIPs returns the VIPs that the roll has begun to remove with the user's consent.
-func (r *Roll) findRemovedVIPs(snapshot *cluster.Snapshot) []netip.Addr {
-	if !slices.Contains(slices.Concat(r.Accept, r.Overrides.IDs), vips.ConfiguredID) {
-		return nil
-	}
-	return regression.LostVIPs(r.Baseline, snapshot)
+// mayRemove reports whether the user has accepted the loss of a VIP, or doctor has found that VIP to be a mistake.
+func (r *Roll) mayRemove(addr netip.Addr) bool {
+	isMistake := func(s *diagnosis.Symptom) bool { return s.WrongVIP == addr }
+	return slices.Contains(slices.Concat(r.Accept, r.Overrides.IDs), vips.ConfiguredID) || slices.ContainsFunc(r.baseline.Symptoms(), isMistake)
 }
 
 // reconstructBaseline returns the baseline for a roll of an earlier release, which saved only the interrupted node.
@@ -76,13 +77,29 @@ func (t *turn) requireNoUnintendedHarm() *condition {
 	}
 	worst := t.latest.problems[0]
 	unmet := &condition{stage: "Waiting for the check " + worst.Check + " to pass", limit: confirmationPeriod, err: errors.New(worst.SummaryText())}
-	if worst.Needs != 0 { // an election may have to wait for a stale lease
+	switch {
+	case worst.Breaks&diagnosis.VIPOwner != 0: // an election may have to wait for a stale lease
 		unmet.limit = restartLimit
+	case worst.Needs != 0:
+		unmet.limit = statusDelay
 	}
 	if worst.Undo == nil {
 		unmet.err = withDoctorHint(errors.New(worst.Describe()))
 	}
 	return unmet
+}
+
+// attributeToHarm replaces the cause of an outage with the setting that has caused unintended harm, if there is one. Such an
+// outage gets only the time of a normal restart. outage may be nil.
+func (t *turn) attributeToHarm(outage *condition, n *cluster.Node) *condition {
+	harm := t.requireNoUnintendedHarm()
+	if outage == nil || harm == nil || t.isRunning() || !t.isUndisrupted(n) {
+		return outage
+	}
+	if worst := t.latest.problems[0]; worst.Undo == nil || worst.Needs != 0 {
+		return outage
+	}
+	return &condition{stage: awaitingRecovery, limit: restartLimit, err: harm.err, isOutage: true}
 }
 
 // mayProblemBeTransient reports whether the verification should continue, because a problem such as a stale ARP entry may end.

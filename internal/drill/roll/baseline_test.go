@@ -102,7 +102,7 @@ var (
 		{name: "VIP in another subnet", apply: addsVIP(netip.MustParseAddr("203.0.113.5"), isUnreachable), wantUndo: "remove the VIP"},
 		{name: "VIP of another host", apply: addsVIP(newVIP, isOnForeignHost), harm: diagnosis.Unintended, needsARP: true, wantUndo: "192.0.2.2 edit"},
 		{name: "VIP of kube-vip", apply: addsVIP(newVIP, isAlsoOnThirdNode), harm: diagnosis.Unintended, wantUndo: "192.0.2.2 edit"},
-		{name: "address of the node", apply: addsVIP(snap.NodeAddr(2)), harm: diagnosis.Unintended, wantUndo: "192.0.2.2 edit"},
+		{name: "address of the node", apply: addsVIP(snap.NodeAddr(2)), harm: diagnosis.Unintended, wantUndo: "-e 192.0.2.2"},
 		{name: "forgotten VIP", apply: removesVIP, harm: diagnosis.Unintended, wantUndo: "--accept " + vips.ConfiguredID},
 		{name: "blocked VIP", apply: func(int) snap.Change { return snap.VIPUnreachable }, harm: diagnosis.Unintended, wantUndo: "undo"},
 	}
@@ -247,5 +247,25 @@ func TestRollRemovesAVIPWithConsent(t *testing.T) {
 		r.Env.VIPs = append(r.Env.VIPs, snap.NodeAddr(51))
 		c.run(t.Context(), r)
 		c.expectReaction(t, r, configChange{harm: diagnosis.Harmless})
+	})
+}
+
+func TestRollCorrectsAMistypedVIP(t *testing.T) {
+	simulate(t, "only node with the address", func(t *testing.T, c *simulation) {
+		c.failUntilRepaired(2, together(snap.SetConfiguredVIPs(2), addsVIP(newVIP)(2)))
+		r := c.newPatchRoll(noChange, "successor")
+		r.Env.VIPs = append(r.Env.VIPs, newVIP)
+		c.run(t.Context(), r)
+		c.expectReaction(t, r, configChange{harm: diagnosis.Harmless})
+	})
+}
+
+func TestRollNamesTheSettingBehindAnOutage(t *testing.T) {
+	simulate(t, "the VIP cuts off another node", func(t *testing.T, c *simulation) {
+		r := c.newPatchRoll(func(i int) snap.Change { return together(addsVIP(snap.NodeAddr(3))(i), snap.TalosAPIDown(3)) })
+		result, err := c.run(t.Context(), r)
+		if result != chaos.ResultNotRecovered || !strings.Contains(fmt.Sprint(err), "is the address of cp-3") {
+			t.Errorf("result = %s, %v; want a failure that names the VIP", result, err)
+		}
 	})
 }

@@ -95,7 +95,7 @@ func (t *turn) evaluate(queryErr error) *condition {
 		return unmet
 	}
 	return cmp.Or(
-		t.requireNoNewFailure(n),
+		t.attributeToHarm(t.requireNoNewFailure(n), n),
 		t.requireExit(),
 		t.requireNoHeldCall(),
 		t.requireNewBoot(n),

@@ -77,8 +77,7 @@ func RestoreCampaigns(before, after *cluster.Snapshot, removed netip.Addr) {
 // checkLostVIPs reports the loss of a VIP, which is usually due to a forgotten patch.
 func (c Comparison) checkLostVIPs(found *diagnosis.Report) {
 	for _, addr := range LostVIPs(c.Before.Snapshot, c.After.Snapshot) {
-		wasMistake := slices.ContainsFunc(c.Before.Symptoms(), func(s *diagnosis.Symptom) bool { return s.WrongVIP == addr })
-		if wasMistake || slices.Contains(c.RemovedVIPs, addr) {
+		if slices.Contains(c.RemovedVIPs, addr) {
 			continue
 		}
 		nodes := c.After.Nodes.NamesMatching(func(n *cluster.Node) bool { return hasLostVIP(c.Before.Snapshot, n, addr) })
@@ -88,6 +87,10 @@ func (c Comparison) checkLostVIPs(found *diagnosis.Report) {
 				"$ vipctl roll --continue --accept "+vips.ConfiguredID)
 		} else {
 			s.Harm = diagnosis.PossiblyIntended
+			s.Fix = []string{
+				"This is expected if you are replacing or removing the VIP. Its last node requires --accept " + vips.ConfiguredID + ".",
+				"Otherwise, add the VIP again:", diagnosis.EditConfig,
+			}
 		}
 	}
 }
@@ -138,7 +141,11 @@ func (c Comparison) removeVIPSteps(addr netip.Addr) []remedy.Step {
 	nodes := nodesWithVIP(c.After, addr)
 	steps := []remedy.Step{remedy.Instruction("To undo the change, remove the VIP " + addr.String() + " from " + text.List(nodes) + ":")}
 	for _, n := range c.After.Nodes.FilterByNames(nodes) {
-		steps = append(steps, remedy.Command("talosctl -n %s edit machineconfig", n.At()))
+		edit := remedy.Command("talosctl -n %s edit machineconfig", n.At())
+		if n.Via == "" && !c.After.Snapshot.Forwarded { // the conflict may have made a talosconfig endpoint unreachable
+			edit = remedy.Command("talosctl -e %s -n %s edit machineconfig", n.At(), n.At())
+		}
+		steps = append(steps, edit)
 	}
 	return steps
 }
