@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -28,7 +29,7 @@ var ErrDeclined = errors.New("stopped because of a new problem")
 
 // setBaseline sets the baseline, unless the roll already has one. snapshot may be nil.
 func (r *Roll) setBaseline(snapshot *cluster.Snapshot) {
-	if r.baseline == nil && snapshot != nil {
+	if r.baseline == nil && snapshot != nil && len(snapshot.Nodes) > 0 {
 		r.Baseline, r.baseline = snapshot, rules.Diagnose(snapshot)
 	}
 }
@@ -76,7 +77,8 @@ func (t *turn) requireNoUnintendedHarm() *condition {
 		return nil
 	}
 	worst := t.latest.problems[0]
-	unmet := &condition{stage: "Waiting for the check " + worst.Check + " to pass", limit: confirmationPeriod, err: errors.New(worst.SummaryText())}
+	err := usererr.WithHint(errors.New(worst.SummaryText()), "follow the steps for the new problem in the report")
+	unmet := &condition{stage: "Waiting for the check " + worst.Check + " to pass", limit: confirmationPeriod, err: err}
 	switch {
 	case worst.Breaks&diagnosis.VIPOwner != 0: // an election may have to wait for a stale lease
 		unmet.limit = restartLimit

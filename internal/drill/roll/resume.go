@@ -34,7 +34,7 @@ func (r *Roll) resume(ctx context.Context) error {
 		risks := r.latest.policy.Risks(r.Current.Name, r.Env.VIPs)
 		r.Attempt = &runstate.Attempt{Node: r.Current, Problems: r.Overrides.Scope.With(risks...)}
 	}
-	if r.Baseline == nil {
+	if r.baseline == nil {
 		r.setBaseline(reconstructBaseline(*r.latest.Snapshot, r.Attempt.Node))
 		r.latest = r.compare(ctx, r.latest.State)
 	}
