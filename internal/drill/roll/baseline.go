@@ -130,7 +130,7 @@ func (r *Roll) Problems() []regression.Problem {
 func (r *Roll) confirmProblems(ctx context.Context, next string) error {
 	unconfirmed := slices.DeleteFunc(r.Problems(), func(p regression.Problem) bool { return slices.ContainsFunc(r.confirmed, p.IsSameAs) })
 	if len(unconfirmed) == 0 || r.Attempt != nil || ctx.Err() != nil {
-		return nil
+		return ctx.Err()
 	}
 	r.confirmed = append(r.confirmed, unconfirmed...)
 	return r.Env.Confirm(ctx, next, unconfirmed)

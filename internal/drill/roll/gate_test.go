@@ -128,7 +128,7 @@ var gateTests = map[string]struct {
 	},
 	"urgent change while an etcd member restarts": {
 		run: func(s *script) {
-			s.timeout, s.isTimeoutVisible = 20*time.Second, true
+			s.timeout, s.isTimeoutVisible = 13*time.Second, true
 			s.talosctl("patch mc -n cp-3", func() { s.patchAPIServer(3, time.Second) })
 			s.changeEtcd(3)
 			s.changeEtcd(2)
