@@ -78,3 +78,10 @@ func TestNodeBlocksWithoutEvidenceOfRetirement(t *testing.T) {
 		}
 	}
 }
+
+func TestNoNodeIsRetiredBesideARunningNonMemberThatCannotBeQueried(t *testing.T) {
+	a := Assess(snap.Healthy(3, snap.Retired(1), snap.Retired(2), snap.Down(2, cluster.Refused)))
+	if order, err := a.InOrder(Reboot); err != nil || len(order) != 3 {
+		t.Errorf("InOrder() = %+v, %v; want three nodes, because cp-1 and cp-2 may form another etcd cluster", order, err)
+	}
+}

@@ -32,8 +32,13 @@ func (s *Etcd) isDiscovered(n *cluster.Node) bool {
 }
 
 // isMembershipConfirmed reports whether a quorum of healthy voters has returned the member list, no node has a different
-// list, and the node of every member is known.
+// list, and the node of every member is known. A running non-member that cannot be queried may have a different list.
 func (s *Etcd) isMembershipConfirmed() bool {
+	for _, o := range s.NonMembers {
+		if !o.Node.Reachable.Known() && !s.isOffline(o.Node) {
+			return false
+		}
+	}
 	confirmations := 0
 	for _, m := range s.Members {
 		if m.Node == nil {
