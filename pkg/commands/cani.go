@@ -222,6 +222,9 @@ func evaluatePermissions(f *factory.Factory, assessment *checks.Assessment, acti
 			return nil, err
 		}
 		named = append(named, p.Node)
+		if !slices.ContainsFunc(doc.Items, func(listed checks.Permission) bool { return listed.Node == p.Node }) {
+			doc.Items = slices.Insert(doc.Items, 0, p) // a retired node is listed only on request
+		}
 	}
 	doc.Items = slices.DeleteFunc(doc.Items, func(p checks.Permission) bool { return !slices.Contains(named, p.Node) })
 	return doc, nil

@@ -43,6 +43,17 @@ func TestCanIPrintsTheImageUnlessTheUsersImageIsUsable(t *testing.T) {
 	}
 }
 
+func TestCanIListsARetiredNodeOnRequest(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "snapshot.json")
+	if err := saveSnapshot(path, snap.Healthy(4, snap.Retired(4))); err != nil {
+		t.Fatal(err)
+	}
+	stdout, _, code := vipctl(t, "can-i reset -n cp-1,cp-4,cp-4 -o jsonpath={.items[*].node} --from "+path)
+	if code != 0 || strings.TrimSpace(stdout) != "cp-4 cp-1" {
+		t.Errorf("exit code %d, stdout %q; want 0, cp-4, and then the VIP owner cp-1", code, stdout)
+	}
+}
+
 func TestShutdownRecipeOmitsARetiredNode(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "snapshot.json")
 	if err := saveSnapshot(path, snap.Healthy(4, snap.Retired(4))); err != nil {

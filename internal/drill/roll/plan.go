@@ -3,7 +3,6 @@ package roll
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -94,15 +93,17 @@ func (r *Roll) brokenNodes() []string {
 func (r *Roll) requestedNodes(assessment *checks.Assessment) (requested []string, err error) {
 	for _, name := range r.Left {
 		matches, err := assessment.ResolveNodeOrMember(name)
-		if err == nil && r.latest.isRetired(matches[len(matches)-1]) {
-			err = usererr.WithHint(fmt.Errorf("%s has left the cluster: it is unreachable and not an etcd member", name),
+		if err != nil {
+			err = &usererr.UsageError{Err: err}
+		} else if r.latest.isRetired(matches[len(matches)-1]) {
+			err = usererr.WithHint(usererr.Refusef("%s has left the cluster: it is unreachable and not an etcd member", name),
 				"omit a retired node. If %s should rejoin, check its power and network", name)
 		}
 		switch {
 		case err == nil: // a hostname that nodes share selects the last node, regardless of its health
 			requested = append(requested, matches[len(matches)-1])
 		case !r.Continue: // with --continue, an unknown node was removed after the roll began
-			return nil, &usererr.UsageError{Err: err}
+			return nil, err
 		}
 	}
 	return requested, nil

@@ -36,8 +36,8 @@ func TestRollOmitsARetiredNode(t *testing.T) {
 		r := c.newRoll("")
 		r.All, r.Left = false, []string{"cp-4"}
 		_, _, err := r.Plan(t.Context())
-		if _, isUsage := errors.AsType[*usererr.UsageError](err); !isUsage {
-			t.Errorf("error = %v; want a usage error", err)
+		if _, isRefused := errors.AsType[*usererr.RefusedError](err); !isRefused {
+			t.Errorf("error = %v; want a refusal", err)
 		}
 	})
 }
