@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/vipctl/vipctl/internal/backup"
 	"github.com/vipctl/vipctl/internal/backup/etcddb"
@@ -85,7 +83,7 @@ func runEtcdBackup(cmd *cobra.Command, f *factory.Factory, args []string, keep s
 	if err != nil {
 		return err
 	}
-	return cmp.Or(f.WriteDocument(newBackupDocument(result, cmd.Flags())), result.Err())
+	return cmp.Or(f.WriteDocument(newBackupDocument(result, f.Flags.Selection())), result.Err())
 }
 
 // newTransferProgress returns a function that shows the progress in the status line. A long transfer also prints lines, for logs.
@@ -107,8 +105,8 @@ func newTransferProgress(streams *cli.Streams) func(node string, size int64) {
 	}
 }
 
-func newBackupDocument(result *backup.Result, flags *pflag.FlagSet) *report.EtcdBackup {
-	doc := &report.EtcdBackup{Steps: []string{}, Commands: []string{}}
+func newBackupDocument(result *backup.Result, selection remedy.Selection) *report.EtcdBackup {
+	doc := &report.EtcdBackup{}
 	doc.Meta = report.Meta{APIVersion: report.APIVersion, Kind: report.KindEtcdBackup}
 	doc.TakenAt, doc.Context = result.Snapshot.TakenAt, result.Snapshot.Context
 	for _, c := range result.Copies {
@@ -116,28 +114,8 @@ func newBackupDocument(result *backup.Result, flags *pflag.FlagSet) *report.Etcd
 			Node: c.Node, State: string(c.State), Error: c.Error, File: c.File, SizeBytes: c.Size, Revision: c.Revision, RaftIndex: c.Index,
 		})
 	}
-	for _, step := range result.Steps {
-		if step.IsCommand() {
-			step = withClusterSelection(step, flags)
-			doc.Commands = text.AppendUnique(doc.Commands, step.Text())
-		}
-		doc.Steps = append(doc.Steps, step.Text())
-	}
+	doc.Steps, doc.Commands = remedy.Render(selection, result.Steps...)
 	return doc
-}
-
-// withClusterSelection repeats the flags that selected the cluster, so that a pasted command cannot reach another cluster.
-func withClusterSelection(command remedy.Step, flags *pflag.FlagSet) remedy.Step {
-	names := []string{"talosconfig", "context", "cluster", "siderov1-keys-dir"}
-	if strings.HasPrefix(command.Text(), "vipctl ") { // each talosctl command names its own node
-		names = append(names, "endpoints", "nodes")
-	}
-	for _, name := range names {
-		if flags.Changed(name) && !strings.Contains(command.Text(), " --"+name+" ") {
-			command = command.WithArgs([]string{formatFlag(flags.Lookup(name))})
-		}
-	}
-	return command
 }
 
 // newVerifyDatabaseCommand returns the child process in which a backup verifies a copy.

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vipctl/vipctl/internal/cli/cobrautil"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -179,6 +180,15 @@ func (g *Flags) singleContextOptions() (talos.Options, error) {
 		opts.Context = names[0]
 	}
 	return opts, nil
+}
+
+// Selection returns the flags that printed commands repeat.
+func (g *Flags) Selection() remedy.Selection {
+	opts, _ := g.singleContextOptions() // with several contexts, each has its own Flags
+	return remedy.Selection{
+		Talosconfig: opts.Talosconfig, Context: opts.Context, Cluster: opts.Cluster, KeysDir: opts.KeysDir,
+		Endpoints: opts.Endpoints, Nodes: opts.Nodes,
+	}
 }
 
 // WithClusterFlags adds the flags that select one cluster. Help lists them after the flags of the command

@@ -44,7 +44,8 @@ func (s *Symptom) mayRestartEtcd(templates, addresses []string) bool {
 	if !s.d.Nodes.Any(analysis.RestartsEtcdOnChange) || !s.d.Nodes.Any(mayRestart) {
 		return false
 	}
-	return slices.ContainsFunc(templates, namesEtcdSetting) || strings.Contains(s.Expand(s.Summary), "etcd")
+	isEtcdFault := s.d.Check(s.Check).Category == CategoryEtcd || s.ConcernsEtcd
+	return isEtcdFault || slices.ContainsFunc(templates, namesEtcdSetting)
 }
 
 // appendEtcdEdit appends the steps that edit the nodes with the given addresses one at a time. Only the first node gets an

@@ -133,11 +133,11 @@ func (s *Symptom) FixText() (lines []string) {
 // dropRepeatedSteps keeps the first of equal steps. It keeps a repeated command that follows its own introduction, which
 // would otherwise be left without a command.
 func dropRepeatedSteps(steps []remedy.Step) (kept []remedy.Step) {
-	isKept := map[remedy.Step]bool{}
+	isKept := map[string]bool{}
 	for _, step := range steps {
 		isIntroduced := step.IsCommand() && len(kept) > 0 && strings.HasSuffix(kept[len(kept)-1].Text(), ":")
-		if isIntroduced || !isKept[step] {
-			isKept[step] = true
+		if isIntroduced || !isKept[step.Text()] {
+			isKept[step.Text()] = true
 			kept = append(kept, step)
 		}
 	}

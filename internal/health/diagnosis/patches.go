@@ -155,6 +155,9 @@ func (d *Diagnosis) rollPatches(nodes []string, patches ...string) remedy.Step {
 	if len(nodes) == len(d.Snapshot.Nodes) {
 		nodes = []string{"--all"}
 	}
-	format := "vipctl roll" + strings.Repeat(" %s", len(nodes)) + " --no-reboot -- talosctl -n {} patch machineconfig --mode no-reboot"
-	return remedy.Command(format+strings.Repeat(" --patch %s", len(patches)), slices.Concat(nodes, patches)...)
+	args := slices.Concat(nodes, []string{"--no-reboot", "--", "talosctl", "-n", "{}", "patch", "machineconfig", "--mode", "no-reboot"})
+	for _, patch := range patches {
+		args = append(args, "--patch", patch)
+	}
+	return remedy.Command("vipctl roll").WithArgs(args)
 }

@@ -33,6 +33,8 @@ type Type struct {
 	Blocks, MayBlock []string
 	// MayBePlanned is true if maintenance causes the same symptom. Such a symptom does not block a roll.
 	MayBePlanned bool
+	// ConcernsEtcd means that the fix may change the etcd configuration. The checks of CategoryEtcd imply it.
+	ConcernsEtcd bool
 	// Harm is what the symptom means if a roll has caused it.
 	Harm Harm
 	// Supersedes lists less specific types, which are dropped on the nodes that have this symptom.

@@ -63,7 +63,7 @@ func (s *Symptom) ExpandSteps(templates ...string) (steps []remedy.Step) {
 	return steps
 }
 
-// expandCommand shell-quotes each word that has a placeholder. Lists are joined with commas, as talosctl expects.
+// expandCommand fills in the placeholders of each argument. Lists are joined with commas, as talosctl expects.
 func (s *Symptom) expandCommand(command, address string) remedy.Step {
 	var words []string
 	format := strings.Fields(command)

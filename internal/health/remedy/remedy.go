@@ -1,43 +1,13 @@
-// Package remedy builds the steps that vipctl advises. A step that stops, wipes or restores
-// something requires a Proof that nothing milder helps, and etcd must keep quorum while it runs.
+// Package remedy builds the steps that vipctl advises, and renders their commands for the selected cluster.
+// A step that stops, wipes or restores something requires a Proof that nothing milder helps, and etcd must
+// keep quorum while it runs.
 package remedy
 
 import (
 	"fmt"
 
 	"github.com/vipctl/vipctl/internal/health/quorum"
-	"github.com/vipctl/vipctl/internal/util/text"
 )
-
-// Step is a command to paste, or an instruction.
-type Step struct {
-	text      string
-	isCommand bool
-}
-
-// Command returns a command. Each %s in the format is replaced by a shell-quoted word.
-func Command(format string, words ...string) Step {
-	quoted := make([]any, len(words))
-	for i, word := range words {
-		quoted[i] = text.ShellQuote(word)
-	}
-	return Step{text: fmt.Sprintf(format, quoted...), isCommand: true}
-}
-
-// Instruction returns a step that is prose.
-func Instruction(sentence string) Step { return Step{text: sentence} }
-
-// WithArgs returns the command with shell-quoted words appended.
-func (s Step) WithArgs(words []string) Step {
-	s.text += " " + text.ShellJoin(words)
-	return s
-}
-
-// Text returns the command or the instruction.
-func (s Step) Text() string { return s.text }
-
-// IsCommand reports whether the text can be pasted into a shell.
-func (s Step) IsCommand() bool { return s.isCommand }
 
 // Proof is the justification for a disruptive step: the reason why no less disruptive step would help. The
 // zero value justifies no step.

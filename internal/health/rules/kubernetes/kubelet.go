@@ -64,7 +64,7 @@ var (
 		FixIfUnexplained: []string{"Check the events of the service:", "$ talosctl -n {addresses} service kubelet"},
 	}
 	coreServicesDown = diagnosis.Type{
-		Check: KubeletID, AlsoFails: etcd.VotersID, Severity: diagnosis.Fail,
+		Check: KubeletID, AlsoFails: etcd.VotersID, Severity: diagnosis.Fail, ConcernsEtcd: true,
 		Breaks: diagnosis.AllOfNode &^ diagnosis.Network, Needs: diagnosis.Machine,
 		Supersedes: []*diagnosis.Type{&kubeletDown},
 		Logs:       evidence.Boot,

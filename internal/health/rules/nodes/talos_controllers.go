@@ -64,6 +64,8 @@ var (
 	// clientController matches the controllers that fail whenever the kubelet, etcd or the Kubernetes API is unavailable.
 	clientController = text.LazyRegexp(`^kubeaccess\.|` +
 		`\.(NodeApply|NodeStatus|ManifestApply|KubeletStaticPod|Endpoint|KubernetesPu..|Member|AdvertisedPeer)Controller`)
+	// etcdController matches the controllers that read the etcd configuration.
+	etcdController = text.LazyRegexp(`^etcd\.|^secrets\.\w*Etcd`)
 	// number matches counters, times, ports and pointers. It captures IP addresses.
 	number = text.LazyRegexp(`(\d+(?:\.\d+){3}|[\da-f:]*::[\da-f:]*)|\b\d[\w.µ]*`)
 	// controllerField captures the error and the controller in a line of the kernel log.
@@ -93,6 +95,7 @@ func checkTalosControllers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s := found.Add(&controllerFails, n.Name).With("controller", f.Controller).With("count", f.Count)
 			s.With("ago", max(time.Second, d.Nodes.Clocks.Since(n, f.Last))).Error = analysis.ShortenError(f.Error)
 			s.With("error", s.Error).With("faults", controllerFaults(f))
+			s.ConcernsEtcd = etcdController().MatchString(f.Controller)
 			if cause := analysis.CauseInError(f.Error); cause == analysis.DiskError || cause == analysis.DiskFull {
 				s.Needs = diagnosis.EtcdStorage
 			}
