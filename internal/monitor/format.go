@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
@@ -128,13 +129,19 @@ func (e Event) Explanation() string {
 // Message returns the text of a notification. Messages that may page someone also state whether
 // the Kubernetes API is available and what to run first.
 func (e Event) Message() string {
+	// The reader is on another machine, where the paths of the monitor do not apply. In a pod, every context is "default".
+	var renderer remedy.Renderer
+	if e.Context != "default" {
+		renderer.Selection.Context = e.Context
+	}
+	doctor := renderer.Command("vipctl doctor")
 	switch {
 	case e.Type == Down:
 		message := fmt.Sprintf("The Kubernetes API has been unreachable at %s since %s", e.VIP, e.StartedAt.Local().Format("15:04:05 MST"))
-		return e.withReasons(message) + `. Run "vipctl doctor" to diagnose the problem.`
+		return e.withReasons(message) + `. Run "` + doctor + `" to diagnose the problem.`
 	case e.OwnerFailed() && e.Moved() && e.Reason != "":
-		return fmt.Sprintf(`Fast failover moved %s to %s after %s: %s. The Kubernetes API is available. Run "vipctl doctor" to check %s.`,
-			e.VIP, e.NewOwner, e.formatDowntimeWithoutBounds(), e.Reason, e.OldOwner)
+		return fmt.Sprintf(`Fast failover moved %s to %s after %s: %s. The Kubernetes API is available. Run "%s" to check %s.`,
+			e.VIP, e.NewOwner, e.formatDowntimeWithoutBounds(), e.Reason, doctor, e.OldOwner)
 	default:
 		return e.Sentence()
 	}

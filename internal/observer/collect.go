@@ -74,6 +74,7 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 		}
 		markNodesRebootedByDrill(snap)
 	}
+	snap.Selection = o.Kube.WithContext(o.selection)
 	snap.LeaseTTL = time.Duration(o.Settings.LeaseTTL).Seconds() // a saved snapshot must yield the same predictions
 	for _, named := range o.NamedVIPs {
 		if err := validateVIP(snap, named); err != nil {

@@ -3,6 +3,7 @@ package observer
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -76,8 +77,8 @@ func (o *Observer) suggestEndpoint(ctx context.Context, nobody *collect.NoNodeAv
 		}
 		for _, addr := range cert.Addresses {
 			if addr.IsGlobalUnicast() && !slices.Contains(tried, addr) {
-				return usererr.WithHint(nobody, "the certificate served on %s lists the node address %s; "+
-					"retry with --endpoints %[2]s, or run \"talosctl config endpoint %[2]s\"", server, addr)
+				advice := fmt.Sprintf("the certificate served on %s lists the node address %s; retry with --endpoints %[2]s, or run", server, addr)
+				return usererr.WithCommandHint(nobody, advice, o.Renderer().Command("talosctl config endpoint %s", addr.String()))
 			}
 		}
 	}

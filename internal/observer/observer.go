@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/etcd"
@@ -25,6 +26,7 @@ type Observer struct {
 	Kube        *kube.Client
 	NamedVIPs   []netip.Addr // the VIPs specified with --vip
 	knownVIPs   []netip.Addr // VIPs to query even if no node reports them
+	selection   cluster.Selection
 }
 
 // Config describes the cluster to observe.
@@ -34,6 +36,8 @@ type Config struct {
 	Kube        *kube.Client
 	// NamedVIPs replace the VIPs in Settings. Collect fails if one of them is not a VIP of the cluster.
 	NamedVIPs []netip.Addr
+	// Selection holds the flags that selected the cluster.
+	Selection cluster.Selection
 }
 
 // New creates an Observer. It does not contact the cluster.
@@ -46,6 +50,7 @@ func New(cfg Config, opts CollectOptions) (*Observer, error) {
 	if len(knownVIPs) == 0 {
 		knownVIPs = cfg.Settings.VIPs
 	}
+	cfg.Selection.HasClientCertificate = !cfg.Talosconfig.Expires().IsZero()
 	return &Observer{
 		CollectOptions: opts,
 		Settings:       cfg.Settings,
@@ -54,7 +59,13 @@ func New(cfg Config, opts CollectOptions) (*Observer, error) {
 		Kube:           cfg.Kube,
 		NamedVIPs:      cfg.NamedVIPs,
 		knownVIPs:      knownVIPs,
+		selection:      cfg.Selection,
 	}, nil
+}
+
+// Renderer renders commands for the observed cluster.
+func (o *Observer) Renderer() remedy.Renderer {
+	return remedy.For(&cluster.Snapshot{Selection: o.Kube.WithContext(o.selection), Context: o.Talosconfig.Context, Forwarded: o.Talosconfig.Forwarded})
 }
 
 // Etcd returns a client for the VIP elections in etcd. It uses the same proxy as the Kubernetes client.
@@ -92,7 +103,8 @@ func (o *Observer) KubeconfigHint(snap *cluster.Snapshot, purpose string) []stri
 	if !HasRole(o.Talosconfig, "os:admin") { // talosctl kubeconfig requires that role
 		return []string{"hint: to " + purpose + ", pass --kubeconfig"}
 	}
-	return []string{"hint: to " + purpose + ", fetch a kubeconfig:", "  $ talosctl -n " + snap.Nodes[i].Addr.String() + " kubeconfig"}
+	fetch := remedy.For(snap).Command("talosctl -n %s kubeconfig", snap.Nodes[i].Addr.String())
+	return []string{"hint: to " + purpose + ", fetch a kubeconfig:", "  $ " + fetch}
 }
 
 // ReachableAPIServers returns the addresses of the nodes whose kube-apiserver accepted a connection from this machine. Clients try

@@ -94,7 +94,8 @@ func (r *run) requireConclusiveBaseline() error {
 		return &RefusedError{
 			Guard:  GuardBaseline,
 			Reason: "cannot measure the downtime, because no request for https://" + readyz.Target + "/readyz succeeded",
-			Remedy: "this host must reach a ready kube-apiserver at the VIP, without a TLS proxy. To check the VIP, run: vipctl doctor",
+			Remedy: "this host must reach a ready kube-apiserver at the VIP, without a TLS proxy. To check the VIP, run: " +
+				r.out.renderer.Command("vipctl doctor"),
 		}
 	}
 	if found := r.measureWithoutFault(probes, 0).findDoubt(); found.reason != "" {
@@ -106,7 +107,7 @@ func (r *run) requireConclusiveBaseline() error {
 // measureWithoutFault returns the outcome of a drill whose fault was at the given time, or as soon after as every prober had
 // succeeded. A drill evaluates only the probers that succeeded before the fault.
 func (r *run) measureWithoutFault(probes []Probe, from time.Duration) Outcome {
-	out := Outcome{Target: r.target.Name, Resolution: r.out.Resolution, FaultAt: from}
+	out := Outcome{Target: r.target.Name, Resolution: r.out.Resolution, FaultAt: from, renderer: r.out.renderer}
 	out.Probes = slices.DeleteFunc(probes, func(p Probe) bool { return !slices.ContainsFunc(p.Samples, isGood) })
 	for _, p := range out.Probes {
 		firstSuccess := p.Samples[slices.IndexFunc(p.Samples, isGood)]

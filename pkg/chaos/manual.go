@@ -28,8 +28,10 @@ func (e *poweredOffError) Error() string {
 }
 
 func (e *poweredOffError) Hint() string {
-	return "restore power to " + text.List(e.nodes) + ", and then run: vipctl recover"
+	return "restore power to " + text.List(e.nodes) + ", and then run: " + e.HintCommand()
 }
+
+func (e *poweredOffError) HintCommand() string { return "vipctl recover" }
 
 // useOperator turns a drill that cuts power into a manual drill.
 func (r *run) useOperator() {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -54,11 +56,14 @@ type Outcome struct {
 	// event that could not be observed to the reason.
 	Moments   []Moment
 	Unwatched map[string]string
+
+	renderer remedy.Renderer
 }
 
 // SetInitialState sets the fields that describe the cluster before the fault.
 func (o *Outcome) SetInitialState(before State) {
 	o.Owner, o.OwnerLeads, o.Leader = before.Owner, before.Leads(), before.Leader
+	o.renderer = remedy.For(before.Snapshot)
 	o.KubePrism = kubePrismStatus(before.Snapshot)
 }
 
@@ -134,14 +139,14 @@ func (o Outcome) Hint() string {
 	var hinted interface{ Hint() string }
 	switch off, isOff := errors.AsType[*poweredOffError](o.Err); {
 	case isOff:
-		return off.Hint()
+		return usererr.HintOf(o.renderer.Hint(off))
 	case o.Phase == NotRecovered && o.Mode.NeedsPower:
-		return o.Target + " may still be powered off. To restore power, run: vipctl recover"
+		return o.Target + " may still be powered off. To restore power, run: " + o.renderer.Command("vipctl recover")
 	case o.Phase == NotRecovered && o.Mode.Name == "soft":
-		return "the kubelet on " + o.Target + " may be stopped. To start it, run: vipctl recover"
+		return "the kubelet on " + o.Target + " may be stopped. To start it, run: " + o.renderer.Command("vipctl recover")
 	case o.Phase == NotRecovered:
-		return "to wait for the cluster to recover, run: vipctl doctor --wait 10m"
-	case errors.As(o.Err, &hinted):
+		return "to wait for the cluster to recover, run: " + o.renderer.Command("vipctl doctor --wait 10m")
+	case errors.As(o.renderer.Hint(o.Err), &hinted):
 		return hinted.Hint()
 	case o.Doubt() != "":
 		return o.findDoubt().hint

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -61,7 +62,8 @@ func SelectTarget(d Drill, now State) (cluster.Node, error) {
 	}
 	name = cmp.Or(d.Target, name)
 	if name == "" {
-		return cluster.Node{}, &RefusedError{Guard: "leader", Reason: "cannot determine the etcd leader", Remedy: "to check etcd, run: vipctl etcd"}
+		hint := "to check etcd, run: " + remedy.For(now.Snapshot).Command("vipctl etcd")
+		return cluster.Node{}, &RefusedError{Guard: "leader", Reason: "cannot determine the etcd leader", Remedy: hint}
 	}
 	if n := now.Snapshot.Node(name); n != nil {
 		return *n, nil

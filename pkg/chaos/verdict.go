@@ -126,13 +126,11 @@ func (o Outcome) Doubt() string {
 // doubt is a reason why a drill cannot pass, and the next step.
 type doubt struct{ reason, hint string }
 
-const (
-	checkHostHint    = "keep this host awake, connected and idle, and retry. To check this host, run: vipctl selftest"
-	checkClusterHint = "to check the cluster before you retry, run: vipctl doctor --since 1h"
-)
+const checkHostHint = "keep this host awake, connected and idle, and retry. To check this host, run: vipctl selftest"
 
 // findDoubt returns the zero value if the drill was observed and only its target was disrupted.
 func (o Outcome) findDoubt() doubt {
+	checkClusterHint := "to check the cluster before you retry, run: " + o.renderer.Command("vipctl doctor --since 1h")
 	if len(o.Rebooted) > 0 {
 		return doubt{text.List(o.Rebooted) + " also rebooted during the drill", checkClusterHint}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -153,12 +154,12 @@ func (l *noteList) add(isQuiet bool, about, hint, format string, args ...any) {
 	*l = append(*l, EtcdNote{About: about, Message: fmt.Sprintf(format, args...), Hint: hint, Quiet: isQuiet})
 }
 
-// talosctlOn returns the start of a talosctl command for a node.
-func (a *Assessment) talosctlOn(node string) string {
+// etcdCommand returns a talosctl etcd command for a node, or "" if the node is unknown.
+func (a *Assessment) etcdCommand(node, subcommand string) string {
 	if n := a.Snapshot.Node(node); n != nil {
-		return "talosctl -n " + text.ShellQuote(n.At())
+		return remedy.For(a.Snapshot).Command("talosctl -n %s etcd %s", n.At(), subcommand)
 	}
-	return "talosctl -n "
+	return ""
 }
 
 // etcdNotes returns information that does not affect the verdict. Quiet notes are for scripts only, because
@@ -168,7 +169,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 	notes := noteList{}
 	if !a.diagnosis.Nodes.WasEtcdQueried() {
 		notes.add(shownNote, "notAsked", "save a snapshot that includes etcd with vipctl etcd --save FILE",
-			"the snapshot has no etcd data because it was saved by another command, such as vipctl owner")
+			"the snapshot has no etcd data because it was saved by another command, such as owner")
 	}
 	if quorum.HasRedundantVoter(e.Voters) {
 		notes.add(quietNote, "evenVoters", "use three or five control plane nodes",
@@ -179,7 +180,7 @@ func etcdNotes(a *Assessment, e *EtcdState) []EtcdNote { //nolint:gocyclo // a l
 	for _, v := range a.VIPs {
 		leads := analyzed.Leadership(v.Owner) == vip.OwnerLeads && analyzed.Quorum.SurvivesWithout(v.Owner) == quorum.Won
 		if leads && !a.Timing().Agents {
-			notes.add(shownNote, "leaderOwnsVIP", a.talosctlOn(v.Owner)+" etcd forfeit-leadership",
+			notes.add(shownNote, "leaderOwnsVIP", a.etcdCommand(v.Owner, "forfeit-leadership"),
 				"%s is the etcd leader and owns %s, so failover after a crash takes %s instead of %s",
 				v.Owner, v.Addr, formatRange(a.Timing().Crash(vip.OwnerLeads)), formatRange(a.Timing().Crash(vip.OwnerFollows)))
 		}
@@ -239,16 +240,16 @@ func (l *noteList) addForMembers(a *Assessment, e *EtcdState) {
 		}
 		n := a.Snapshot.Node(m.Node)
 		if m.Fragmentation > fragmentationThreshold && m.DBInUse > minBytesInUse {
-			l.add(shownNote, "fragmentation", a.talosctlOn(m.Node)+" etcd defrag",
+			l.add(shownNote, "fragmentation", a.etcdCommand(m.Node, "defrag"),
 				"%.0f%% of the etcd database on %s (%d MiB) is unused space. %s", 100*m.Fragmentation, m.Label(), m.DBSize>>20, defragmentationOrder(m))
 		}
 		if n != nil && a.diagnosis.Nodes.IsDatabaseNearQuota(n) {
-			l.add(quietNote, "databaseSize", a.talosctlOn(m.Node)+" etcd defrag",
+			l.add(quietNote, "databaseSize", a.etcdCommand(m.Node, "defrag"),
 				"the etcd database on %s (%d MiB) is close to its quota", m.Label(), m.DBSize>>20)
 		}
 	}
 	if len(versions) > 1 {
-		l.add(shownNote, "etcdVersions", "if vipctl can-i upgrade allows it, finish the Talos upgrade",
+		l.add(shownNote, "etcdVersions", "if "+remedy.For(a.Snapshot).Command("vipctl can-i upgrade")+" allows it, finish the Talos upgrade",
 			"the members run %d different etcd versions", len(versions))
 	}
 	if len(talos) > 1 {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -50,7 +50,7 @@ func (a *Assessment) Problems(results []Result) []Problem {
 	}
 	problems, suppressedProblems, screen := []Problem{}, []Problem{}, ""
 	for _, cause := range a.diagnosis.Problems(outcomes) {
-		p := newProblem(cause)
+		p := a.newProblem(cause)
 		if why := suppressed[cause.Check]; why != "" {
 			p.Severity, p.What = string(Note), p.What+" (suppressed: "+why+")"
 			suppressedProblems = append(suppressedProblems, p)
@@ -69,21 +69,16 @@ func (a *Assessment) Problems(results []Result) []Problem {
 }
 
 // newProblem builds the Problem for a root cause.
-func newProblem(cause *diagnosis.Symptom) Problem {
+func (a *Assessment) newProblem(cause *diagnosis.Symptom) Problem {
 	p := Problem{
 		ID: cause.Check, Severity: string(cause.Severity), Nodes: append([]string{}, cause.Nodes...),
 		What: cause.SummaryText(), Evidence: cause.EvidenceText(), So: cause.ImpactText(),
-		Do: []string{}, Commands: []string{}, Explains: cause.OtherAffectedChecks(),
+		Explains: cause.OtherAffectedChecks(),
 	}
 	if cause.Severity == diagnosis.Unknown {
 		p.Severity = string(Warn)
 	}
-	for _, step := range cause.FixSteps() {
-		if step.IsCommand() {
-			p.Commands = text.AppendUnique(p.Commands, step.Text())
-		}
-		p.Do = append(p.Do, step.Text())
-	}
+	p.Do, p.Commands = remedy.For(a.Snapshot).Steps(cause.FixSteps()...)
 	return p
 }
 

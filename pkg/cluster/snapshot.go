@@ -24,6 +24,8 @@ type Snapshot struct {
 	TakenAt    time.Time `json:"takenAt"`
 	// Context is the talosconfig context, or "" if none was specified.
 	Context string `json:"context,omitempty"`
+	// Selection is not saved, because its paths are valid only on this machine.
+	Selection Selection `json:"-"`
 	// Endpoints lists the endpoints from the talosconfig or --endpoints, with the addresses that they resolve
 	// to.
 	Endpoints []Endpoint `json:"endpoints"`

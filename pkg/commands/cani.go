@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/settle"
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -128,7 +129,7 @@ func printCanIHints(
 		printUpgradeHints(f.Streams, snapshot, action.Image, items)
 	}
 	if running != nil {
-		f.Streams.Errorf("hint: %s", usererr.HintOf(running))
+		f.Streams.Errorf("hint: %s", usererr.HintOf(remedy.For(snapshot).Hint(running)))
 	} else if isUpgrade && live != nil {
 		f.Streams.WriteLines(live.KubeconfigHint(snapshot, "check PodDisruptionBudgets"))
 	}

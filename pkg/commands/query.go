@@ -10,7 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/collect"
@@ -72,8 +72,10 @@ func queryContexts[D any](ctx context.Context, f *factory.Factory, query queryFu
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			doc, code, err := query(ctx, open(name))
+			one := open(name)
+			doc, code, err := query(ctx, one)
 			if err != nil {
+				err = one.Flags.Renderer().Hint(err)
 				code = cli.ExitFailed
 				items[i].Failure = report.NewError(err.Error(), factory.AnnotateSingleContextFlags(usererr.HintOf(err)), int(cli.CodeOf(err)))
 				items[i].Failure.Context = name
@@ -104,6 +106,6 @@ func warnAboutEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
 	}
 	if warned {
 		streams.Errorf("hint: the endpoints should be the control plane nodes. If they are not, run:")
-		streams.Errorf("  $ talosctl --context %s config endpoint ADDRESS...", text.ShellQuote(snap.Context))
+		streams.WriteLines([]string{"  $ " + remedy.For(snap).Command("talosctl config endpoint ADDRESS...")})
 	}
 }

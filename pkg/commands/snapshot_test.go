@@ -204,7 +204,7 @@ func TestWarnsAboutNonNodeEndpoints(t *testing.T) {
 	})
 	want := regexp.MustCompile(`^warning: .* vip\.example .*\n` +
 		`warning: .* 10\.5\.0\.99 .*connection refused\n` +
-		`hint: .*\n  \$ talosctl --context healthy config endpoint .*\n$`)
+		`hint: .*\n  \$ talosctl config endpoint .* --context healthy\n$`)
 	for _, command := range []string{"owner", "etcd"} {
 		if _, stderr, code := vipctl(t, command+" --from "+path); code != 0 || !want.MatchString(stderr) {
 			t.Errorf("vipctl %s = exit code %d, stderr\n%s\nwant 0,\n%s", command, code, stderr, want)

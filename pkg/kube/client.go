@@ -39,6 +39,7 @@ type Client struct {
 
 	cfg     *Config
 	adopted *atomic.Pointer[Config] // the candidate that belongs to this cluster
+	match   *atomic.Int32           // the first known contextMatch between cfg and a node
 	router  *router
 
 	timeout   time.Duration
@@ -64,6 +65,7 @@ func New(cfg *Config, timeout time.Duration) (*Client, error) {
 	c := &Client{
 		cfg:       cfg,
 		adopted:   &atomic.Pointer[Config]{},
+		match:     &atomic.Int32{},
 		timeout:   timeout,
 		port:      Port,
 		ports:     &sync.Map{},
@@ -124,6 +126,7 @@ type probeResult struct {
 	cluster.APIServer
 	accepted *Config   // the candidate whose credentials the server accepted, or nil
 	untried  []*Config // the other candidates whose CA verifies the server
+	match    contextMatch
 }
 
 // probeWithServerName is like Look, but sends a server name. A proxy can route by that name, and a server can
@@ -160,6 +163,7 @@ func (c *Client) probe(ctx context.Context, cfg *Config, at netip.AddrPort, name
 		VerifyConnection: func(state tls.ConnectionState) error {
 			matching := cfg.credentialsFor(state)
 			credentials, server.untried = matching[0], matching[1:]
+			server.match = c.cfg.matchServer(state)
 			return nil
 		},
 		GetClientCertificate: func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -244,7 +248,7 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 			for _, n := range snap.Each() {
 				if n.Addr == about.Addr && !about.VIP {
 					n.APIServer, n.Apid = cluster.Got(server.APIServer), apid
-					c.adopt(server.accepted, n)
+					c.adopt(server, n)
 				}
 			}
 		}

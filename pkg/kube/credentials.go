@@ -22,11 +22,13 @@ func (c *Client) config() *Config {
 	return cmp.Or(c.adopted.Load(), c.cfg)
 }
 
-// adopt adopts the candidate that a node's kube-apiserver accepted, which may be nil. Another cluster can respond on a VIP
-// or on the address of a missing node, so the node must have responded to the Talos API directly.
-func (c *Client) adopt(candidate *Config, n *cluster.Node) {
+// adopt adopts the candidate that a node's kube-apiserver accepted, if any, and records whether the specified context
+// matches. Another cluster can respond on a VIP or on the address of a missing node, so the node must have
+// responded to the Talos API directly.
+func (c *Client) adopt(server probeResult, n *cluster.Node) {
 	if n.Reachable.Known() && n.Via == "" {
-		c.adopted.CompareAndSwap(nil, candidate)
+		c.adopted.CompareAndSwap(nil, server.accepted)
+		c.match.CompareAndSwap(int32(matchUnknown), int32(server.match))
 	}
 }
 

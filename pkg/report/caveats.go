@@ -25,5 +25,5 @@ func (d *DoctorReport) describeUnchecked() string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "Could not check " + text.List(names) + `. See "vipctl doctor --all".`
+	return "Could not check " + text.List(names) + `. See "` + d.renderer.Command("vipctl doctor --all") + `".`
 }

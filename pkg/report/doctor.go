@@ -36,7 +36,7 @@ func (d *DoctorReport) Grids(wide bool) []Grid {
 	}
 	closing := Grid{Title: d.closingSummary(listsChecks)}
 	if unchecked := d.describeUnchecked(); unchecked != "" && !listsChecks {
-		closing.Title = strings.TrimSuffix(closing.Title, listChecksHint) + " " + unchecked
+		closing.Title = strings.TrimSuffix(closing.Title, d.listChecksHint()) + " " + unchecked
 	}
 	closing.addFooter(d.Hint...)
 	grids = append(grids, closing)
@@ -55,14 +55,16 @@ func statusLabel(status checks.Status) string {
 	}
 }
 
-const listChecksHint = ` Run "vipctl doctor --all" to list every check.`
+func (d *DoctorReport) listChecksHint() string {
+	return ` Run "` + d.renderer.Command("vipctl doctor --all") + `" to list every check.`
+}
 
 // closingSummary counts the problems and names the command to run next.
 func (d *DoctorReport) closingSummary(listsChecks bool) string {
 	isNote := func(p checks.Problem) bool { return p.Severity == string(checks.Note) }
 	isNotOK := func(l checks.Line) bool { return l.Status != checks.Pass && l.Status != checks.Skip }
 	isHealthyVIP := func(l checks.Line) bool { return l.Category == checks.VIPs && l.Status == checks.Pass }
-	listHint := listChecksHint
+	listHint := d.listChecksHint()
 	if listsChecks {
 		listHint = ""
 	}
@@ -74,7 +76,7 @@ func (d *DoctorReport) closingSummary(listsChecks bool) string {
 	case d.Recent != nil:
 		return "No problems found now."
 	case d.Timeline == nil && len(d.Unchecked) == 0 && slices.ContainsFunc(d.summary, isHealthyVIP):
-		return `No problems found. Run "vipctl owner --history" to list past failovers.`
+		return `No problems found. Run "` + d.renderer.Command("vipctl owner --history") + `" to list past failovers.`
 	default:
 		return "No problems found."
 	}

@@ -28,7 +28,7 @@ func (d *DoctorReport) timelineGrids() []Grid {
 	if len(events.Rows) == 0 {
 		events.Title = "No events or log messages found since " + since + "."
 	}
-	return []Grid{events, coverageGrid(d.Timeline.Coverage, nodes)}
+	return []Grid{events, d.coverageGrid(d.Timeline.Coverage, nodes)}
 }
 
 // formatLocalTimestamp formats a time in the local time zone. It returns "" for the zero time.
@@ -90,7 +90,7 @@ func formatCountAndDuration(e checks.TimelineEntry) string {
 }
 
 // coverageGrid renders one row for each log, or several if its coverage differs between the nodes.
-func coverageGrid(coverage []checks.LogCoverage, allNodes []string) Grid {
+func (d *DoctorReport) coverageGrid(coverage []checks.LogCoverage, allNodes []string) Grid {
 	type row struct{ log, coverage string }
 	var logs []string
 	var rows []row
@@ -108,7 +108,7 @@ func coverageGrid(coverage []checks.LogCoverage, allNodes []string) Grid {
 		g.addRow(r.log, formatNodeSet(nodes[r], allNodes)+": "+r.coverage)
 	}
 	g.addFooter("The timeline shows only what the nodes recorded. It cannot see a hung kube-apiserver, or a network fault between " +
-		`clients and the VIP. To record those, run "vipctl monitor".`)
+		`clients and the VIP. To record those, run "` + d.renderer.Command("vipctl monitor") + `".`)
 	return g
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -174,9 +175,10 @@ type DoctorReport struct {
 	// Hint holds the lines that follow the table output. It is not encoded.
 	Hint []string `json:"-"`
 
-	results []checks.Result // current check IDs only
-	summary []checks.Line   // the summary rows of the table output
-	all     bool
+	results  []checks.Result // current check IDs only
+	summary  []checks.Line   // the summary rows of the table output
+	all      bool
+	renderer remedy.Renderer
 }
 
 // NewDoctor returns the DoctorReport for the check results. If all is set, the table output lists every
@@ -193,6 +195,7 @@ func NewDoctor(a *checks.Assessment, results []checks.Result, all bool) *DoctorR
 		results:   results,
 		summary:   a.Summary(results),
 		all:       all,
+		renderer:  remedy.For(a.Snapshot),
 	}
 }
 

@@ -1,11 +1,13 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -112,13 +114,14 @@ func (r *DrillReport) resumeLines() []string {
 		return nil
 	}
 	left := text.List(r.Roll.Left)
+	command := cmp.Or(r.Roll.ResumeCommand, remedy.Renderer{Context: r.Context}.Line(r.Roll.resumeStep())) // older reports lack the field
 	switch {
-	case r.Roll.CommandAffectsOtherNodes: // --continue would repeat the command
-		return []string{"Correct the command, and then start a new roll: vipctl roll " + text.ShellJoin(r.Roll.Left) + " -- COMMAND"}
+	case r.Roll.CommandAffectsOtherNodes:
+		return []string{"Correct the command, and then start a new roll: " + command}
 	case len(r.Drills) > 0 && r.Drills[len(r.Drills)-1].Result.Stops():
-		return []string{"Once the cause is fixed, resume with " + left + ": vipctl roll --continue"}
+		return []string{"Once the cause is fixed, resume with " + left + ": " + command}
 	}
-	return []string{"To resume with " + left + ", run: vipctl roll --continue"}
+	return []string{"To resume with " + left + ", run: " + command}
 }
 
 // failureAndNoteLines returns everything to report about a drill, most severe first.

@@ -239,8 +239,11 @@ var (
 	indentedLabel = text.LazyRegexp(`^ +\S+  +`)
 )
 
-// doctorHint matches the quoted command in the closing lines of doctor.
-var doctorHint = text.LazyRegexp(`"vipctl doctor --[^"]{1,20}"`)
+// quotedCommand matches a vipctl command with flags in a sentence.
+var quotedCommand = text.LazyRegexp(`"vipctl [a-z-]+ --[^"]+"`)
+
+// commandEnd matches the punctuation at which a sentence continues after a command.
+var commandEnd = text.LazyRegexp(`[,;] |\(`)
 
 // wrapSentence breaks a sentence between words, and indents the continuation lines. A command stays on one line so that it can be
 // pasted, even after a colon at the end of a sentence.
@@ -267,12 +270,12 @@ func wrapSentence(line string, width int) string {
 	isQuoted := strings.Contains(sentence, `"`) && strings.Contains(command, `"`) // such as a command in a log line
 	if found && !isQuoted {                                                       // keep the command on one line
 		end := len(command)
-		if i := strings.IndexAny(command, ",;("); i >= 0 {
-			end = i
+		if at := commandEnd().FindStringIndex(command); at != nil {
+			end = at[0]
 		}
 		text = sentence + ": " + strings.ReplaceAll(command[:end], " ", wrap.NoBreakSpace) + command[end:]
 	}
-	text = doctorHint().ReplaceAllStringFunc(text, func(hint string) string { return strings.ReplaceAll(hint, " ", wrap.NoBreakSpace) })
+	text = quotedCommand().ReplaceAllStringFunc(text, func(hint string) string { return strings.ReplaceAll(hint, " ", wrap.NoBreakSpace) })
 	return lead + strings.ReplaceAll(wrap.Text(text, width, indent), wrap.NoBreakSpace, " ")
 }
 

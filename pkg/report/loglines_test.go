@@ -88,7 +88,7 @@ func TestLogLinesAreEscapedAndWrapped(t *testing.T) {
 func TestKernelLogIsNamedDmesg(t *testing.T) {
 	line := checks.LogLine{Log: cluster.KernelLog, Nodes: []string{"cp-1"}, Line: "[talos] controller failed", Count: 1}
 	entry := checks.TimelineEntry{Type: checks.EntryLog, Log: cluster.KernelLog}
-	coverage := coverageGrid([]checks.LogCoverage{{Log: cluster.KernelLog}}, nil)
+	coverage := new(DoctorReport).coverageGrid([]checks.LogCoverage{{Log: cluster.KernelLog}}, nil)
 	for _, got := range []string{line.Source(), line.String(), formatTimelineEntry(entry, nil), coverage.Rows[0][0]} {
 		if !strings.HasPrefix(got, "dmesg") {
 			t.Errorf("got %q, want the name dmesg", got)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -37,6 +38,7 @@ type Permissions struct {
 	Blocking map[string][]string // blocking PodDisruptionBudgets by node name
 
 	header     Look
+	renderer   remedy.Renderer
 	singleNode bool
 	causes     []checks.Problem // etcd problems, if the action is not allowed
 	outages    []string         // a note for each VIP that is down
@@ -45,10 +47,11 @@ type Permissions struct {
 // NewPermissions evaluates the action for one node, or for all nodes if none is given. If the node does not
 // exist, the error is a *checks.UnknownNameError.
 func NewPermissions(a *checks.Assessment, action checks.Action, node ...string) (*Permissions, error) {
-	doc := &Permissions{header: newSnapshotHeader(KindPermission, a), singleNode: len(node) > 0}
+	doc := &Permissions{header: newSnapshotHeader(KindPermission, a), renderer: remedy.For(a.Snapshot), singleNode: len(node) > 0}
 	for _, v := range a.VIPs {
 		if v.IsDown() || v.Verdict == vip.Unowned {
-			doc.outages = append(doc.outages, fmt.Sprintf(`WARN  This host cannot use the Kubernetes API at %s. Run "vipctl doctor".`, v.Addr))
+			doctor := doc.renderer.Command("vipctl doctor")
+			doc.outages = append(doc.outages, fmt.Sprintf(`WARN  This host cannot use the Kubernetes API at %s. Run "%s".`, v.Addr, doctor))
 		}
 	}
 	var err error
@@ -162,14 +165,26 @@ func (p *Permissions) multiNodeAdvice() (lines []string) {
 		lines = append(lines, "Take down one node at a time, and run can-i again before each node.")
 	}
 	if p.Items[0].Action == "shutdown" {
-		lines = append(lines, "To shut down the whole cluster, back up etcd:", "  $ vipctl etcd backup",
-			"Shut down any workers, and then all control plane nodes:")
-		for _, node := range p.Names() { // each node is its own endpoint, because the others may already be off
-			lines = append(lines, fmt.Sprintf("  $ talosctl -n %s -e %[1]s shutdown --force --wait=false", text.ShellQuote(node)))
-		}
-		lines = append(lines, "Later, power on these nodes together, and then the workers. etcd will resume with its existing data.")
+		steps, commands := p.renderer.Steps(p.shutdownSteps()...)
+		lines = append(lines, markCommands(steps, commands, "  "+prompt)...)
 	}
 	return lines
+}
+
+// shutdownSteps returns the steps that shut down the whole cluster.
+func (p *Permissions) shutdownSteps() []remedy.Step {
+	steps := []remedy.Step{
+		remedy.Instruction("To shut down the whole cluster, back up etcd:"), remedy.Command("vipctl etcd backup"),
+		remedy.Instruction("Shut down any workers, and then all control plane nodes:"),
+	}
+	for _, node := range p.Names() {
+		talosctl := remedy.Command("talosctl -n %s", node)
+		if !p.renderer.IsOmni { // each node is its own endpoint, because the others may already be off
+			talosctl = talosctl.WithArgs([]string{"-e", node})
+		}
+		steps = append(steps, talosctl.WithArgs([]string{"shutdown", "--force", "--wait=false"}))
+	}
+	return append(steps, remedy.Instruction("Later, power on these nodes together, and then the workers. etcd will resume with its existing data."))
 }
 
 // describeMoves describes where the node's VIPs will move, and how quickly.

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // Roll is the progress of a run of vipctl roll. Done includes the nodes of an earlier run that this run
@@ -22,6 +24,8 @@ type Roll struct {
 	// CommandAffectsOtherNodes is true if the roll stopped because its command disrupted another node than the one in
 	// progress, or tried to.
 	CommandAffectsOtherNodes bool `json:"commandAffectsOtherNodes,omitempty"`
+	// ResumeCommand processes the remaining nodes. It is omitted if no node remains.
+	ResumeCommand string `json:"resumeCommand,omitempty"`
 	// NewProblems are the problems that the cluster had at the end of the run, but not before the roll.
 	NewProblems []RollProblem `json:"newProblems,omitempty"`
 }
@@ -189,4 +193,18 @@ func (d Drill) formatRecoveryTime() (back string) {
 // rollProgress reports how many nodes are done.
 func (r *DrillReport) rollProgress() string {
 	return fmt.Sprintf("%d of %s done.", len(r.Roll.Done), text.Count(len(r.Roll.Done)+len(r.Roll.Left), "node", "nodes"))
+}
+
+// SetResumeCommand sets Roll.ResumeCommand for the cluster of the snapshot.
+func (r *Roll) SetResumeCommand(s *cluster.Snapshot) {
+	if len(r.Left) > 0 {
+		r.ResumeCommand = remedy.For(s).Line(r.resumeStep())
+	}
+}
+
+func (r *Roll) resumeStep() remedy.Step {
+	if r.CommandAffectsOtherNodes { // --continue would repeat the command
+		return remedy.Command("vipctl roll").WithArgs(r.Left).WithArgs([]string{"--", "COMMAND"})
+	}
+	return remedy.Command("vipctl roll --continue")
 }

@@ -183,13 +183,16 @@ func (g *Flags) singleContextOptions() (talos.Options, error) {
 }
 
 // Selection returns the flags that printed commands repeat.
-func (g *Flags) Selection() remedy.Selection {
+func (g *Flags) Selection() cluster.Selection {
 	opts, _ := g.singleContextOptions() // with several contexts, each has its own Flags
-	return remedy.Selection{
+	return cluster.Selection{
 		Talosconfig: opts.Talosconfig, Context: opts.Context, Cluster: opts.Cluster, KeysDir: opts.KeysDir,
-		Endpoints: opts.Endpoints, Nodes: opts.Nodes,
+		Endpoints: opts.Endpoints, Nodes: opts.Nodes, Kubeconfig: g.Kubeconfig, Config: g.Config,
 	}
 }
+
+// Renderer renders commands where no snapshot of the cluster is available.
+func (g *Flags) Renderer() remedy.Renderer { return remedy.Renderer{Selection: g.Selection()} }
 
 // WithClusterFlags adds the flags that select one cluster. Help lists them after the flags of the command
 // itself.

@@ -12,7 +12,7 @@ import (
 
 // NewObserver creates an observer for the cluster that the flags select.
 func (f *Factory) NewObserver(opts observer.CollectOptions) (*observer.Observer, error) {
-	var cfg observer.Config
+	cfg := observer.Config{Selection: f.Flags.Selection()}
 	var err error
 	if cfg.Settings, err = f.Config(); err != nil {
 		return nil, err

@@ -127,6 +127,7 @@ func (f *Factory) Execute(ctx context.Context, root *cobra.Command, args []strin
 	if errors.As(err, &silent) && silent.Err == nil {
 		return code // the command has already printed the reason
 	}
+	err = f.Flags.Renderer().Hint(err)
 	f.writeErrorDocument(requestedFormat(f.Flags.Output, args), err)
 	f.Streams.Report(err)
 	return code

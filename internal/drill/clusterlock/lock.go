@@ -9,6 +9,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -46,7 +47,7 @@ func Acquire(ctx context.Context, client *kube.Client, snapshot *cluster.Snapsho
 	}
 	if isHeld {
 		host.Release()
-		return nil, &usererr.RefusedError{Err: held}
+		return nil, &usererr.RefusedError{Err: remedy.For(snapshot).Hint(held)}
 	}
 	if err != nil {
 		return &Lock{Host: host, LeaseFailure: err.Error()}, nil //nolint:nilerr // the plan warns about the missing Lease

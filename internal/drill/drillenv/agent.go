@@ -7,6 +7,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -53,7 +54,8 @@ func (e *Env) CheckAgents(ctx context.Context, out chaos.Outcome, notify func(me
 		caveats = append(caveats, "Fast failover was unavailable, because the etcd leader "+leader+" had no working agent.")
 	}
 	if n := e.before.Node(out.Target); n != nil && n.Agent.Value && !awaitAgent(ctx, n, e.Observer.Collect, notify) && ctx.Err() == nil {
-		caveats = append(caveats, "The agent on "+n.Name+" did not return within "+text.Seconds(agentStartLimit)+". For the reason, run: vipctl doctor")
+		doctor := remedy.For(e.before).Command("vipctl doctor")
+		caveats = append(caveats, "The agent on "+n.Name+" did not return within "+text.Seconds(agentStartLimit)+". For the reason, run: "+doctor)
 	}
 	return caveats
 }

@@ -68,8 +68,8 @@ func awaitPendingCut(ctx context.Context, logf Logf, run *runs.Run, u runstate.U
 		_ = u.MarkUndone(run)
 	}
 	if time.Now().Before(until) {
-		return usererr.WithHint(usererr.Refusef("%s was just powered back on after a delayed power cut from an earlier run", u.Target),
-			"retry when \"vipctl doctor\" reports no problems")
+		return usererr.WithCommandHint(usererr.Refusef("%s was just powered back on after a delayed power cut from an earlier run", u.Target),
+			"retry when this command reports no problems", "vipctl doctor")
 	}
 	return nil
 }

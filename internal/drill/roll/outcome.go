@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
-
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -143,7 +143,8 @@ func (t *turn) describeSideEffects(n *cluster.Node) (caveats []string) {
 		caveats = append(caveats, "Not verified: cannot read the "+text.List(facts)+".")
 	}
 	if n.Cordoned.Value {
-		caveats = append(caveats, "The node is still cordoned. To uncordon it, run: kubectl uncordon "+text.ShellQuote(n.InKubernetes()))
+		uncordon := remedy.For(t.latest.Snapshot).Command("kubectl uncordon %s", n.InKubernetes())
+		caveats = append(caveats, "The node is still cordoned. To uncordon it, run: "+uncordon)
 	}
 	return caveats
 }

@@ -4,13 +4,16 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
-// KubernetesUpgradeHint is the advice for a roll of talosctl upgrade-k8s.
-const KubernetesUpgradeHint = "upgrade-k8s updates every node itself, so run it once without a roll: " +
-	"vipctl can-i reboot --wait 5m && talosctl -n NODE upgrade-k8s --to VERSION"
+// KubernetesUpgradeHint returns the advice for a roll of talosctl upgrade-k8s.
+func KubernetesUpgradeHint(renderer remedy.Renderer) string {
+	upgrade := remedy.Command("talosctl -n NODE upgrade-k8s --to VERSION").After(remedy.Command("vipctl can-i reboot --wait 5m"))
+	return "upgrade-k8s updates every node itself, so run it once without a roll: " + renderer.Line(upgrade)
+}
 
 // leavesNodeDown reports whether the command powers a node off, or wipes its configuration.
 func (t task) leavesNodeDown() bool { return t.calls().has(talosctl.Call.LeavesNodeDown) }
@@ -38,7 +41,7 @@ func (r *Roll) describeSlips() (warnings []string) {
 			"the command has no {}, so each of its talosctl calls needs --nodes for the node in $" + NodeNameVariable +
 				". A task runner can replace the talosconfig, and a call without --nodes then reaches every node",
 		},
-		{calls.does(talosctl.UpgradeKubernetes), KubernetesUpgradeHint},
+		{calls.does(talosctl.UpgradeKubernetes), KubernetesUpgradeHint(remedy.For(r.latest.Snapshot))},
 		{
 			!mayReboot && avoidsReboot && !r.NoReboot,
 			"the command does not reboot the node, but the roll waits for a reboot. Add vipctl's --no-reboot before --",

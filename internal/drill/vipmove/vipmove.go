@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/detach"
 	"github.com/vipctl/vipctl/internal/util/pause"
@@ -190,7 +191,9 @@ func (m *Move) Execute(ctx context.Context, opts Options) (Result, error) {
 	case !hasBegun:
 		opts.Logf("%s was not moved.", m.VIP.Addr())
 	case moving.Err() != nil:
-		opts.Logf(`%s may have moved. Run "vipctl recover" to start any stopped kubelet, and then "vipctl owner".`, m.VIP.Addr())
+		renderer := remedy.For(m.snapshot)
+		opts.Logf(`%s may have moved. Run "%s" to start any stopped kubelet, and then "%s".`,
+			m.VIP.Addr(), renderer.Command("vipctl recover"), renderer.Command("vipctl owner"))
 	default: // the caller reports only the interrupt
 		opts.Logf("The move of %s failed: %v", m.VIP.Addr(), err)
 	}

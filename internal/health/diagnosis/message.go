@@ -122,11 +122,9 @@ var rejectedSetting = text.LazyRegexp(
 	`(?i)controller.* panicked|config|pars(e|ing)|decod|download|unmarshal|validat|(invalid|duplicate|unsupported) value| --\w|not allowed`,
 )
 
-// FixText returns the text of each step of FixSteps.
-func (s *Symptom) FixText() (lines []string) {
-	for _, step := range s.FixSteps() {
-		lines = append(lines, step.Text())
-	}
+// FixText renders FixSteps.
+func (s *Symptom) FixText() []string {
+	lines, _ := remedy.For(s.d.Snapshot).Steps(s.FixSteps()...)
 	return lines
 }
 

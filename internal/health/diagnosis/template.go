@@ -24,6 +24,7 @@ import (
 //	{each}, {every}          in a command, repeats the command for each of {addresses} or {cluster}
 //	{vip}, {server}, {port}  the symptom's VIP or all VIPs, the VIP with the kube-apiserver port, and that port
 //	{uplink}                 what connects the nodes to their network
+//	{vipctl doctor}          in a sentence, any vipctl command with the selection of the cluster
 //	{is|are}                 the first text for a single node, and the second for several
 //
 // Templates are literals in the source code. Values are inserted in a single pass, so text from a node is never expanded.
@@ -57,7 +58,7 @@ func (s *Symptom) ExpandSteps(templates ...string) (steps []remedy.Step) {
 			steps = append(steps, s.expandCommand(command, address))
 		}
 		if isEdit && len(addresses) > 1 {
-			steps = append(steps, remedy.Instruction("Edit one node at a time, and run vipctl doctor before the next."))
+			steps = append(steps, remedy.Instruction(s.Expand("Edit one node at a time, and run {vipctl doctor} before the next.")))
 		}
 	}
 	return steps
@@ -90,6 +91,9 @@ func (s *Symptom) values(inBraces string) []string {
 			return []string{plural}
 		}
 		return []string{singular}
+	}
+	if strings.HasPrefix(name, "vipctl ") {
+		return []string{remedy.For(s.d.Snapshot).Command(name)}
 	}
 	if values, isSet := s.args[name]; isSet {
 		return values

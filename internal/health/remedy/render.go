@@ -5,38 +5,78 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Selection holds the flags with which the user selected a cluster.
-type Selection struct {
-	Talosconfig, Context, Cluster, KeysDir string
-	Endpoints, Nodes                       []string
+// Renderer prints steps whose commands act on one cluster.
+type Renderer struct {
+	Selection cluster.Selection
+	// Context is the talosconfig context in use, whether or not the user named it.
+	Context string
+	// IsOmni is true if the nodes are reachable only through Omni.
+	IsOmni bool
 }
 
-// Render returns a line for each step, and the distinct lines that are commands. Neither list is nil.
-func Render(selection Selection, steps ...Step) (lines, commands []string) {
+// For returns the Renderer for the cluster of a snapshot, which may be nil.
+func For(s *cluster.Snapshot) Renderer {
+	if s == nil {
+		return Renderer{}
+	}
+	return Renderer{Selection: s.Selection, Context: s.Context, IsOmni: s.Forwarded && !s.Selection.HasClientCertificate}
+}
+
+// Steps returns the lines of the steps, and the distinct lines that are commands. Neither list is nil.
+func (r Renderer) Steps(steps ...Step) (lines, commands []string) {
 	lines, commands = []string{}, []string{}
+	lacksKubeContext := false
 	for _, step := range steps {
-		step.calls = slices.Clone(step.calls)
-		for i, c := range step.calls {
-			step.calls[i] = c.withSelection(selection)
-		}
+		step = r.resolve(step)
 		lines = append(lines, step.Text())
 		if step.IsCommand() {
 			commands = text.AppendUnique(commands, step.Text())
 		}
+		for _, c := range step.calls {
+			lacksKubeContext = lacksKubeContext || slices.Contains(c.flagValues("--context"), unknownKubeContext)
+		}
+	}
+	if lacksKubeContext {
+		lines = append(lines, "Replace "+unknownKubeContext+" with the kubeconfig context of this cluster.")
 	}
 	return lines, commands
 }
 
-func (c call) withSelection(s Selection) call {
-	if c.program != "vipctl" && c.program != "talosctl" {
-		return c
+// Command returns the line of a single command. Its arguments are those of the function Command.
+func (r Renderer) Command(format string, values ...string) string {
+	return r.Line(Command(format, values...))
+}
+
+// Line returns the line of a single step.
+func (r Renderer) Line(step Step) string { return r.resolve(step).Text() }
+
+// resolve adds the selection to a command, or replaces a command that the connection cannot run with an instruction.
+func (r Renderer) resolve(step Step) Step {
+	step.calls = slices.Clone(step.calls)
+	for i, c := range step.calls {
+		if name, b := c.innermost().classify(); r.IsOmni && b.isDeniedByOmni {
+			return referToOmni(name, c)
+		}
+		step.calls[i] = r.withSelection(c)
 	}
-	c = c.withFlag("--talosconfig", s.Talosconfig).withFlag("--context", s.Context)
-	c = c.withFlag("--cluster", s.Cluster).withFlag("--siderov1-keys-dir", s.KeysDir)
-	if c.program == "vipctl" { // each talosctl command names its own node
-		c = c.withFlag("--endpoints", strings.Join(s.Endpoints, ",")).withFlag("--nodes", strings.Join(s.Nodes, ","))
+	return step
+}
+
+// referToOmni returns the instruction that replaces a denied call. It keeps the nodes and the patches of the call.
+func referToOmni(name string, c call) Step {
+	nodes := c.flagValues("--nodes")
+	if c.program == "vipctl" { // a roll has its nodes as operands
+		nodes = c.subcommand()[1:]
 	}
-	return c
+	sentence := "Omni denies " + name + ". Use Omni for this step"
+	if len(nodes) > 0 {
+		sentence += " on " + text.List(nodes)
+	}
+	if patches := c.innermost().flagValues("--patch"); len(patches) > 0 {
+		return Instruction(sentence + ", with one config patch that contains " + strings.Join(patches, " and "))
+	}
+	return Instruction(sentence + ".")
 }

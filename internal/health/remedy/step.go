@@ -7,7 +7,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Step is a command to paste, or an instruction. Use Render to print steps.
+// Step is a command to paste, or an instruction. Use a Renderer to print steps.
 type Step struct {
 	sentence string
 	calls    []call // each call runs only if the previous call has succeeded
@@ -49,6 +49,9 @@ func (s Step) After(guard Step) Step {
 
 // IsCommand reports whether the step can be pasted into a shell.
 func (s Step) IsCommand() bool { return len(s.calls) > 0 }
+
+// String returns Text.
+func (s Step) String() string { return s.Text() }
 
 // Text returns the instruction, or the command without the selection of a cluster.
 func (s Step) Text() string {

@@ -3,6 +3,8 @@ package safety
 import (
 	"fmt"
 	"strings"
+
+	"github.com/vipctl/vipctl/internal/health/remedy"
 )
 
 // Blocker is one reason why an action on a node is unsafe now.
@@ -23,8 +25,10 @@ type Blocker struct {
 	isWarning   bool
 }
 
-// runDoctor is the fix of a blocker that doctor diagnoses. A part of a longer fix would lead back to the same refusal.
-const runDoctor = "to see how to fix this, run: vipctl doctor"
+// runDoctor returns the fix of a blocker that doctor diagnoses. A part of a longer fix would lead back to the same refusal.
+func (p *Policy) runDoctor() string {
+	return "to see how to fix this, run: " + remedy.For(p.snapshot).Command("vipctl doctor")
+}
 
 const nodeSeparator = "\x00"
 

@@ -16,7 +16,7 @@ func (p *Policy) checkDirectPaths() []Blocker {
 	var blockers []Blocker
 	for _, symptom := range p.diagnosis.Symptoms() {
 		if symptom.Check == nodes.EndpointsID && symptom.Severity == diagnosis.Fail { // an endpoint is the VIP
-			blockers = append(blockers, certainBlocker(nodes.EndpointsID, "%s", symptom.Describe()).WithFix(runDoctor))
+			blockers = append(blockers, certainBlocker(nodes.EndpointsID, "%s", symptom.Describe()).WithFix(p.runDoctor()))
 		}
 	}
 	for _, n := range p.snapshot.Each() {

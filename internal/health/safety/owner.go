@@ -8,6 +8,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -22,10 +23,10 @@ func (p *Policy) checkOwner(addr netip.Addr, want string) []Blocker {
 	case v.Ownership != vip.Owned:
 		isCertain := v.Ownership == vip.SplitBrain || v.Ownership == vip.Unowned
 		b := Blocker{ID: BlockerOwner, Reason: fmt.Sprintf("%s: %s", addr, v.Reason), Certain: isCertain}
-		return []Blocker{b.WithFix(runDoctor)}
+		return []Blocker{b.WithFix(p.runDoctor())}
 	case len(v.Silent) > 0:
 		b := uncertainBlocker(BlockerOwner, "%s owns %s, but %s could not be queried and may also have the address", v.SoleOwner(), addr, text.List(v.Silent))
-		return []Blocker{b.WithFix(runDoctor)}
+		return []Blocker{b.WithFix(p.runDoctor())}
 	case want != "" && v.SoleOwner() != want:
 		return []Blocker{certainBlocker(BlockerOwner, "%s has moved from %s to %s", addr, want, v.SoleOwner()).WithFix("run the command again")}
 	}
@@ -55,8 +56,8 @@ func (p *Policy) checkMoveWithMultipleOwners(v *analysis.VIP, node string) (*Mov
 	wrong := vips.WrongOwners(p.diagnosis, v)
 	if len(wrong) == len(v.Owners) {
 		return moved, []Blocker{uncertainBlocker(BlockerOwner,
-			"%s also %s %s. Find the elected node with vipctl owner --election, and reboot the node that was not elected",
-			text.List(others), text.SingularOrPlural(others, "has", "have"), v.Addr)}
+			"%s also %s %s. Find the elected node with %s, and reboot the node that was not elected",
+			text.List(others), text.SingularOrPlural(others, "has", "have"), v.Addr, remedy.For(p.snapshot).Command("vipctl owner --election"))}
 	}
 	if !slices.Contains(wrong, node) {
 		return moved, []Blocker{
@@ -75,7 +76,7 @@ func (p *Policy) checkFailoverOwner(r Request, v *analysis.VIP) []Blocker {
 	if r.Node != "" && (r.ByLease || isNode) {
 		return nil
 	}
-	return []Blocker{uncertainBlocker(BlockerOwner, "%s: %s", v.Addr, v.Reason).WithFix(runDoctor)}
+	return []Blocker{uncertainBlocker(BlockerOwner, "%s: %s", v.Addr, v.Reason).WithFix(p.runDoctor())}
 }
 
 // hasNameOrHostname reports whether name is the node's name or its hostname, which identifies the node in the election.

@@ -126,7 +126,7 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 		return append(blockers, p.checkReconfiguration(r)...)
 	}
 	for _, b := range p.checkDisruption(r) {
-		blockers = append(blockers, b.WithFix(cmp.Or(b.fix, runDoctor)))
+		blockers = append(blockers, b.WithFix(cmp.Or(b.fix, p.runDoctor())))
 	}
 	return blockers
 }
@@ -170,7 +170,7 @@ func (p *Policy) checkFailover(r Request) []Blocker {
 	var blockers []Blocker
 	for i := range p.diagnosis.VIPs {
 		if v := &p.diagnosis.VIPs[i]; slices.Contains(r.VIPs, v.Addr) {
-			blockers = slices.Concat(blockers, checkFailoverQuorum(p.etcd, v.Addr), p.checkFailoverOwner(r, v), p.checkFailoverSuccessor(r, v))
+			blockers = slices.Concat(blockers, p.checkFailoverQuorum(v.Addr), p.checkFailoverOwner(r, v), p.checkFailoverSuccessor(r, v))
 		}
 	}
 	return blockers

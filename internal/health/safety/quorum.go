@@ -93,12 +93,12 @@ func checkEnoughVotersForDrill(etcd *analysis.Etcd) []Blocker {
 }
 
 // checkFailoverQuorum blocks a failover unless etcd has quorum, which the election of the next owner requires.
-func checkFailoverQuorum(etcd *analysis.Etcd, addr netip.Addr) []Blocker {
-	if etcd.Quorum.CurrentStatus() == quorum.Lost {
-		return []Blocker{certainBlocker(BlockerQuorum, "no node can acquire %s because etcd has no quorum", addr).WithFix(runDoctor)}
+func (p *Policy) checkFailoverQuorum(addr netip.Addr) []Blocker {
+	if p.etcd.Quorum.CurrentStatus() == quorum.Lost {
+		return []Blocker{certainBlocker(BlockerQuorum, "no node can acquire %s because etcd has no quorum", addr).WithFix(p.runDoctor())}
 	}
-	if !quorum.IsMajority(etcd.Quorum.HealthyVoterCount(), len(etcd.Quorum.Voters.Votes)) {
-		return []Blocker{uncertainBlocker(BlockerQuorum, "cannot verify etcd quorum, which is required to move %s", addr).WithFix(runDoctor)}
+	if !quorum.IsMajority(p.etcd.Quorum.HealthyVoterCount(), len(p.etcd.Quorum.Voters.Votes)) {
+		return []Blocker{uncertainBlocker(BlockerQuorum, "cannot verify etcd quorum, which is required to move %s", addr).WithFix(p.runDoctor())}
 	}
 	return nil
 }

@@ -35,10 +35,10 @@ func (p *Policy) requiredCheckBlockers() []Blocker {
 		outcomes = append(outcomes, p.diagnosis.Run(id))
 	}
 	causes := p.activeCauses(outcomes...)
-	blockers := blockersOf(causes)
+	blockers := p.blockersOf(causes)
 	unreachable := nodesWithBlocker(blockers, nodes.ReachableID)
 	for _, outcome := range outcomes {
-		for _, b := range blockersOf(p.activeCauses(outcome)) {
+		for _, b := range p.blockersOf(p.activeCauses(outcome)) {
 			// No check can evaluate an unreachable node.
 			repeatsUnreachable := outcome.IsMissingFact && len(unreachable) > 0 && containsAll(unreachable, b.Nodes())
 			if !repeatsUnreachable {
@@ -61,10 +61,10 @@ func (p *Policy) activeCauses(outcomes ...diagnosis.Outcome) diagnosis.Symptoms 
 	})
 }
 
-func blockersOf(causes diagnosis.Symptoms) (blockers []Blocker) {
+func (p *Policy) blockersOf(causes diagnosis.Symptoms) (blockers []Blocker) {
 	for _, s := range causes {
 		b := Blocker{ID: s.Check, Reason: s.Describe(), Certain: !s.IsMissingFact}.causedBy(s.Nodes...)
-		blockers = append(blockers, b.identifiedBy(s).WithFix(runDoctor))
+		blockers = append(blockers, b.identifiedBy(s).WithFix(p.runDoctor()))
 	}
 	return blockers
 }

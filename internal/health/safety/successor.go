@@ -113,7 +113,7 @@ func (p *Policy) isAPIDown() (certainly, possibly bool) {
 // crash, no kube-apiserver is ready until etcd has a new leader.
 func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 	if r.ByLease && r.Successor == "" {
-		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is in the election for %s", v.Addr).WithFix(runDoctor)}
+		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is in the election for %s", v.Addr).WithFix(p.runDoctor())}
 	}
 	var blockers []Blocker
 	anyResponds := false
@@ -128,7 +128,7 @@ func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 		}
 		if successor.Serves != diagnosis.Pass {
 			reason := fmt.Sprintf("%s may move to %s, %s", v.Addr, n.Name, successor.Why)
-			blockers = append(blockers, Blocker{ID: BlockerSuccessor, Reason: reason, Certain: successor.Serves == diagnosis.Fail}.WithFix(runDoctor))
+			blockers = append(blockers, Blocker{ID: BlockerSuccessor, Reason: reason, Certain: successor.Serves == diagnosis.Fail}.WithFix(p.runDoctor()))
 		}
 		anyResponds = anyResponds || successor.Serves == diagnosis.Pass || (n.Reachable.Known() && n.APIServer.Value.Answered)
 	}
@@ -138,9 +138,9 @@ func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 	case anyResponds || len(blockers) > 0:
 		return blockers
 	case r.Successor != "":
-		return []Blocker{certainBlocker(BlockerSuccessor, "the next candidate, %s, is not serving the Kubernetes API", r.Successor).WithFix(runDoctor)}
+		return []Blocker{certainBlocker(BlockerSuccessor, "the next candidate, %s, is not serving the Kubernetes API", r.Successor).WithFix(p.runDoctor())}
 	default:
-		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is serving the Kubernetes API").WithFix(runDoctor)}
+		return []Blocker{certainBlocker(BlockerSuccessor, "no other node is serving the Kubernetes API").WithFix(p.runDoctor())}
 	}
 }
 

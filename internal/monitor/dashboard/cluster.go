@@ -10,6 +10,7 @@ import (
 	"github.com/charmbracelet/lipgloss"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -250,7 +251,7 @@ func (m *model) renderProblems(s watch.State) (lines []string) {
 			p.Do = nil
 		}
 		if p.Severity != string(checks.Note) {
-			lines = append(lines, m.renderProblem(p)...)
+			lines = append(lines, m.renderProblem(p, remedy.For(s.Assessment.Snapshot))...)
 		}
 	}
 	if len(lines) == 0 {
@@ -260,7 +261,7 @@ func (m *model) renderProblems(s watch.State) (lines []string) {
 }
 
 // renderProblem renders a problem with its check ID, impact and fix. Commands are never wrapped.
-func (m *model) renderProblem(p checks.Problem) []string {
+func (m *model) renderProblem(p checks.Problem, renderer remedy.Renderer) []string {
 	const indent = "            "
 	paint := m.paint.warn
 	if p.Severity == string(checks.Fail) {
@@ -279,7 +280,7 @@ func (m *model) renderProblem(p checks.Problem) []string {
 			command := label + "$ " + text.Printable(step)
 			lines = append(lines, command)
 			if lipgloss.Width(command) > m.width {
-				lines = append(lines, indent+`(run "vipctl doctor" for the full command)`)
+				lines = append(lines, indent+`(run "`+text.Printable(renderer.Command("vipctl doctor"))+`" for the full command)`)
 			}
 		} else {
 			lines = append(lines, m.wrapWithLabel(label, step)...)

@@ -2,6 +2,7 @@ package text
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -74,4 +75,32 @@ func ShellJoin(words []string) string {
 		quoted[i] = ShellQuote(word)
 	}
 	return strings.Join(quoted, " ")
+}
+
+var (
+	quotedWord = LazyRegexp(`(?:\\'|'[^']*'|[^ '])+`)
+	quotedPart = LazyRegexp(`\\'|\$?'[^']*'`)
+)
+
+// ShellSplit reverses ShellJoin. It returns nil for any other command line.
+func ShellSplit(line string) (words []string) {
+	for _, word := range quotedWord().FindAllString(line, -1) {
+		words = append(words, quotedPart().ReplaceAllStringFunc(word, unquotePart))
+	}
+	if ShellJoin(words) != line {
+		return nil
+	}
+	return words
+}
+
+func unquotePart(part string) string {
+	switch part[0] {
+	case '\\':
+		return "'"
+	case '$': // ShellQuote uses only the escapes that Go also has
+		decoded, _ := strconv.Unquote(`"` + strings.ReplaceAll(part[2:len(part)-1], `"`, `\"`) + `"`)
+		return decoded
+	default:
+		return part[1 : len(part)-1]
+	}
 }

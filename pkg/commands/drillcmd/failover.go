@@ -111,8 +111,8 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes, dryRun bool) error {
 		f.Streams.Errorf("This %s move %s from %s to %s. Open connections to the VIP %[1]s be dropped.", will, m.VIP.Addr(), m.From, to)
 		preview.Moves = append(preview.Moves, report.Move{VIP: m.VIP.Addr().String(), From: m.From, To: m.To})
 		if len(m.AlsoOn) > 0 {
-			f.Streams.Errorf("warning: the VIP is also assigned to %s and will not be removed from there. Run \"vipctl doctor\" for details.",
-				text.List(m.AlsoOn))
+			f.Streams.Errorf("warning: the VIP is also assigned to %s and will not be removed from there. Run \"%s\" for details.",
+				text.List(m.AlsoOn), o.Renderer().Command("vipctl doctor"))
 		}
 	}
 	if dryRun {

@@ -14,8 +14,8 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/safety"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/timeout"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -25,9 +25,9 @@ import (
 // rollOptions are the flags of roll.
 type rollOptions struct {
 	roll.Roll
-	runIDs    []string // the rolls that --continue may resume; empty means the most recent roll
-	nodesFlag []string
-	Until     string // the end of the change window; "" for no limit
+	runIDs   []string // the rolls that --continue may resume; empty means the most recent roll
+	renderer remedy.Renderer
+	Until    string // the end of the change window; "" for no limit
 }
 
 func newRollCommand(f *factory.Factory) *cobra.Command {
@@ -72,7 +72,7 @@ See docs/roll.md for more examples.`,
   vipctl roll --continue`,
 		ValidArgsFunction: cobrautil.CompleteArgs(5, f.CompleteNodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.nodesFlag = f.Flags.Nodes
+			opts.renderer = f.Flags.Renderer()
 			if err := cmp.Or(opts.validateAndDerive(args, cmd.ArgsLenAtDash()), factory.RejectEmpty(cmd.Flags(), nonEmptyFlags...)); err != nil {
 				return err
 			}
@@ -127,6 +127,7 @@ func (o *rollOptions) rejectConflicts(hasDash bool) error {
 	}
 	lacksPlaceholder := hasCommand && !slices.ContainsFunc(o.Command, namesNode)
 	upgradesKubernetes := slices.ContainsFunc(talosctl.Find(o.Command), func(c talosctl.Call) bool { return c.Verb == talosctl.UpgradeKubernetes })
+	nodesFlag := o.renderer.Selection.Nodes
 	selectsNothing := !o.All && !named && !o.Continue
 	for _, wrong := range []struct {
 		applies       bool
@@ -135,26 +136,30 @@ func (o *rollOptions) rejectConflicts(hasDash bool) error {
 		{
 			o.Continue && (len(o.Left) > 1 || o.All || hasDash || o.NoReboot),
 			"--continue cannot be combined with nodes, --all, --no-reboot or a command",
-			"the nodes and command come from the earlier roll: vipctl roll --continue [RUN]",
+			"the nodes and command come from the earlier roll: " + o.renderer.Command("vipctl roll --continue"),
 		},
 		{
 			o.All && named,
 			"--all cannot be combined with node names",
-			"to run a command, put it after --: vipctl roll --all -- talosctl -n {} upgrade --image IMAGE",
+			"to run a command, put it after --: " + o.renderer.Command("vipctl roll --all -- talosctl -n {} upgrade --image IMAGE"),
 		},
 		{
-			selectsNothing && len(o.nodesFlag) > 0, drillenv.NodesFlagMeaning + ", and selects none",
-			`pass the nodes as arguments, as in "vipctl roll ` + text.ShellJoin(o.nodesFlag) + `", or use --all`,
+			selectsNothing && len(nodesFlag) > 0, drillenv.NodesFlagMeaning + ", and selects none",
+			`pass the nodes as arguments, as in "` + o.renderer.Line(remedy.Command("vipctl roll").WithArgs(nodesFlag)) + `", or use --all`,
 		},
-		{selectsNothing, "no nodes specified", "list the nodes, as in \"vipctl roll cp-1 cp-3\", or use --all"},
+		{selectsNothing, "no nodes specified", `list the nodes, as in "` + o.renderer.Command("vipctl roll cp-1 cp-3") + `", or use --all`},
 		{hasDash && !hasCommand, "no command specified after --", "omit -- to reboot the nodes"},
-		{lacksPlaceholder && upgradesKubernetes, "a Kubernetes upgrade needs no roll", roll.KubernetesUpgradeHint},
+		{lacksPlaceholder && upgradesKubernetes, "a Kubernetes upgrade needs no roll", roll.KubernetesUpgradeHint(o.renderer)},
 		{
 			lacksPlaceholder && !roll.MayOmitPlaceholder(o.Command),
 			"the command must contain the {} placeholder",
 			"use {} for the node's address, as in: talosctl -n {} upgrade --image IMAGE",
 		},
-		{o.NoReboot && !hasCommand, "--no-reboot requires a command", "put the command after --: vipctl roll --all --no-reboot -- COMMAND {}"},
+		{
+			o.NoReboot && !hasCommand,
+			"--no-reboot requires a command",
+			"put the command after --: " + o.renderer.Command("vipctl roll --all --no-reboot -- COMMAND {}"),
+		},
 		{o.NodeTimeout < time.Second, "--node-timeout must be at least 1s", "for example, --node-timeout 30m"},
 	} {
 		if wrong.applies {

@@ -2,6 +2,7 @@ package drillcmd
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/roll"
@@ -26,15 +27,16 @@ func (d *session) confirmProblems(ctx context.Context, next string, problems []r
 }
 
 // reportProblems converts the new problems of a roll for its report.
-func reportProblems(problems []regression.Problem) (converted []report.RollProblem) {
+func (d *session) reportProblems(problems []regression.Problem) (converted []report.RollProblem) {
 	for _, p := range problems {
 		steps := p.Undo
 		if steps == nil { // doctor also reads the logs, and relates the problem to the older ones
 			steps = []remedy.Step{remedy.Instruction("To see how to fix the problem, run:"), remedy.Command("vipctl doctor")}
 		}
 		problem := report.RollProblem{ID: p.Check, Message: p.Describe(), Nodes: p.Nodes}
-		for _, step := range steps {
-			problem.Fix = append(problem.Fix, report.FixStep{Text: step.Text(), IsCommand: step.IsCommand()})
+		lines, commands := d.env.Observer.Renderer().Steps(steps...)
+		for _, line := range lines {
+			problem.Fix = append(problem.Fix, report.FixStep{Text: line, IsCommand: slices.Contains(commands, line)})
 		}
 		converted = append(converted, problem)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/vipmove"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -130,7 +131,7 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 	now, accepted, err := o.Plan(ctx)
 	d.progress.stopTimer()
 	d.doc.Roll = rollReport(o.Progress)
-	d.doc.Roll.NewProblems = reportProblems(o.Problems())
+	d.doc.Roll.NewProblems = d.reportProblems(o.Problems())
 	if err != nil || len(o.Left) == 0 {
 		return o.withQuorumHint(err)
 	}
@@ -149,12 +150,12 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 // recordNode adds the outcome for a node to the report.
 func (o *rollOptions) recordNode(ctx context.Context, d *session, out chaos.Outcome, caveats []string) {
 	d.doc.Roll = rollReport(o.Progress)
-	d.doc.Roll.NewProblems = reportProblems(o.Problems())
+	d.doc.Roll.NewProblems = d.reportProblems(o.Problems())
 	d.doc.Roll.CommandAffectsOtherNodes = errors.Is(out.Err, roll.ErrOtherNodes)
 	d.recordOutcome(ctx, out, caveats...)
 	last := &d.doc.Drills[len(d.doc.Drills)-1]
 	last.HasNewProblems = len(d.doc.Roll.NewProblems) > 0
-	last.Hint = cmp.Or(usererr.HintOf(out.Err), last.Hint)
+	last.Hint = cmp.Or(usererr.HintOf(d.env.Observer.Renderer().Hint(out.Err)), last.Hint)
 	if out.Result == chaos.ResultPass && !o.DryRun {
 		d.progress.print(time.Now(), d.doc.Back())
 	}
@@ -195,7 +196,7 @@ func (o *rollOptions) loadProgress(ctx context.Context, f *factory.Factory) (*ru
 		return run, nil
 	}
 	return nil, usererr.WithHint(usererr.Usagef("no matching roll to continue on this cluster"),
-		"list past runs with \"vipctl runs list\", or start a new roll with \"vipctl roll --all\"")
+		`list past runs with "vipctl runs list", or start a new roll with "%s"`, remedy.For(snapshot).Command("vipctl roll --all"))
 }
 
 // describePlan returns the lines that describe the roll before it starts.

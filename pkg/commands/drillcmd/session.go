@@ -90,7 +90,10 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 	err = d.withClusterLock(ctx, do)
 	f.Interrupts.Stop() // nothing is left to undo, so signals may terminate the process again
 	flush()
-	return finishDrills(f, run, doc, err)
+	if doc.Roll != nil {
+		doc.Roll.SetResumeCommand(d.initial.Snapshot)
+	}
+	return finishDrills(f, run, doc, env.Observer.Renderer().Hint(err))
 }
 
 // recordFailedStart stores a run that could not connect to the cluster, so that "last" does not refer to an older result.
@@ -100,7 +103,7 @@ func recordFailedStart(f *factory.Factory, dryRun bool, cause error) {
 		defer func() { _ = run.Close() }()
 		doc := report.NewDrillReport("", run.ID, run.Path, dryRun, report.Anchor{Wall: run.Began()})
 		doc.Version, doc.FinishedAt, doc.Result = f.Version, time.Now(), statusForError(cause).result
-		doc.NotStarted, doc.Error, doc.Hint = true, cause.Error(), usererr.HintOf(cause)
+		doc.NotStarted, doc.Error, doc.Hint = true, cause.Error(), usererr.HintOf(f.Flags.Renderer().Hint(cause))
 		err = run.Report(doc)
 	}
 	if err != nil {

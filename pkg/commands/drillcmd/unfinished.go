@@ -8,6 +8,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -49,7 +50,9 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 			continue
 		}
 		if len(roll.Left) > 0 {
-			next = append(next, "Or, to also process the remaining nodes:", "$ vipctl roll --continue "+text.ShellQuote(run.ID))
+			renderer := remedy.For(u.Before)
+			renderer.Selection.Talosconfig = u.Talosconfig
+			next = append(next, "Or, to also process the remaining nodes:", "$ "+renderer.Command("vipctl roll --continue %s", run.ID))
 		}
 		streams.Errorf("warning: a %s%s did not finish. To restore the cluster:", what, of)
 		streams.WriteLines(next)

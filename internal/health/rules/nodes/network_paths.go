@@ -68,7 +68,7 @@ var (
 		Evidence: "The Talos API on {node} responds, but the requests for {requests} timed out.",
 		Impact:   "The checks that need this data are inconclusive.",
 		Fix: []string{
-			"Run vipctl doctor again. If requests still time out, check the CPU, memory and disk load:",
+			"Run {vipctl doctor} again. If requests still time out, check the CPU, memory and disk load:",
 			"$ talosctl -n {addresses} dashboard",
 		},
 	}

@@ -228,7 +228,7 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 			s.AddMemberRemoval(member, remedy.OnlyIf("%s rejoins under a new hostname", n.Name))
 		}
 		if !d.Nodes.Any(analysis.TalosAPIResponds) {
-			s.AddFix("Then run vipctl doctor again, because etcd may need to be bootstrapped or restored.")
+			s.AddFix("Then run {vipctl doctor} again, because etcd may need to be bootstrapped or restored.")
 		}
 		return
 	}

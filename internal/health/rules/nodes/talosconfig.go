@@ -72,7 +72,7 @@ var (
 		Evidence: "{nodes} {is|are} only reachable through {via}. {cause}",
 		Impact:   "If the other nodes also reject the talosconfig, for example after an upgrade, talosctl and vipctl are locked out.",
 		BlockReason: "other nodes reject the talosconfig, and this node may reject it after the upgrade. " +
-			"Request a new talosconfig first (talosctl -n NODE config new FILE)",
+			"Request a new talosconfig first, as {vipctl doctor} describes",
 		Fix: []string{
 			"Before any upgrade, request a new talosconfig from a node that still accepts the current one:",
 			"$ talosctl -n {via} -e {via} config new NEW --roles os:admin",
@@ -155,20 +155,17 @@ func checkEndpoints(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 
 // setEndpointsSteps returns the steps that make all nodes the endpoints of the current context.
 func setEndpointsSteps(d *diagnosis.Diagnosis) []remedy.Step {
-	var words []string
-	if d.Snapshot.Context != "" {
-		words = []string{"--context", d.Snapshot.Context}
-	}
-	words = append(words, "config", "endpoint")
+	var addresses []string
 	for _, n := range d.Nodes.Each() {
-		words = append(words, n.At())
+		addresses = append(addresses, n.At())
 	}
-	return []remedy.Step{remedy.Instruction("Use the control plane nodes as endpoints:"), remedy.Command("talosctl").WithArgs(words)}
+	return []remedy.Step{remedy.Instruction("Use the control plane nodes as endpoints:"), remedy.Command("talosctl config endpoint").WithArgs(addresses)}
 }
 
 // reportRejectedTalosconfig reports a running node if no node accepts the talosconfig.
 func reportRejectedTalosconfig(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
-	failure := "The Talos API request failed: " + n.Reachable.Why() + ". The talosconfig may belong to another cluster (see talosctl config info)."
+	showContext := remedy.For(d.Snapshot).Command("talosctl config info")
+	failure := "The Talos API request failed: " + n.Reachable.Why() + ". The talosconfig may belong to another cluster (see " + showContext + ")."
 	found.Add(&talosconfigRejected, n.Name).With("cause", cmp.Or(explainRejectionByExpiry(d), failure))
 }
 
