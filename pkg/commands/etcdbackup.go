@@ -83,7 +83,7 @@ func runEtcdBackup(cmd *cobra.Command, f *factory.Factory, args []string, keep s
 	if err != nil {
 		return err
 	}
-	return cmp.Or(f.WriteDocument(newBackupDocument(result)), result.Err())
+	return cmp.Or(f.WriteDocument(newBackupDocument(result, o.Renderer())), result.Err())
 }
 
 // newTransferProgress returns a function that shows the progress in the status line. A long transfer also prints lines, for logs.
@@ -105,7 +105,7 @@ func newTransferProgress(streams *cli.Streams) func(node string, size int64) {
 	}
 }
 
-func newBackupDocument(result *backup.Result) *report.EtcdBackup {
+func newBackupDocument(result *backup.Result, renderer remedy.Renderer) *report.EtcdBackup {
 	doc := &report.EtcdBackup{}
 	doc.Meta = report.Meta{APIVersion: report.APIVersion, Kind: report.KindEtcdBackup}
 	doc.TakenAt, doc.Context = result.Snapshot.TakenAt, result.Snapshot.Context
@@ -114,7 +114,7 @@ func newBackupDocument(result *backup.Result) *report.EtcdBackup {
 			Node: c.Node, State: string(c.State), Error: c.Error, File: c.File, SizeBytes: c.Size, Revision: c.Revision, RaftIndex: c.Index,
 		})
 	}
-	doc.Steps, doc.Commands = remedy.For(result.Snapshot).Steps(result.Steps...)
+	doc.Steps, doc.Commands = renderer.Steps(result.Steps...)
 	return doc
 }
 
