@@ -2,12 +2,9 @@ package backup
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,22 +13,15 @@ import (
 	"syscall"
 )
 
-// A snapshot is a database whose size is a multiple of sectorSize, followed by its SHA-256 checksum (hasChecksum in etcd's
-// etcdutl/snapshot/v3_snapshot.go).
-const sectorSize = 512
-
 // bufferSize combines the 1 KiB chunks that Talos sends into fewer writes.
 const bufferSize = 256 << 10
 
 // partialFile is a copy that is not verified yet. Its name marks it as such, in case this process is killed.
 type partialFile struct {
+	*digest
 	file       *os.File
 	buffer     *bufio.Writer // keeps the first write error
-	size       int64
 	onProgress func(size int64)
-
-	hash hash.Hash // of all data before tail
-	tail []byte    // the last bytes, which may be a checksum
 }
 
 // createPartialFile creates a file that only its owner can read.
@@ -40,23 +30,13 @@ func createPartialFile(directory string, onProgress func(size int64)) (*partialF
 	if err != nil {
 		return nil, err
 	}
-	return &partialFile{file: file, buffer: bufio.NewWriterSize(file, bufferSize), hash: sha256.New(), onProgress: onProgress}, nil
+	return &partialFile{file: file, buffer: bufio.NewWriterSize(file, bufferSize), digest: newDigest(), onProgress: onProgress}, nil
 }
 
 func (p *partialFile) Write(data []byte) (int, error) {
-	p.tail = append(p.tail, data...)
-	if excess := len(p.tail) - sha256.Size; excess > 0 {
-		p.hash.Write(p.tail[:excess])
-		p.tail = append(p.tail[:0], p.tail[excess:]...)
-	}
-	p.size += int64(len(data))
+	_, _ = p.digest.Write(data) // never fails
 	p.onProgress(p.size)
 	return p.buffer.Write(data)
-}
-
-// hasChecksum reports whether the data ends with its own checksum.
-func (p *partialFile) hasChecksum() bool {
-	return p.size%sectorSize == sha256.Size && bytes.Equal(p.hash.Sum(nil), p.tail)
 }
 
 // appendChecksum turns a database into a snapshot, so that a restore detects later damage and needs no extra flag.
