@@ -11,6 +11,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+// corruptExtension marks a copy that must not be restored.
+const corruptExtension = ".corrupt"
+
 var (
 	unsafeInFileName = text.LazyRegexp(`[^\w.-]+`)
 	snapshotName     = text.LazyRegexp(`^etcd-(.*)-\d{8}T\d{6}Z-.*-rev(\d+)[.\d]*\.snapshot$`)

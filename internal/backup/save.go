@@ -86,7 +86,7 @@ func (b *Backup) save(ctx context.Context, s *cluster.Snapshot, n *cluster.Node,
 // publish gives a complete copy a name that shows the result of its verification.
 func publish(file *partialFile, name string, result etcddb.Result) (restore.Copy, error) {
 	if result.Damage != "" {
-		path, err := file.publish(name, ".corrupt")
+		path, err := file.publish(name, corruptExtension)
 		return restore.Copy{State: restore.Corrupt, Error: result.Damage, File: path, Size: file.size}, err
 	}
 	if !file.hasChecksum() {

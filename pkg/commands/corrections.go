@@ -60,6 +60,8 @@ func correctArgs(cmd *cobra.Command, args []string) (corrected []string, ok bool
 		missing = "show"
 	case name == "etcd" && typo.Closest(word, backupVerbs) != "":
 		return []string{"backup"}, true
+	case name == "etcd" && typo.Closest(word, []string{"verify"}) != "":
+		return append([]string{"verify"}, args[1:]...), true
 	case cmd.Flag(word) != nil:
 		return append([]string{"--" + word}, args[1:]...), true
 	default:

@@ -75,7 +75,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 			})
 		},
 	}
-	cmd.AddCommand(newEtcdBackupCommand(f))
+	cmd.AddCommand(newEtcdBackupCommand(f), newEtcdVerifyCommand(f))
 	snapshot.registerFlags(cmd)
 	cmd.Flags().StringSliceVar(&without, "without", nil, "check whether etcd would keep quorum if these nodes or etcd members were down")
 	_ = cmd.RegisterFlagCompletionFunc("without", cobrautil.CompleteList(f.CompleteNodeNames))

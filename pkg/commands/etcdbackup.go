@@ -39,10 +39,12 @@ of every reachable node is saved. The output then ends with the next steps, such
 as the commands that restore the best copy. That requires the os:admin role.
 
 A transfer fails if it receives no data for three times --timeout. The exit code
-is 1 unless a copy is valid. -o name prints the path of each valid copy.`,
+is 1 unless a copy is valid. -o name prints the path of each valid copy.
+
+To check existing files, use "vipctl etcd verify".`,
 		Example: `  vipctl etcd backup
   vipctl etcd backup backups -o name`,
-		Args: cobrautil.RangeArgs(0, 1, "at most one directory", "backups"),
+		Args: validateBackupArgs,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp
@@ -61,9 +63,20 @@ is 1 unless a copy is valid. -o name prints the path of each valid copy.`,
 	return f.WithOutputFormats(&report.EtcdBackup{}, f.WithClusterFlags(cmd))
 }
 
+func validateBackupArgs(cmd *cobra.Command, args []string) error {
+	err := cobrautil.RangeArgs(0, 1, "at most one directory", "backups")(cmd, args)
+	if err != nil && args[0] == "verify" {
+		return usererr.WithCommandHint(err, "did you mean", "vipctl etcd "+text.ShellJoin(args))
+	}
+	return err
+}
+
 func runEtcdBackup(cmd *cobra.Command, f *factory.Factory, args []string, keep string) error {
 	if slices.Contains(args, "") || slices.Contains(args, "-") {
 		return usererr.WithHint(usererr.Usagef("%q is not a directory", args[0]), "omit the argument to use the current directory")
+	}
+	if slices.Contains(args, "verify") {
+		f.Streams.Errorf(`warning: this saves a new backup in ./verify. To check existing files, use "vipctl etcd verify FILE..."`)
 	}
 	directory, err := filepath.Abs(filepath.Join(args...))
 	if err != nil {

@@ -51,7 +51,7 @@ func (b *EtcdBackup) Grids(wide bool) []Grid {
 			state += ": " + c.Error
 		}
 		if c.File != "" {
-			size = fmt.Sprintf("%.1f MiB", float64(c.SizeBytes)/(1<<20))
+			size = formatCopySize(c.SizeBytes)
 			files.Title = "Saved, including the cluster's Secrets:"
 			files.Drawing = append(files.Drawing, []stroke{{Text: "  " + c.File}})
 		}
@@ -62,3 +62,5 @@ func (b *EtcdBackup) Grids(wide bool) []Grid {
 	}
 	return []Grid{copies, files, {Footer: markCommands(b.Steps, b.Commands, "  "+prompt)}}
 }
+
+func formatCopySize(bytes int64) string { return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20)) }

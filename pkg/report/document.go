@@ -35,6 +35,8 @@ const (
 	KindFailover   = "FailoverReport"
 	KindStatus     = "StatusReport"
 
+	KindEtcdVerification = "EtcdVerification"
+
 	KindMonitorEvent  = "MonitorEvent"
 	KindMonitorReport = "MonitorReport"
 )

@@ -32,6 +32,7 @@ var kinds = map[string]struct {
 	"ownershipevent":       {OwnershipEvent{}, KindEvent},
 	"etcdreport":           {EtcdReport{}, KindEtcd},
 	"etcdbackup":           {EtcdBackup{}, KindEtcdBackup},
+	"etcdverification":     {EtcdVerification{}, KindEtcdVerification},
 	"doctorreport":         {DoctorReport{}, KindDoctor},
 	"drillreport":          {DrillReport{}, KindDrill},
 	"permission":           {Permission{}, KindPermission},

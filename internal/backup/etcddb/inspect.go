@@ -32,7 +32,7 @@ func inspect(path string) (contents restore.Contents, err error) {
 	if info.Size() == 0 { // bbolt would try to initialize the file
 		return contents, errors.New("the database is empty")
 	}
-	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true})
+	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
 	if err != nil {
 		return contents, err
 	}

@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"time"
 
+	bolterrors "go.etcd.io/bbolt/errors"
+
 	"github.com/vipctl/vipctl/internal/health/restore"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
@@ -27,6 +29,8 @@ const Command = "verify-etcd-database"
 const (
 	// verifyTimeout allows a slow disk to read a database of 8 GB, which is the largest size that etcd recommends.
 	verifyTimeout = 30 * time.Minute
+	// lockTimeout is short, because etcd locks its database for as long as it runs.
+	lockTimeout = 200 * time.Millisecond
 	// maxStackSize ends the recursion through a cycle of pages early. The tree of a valid database has only a few levels.
 	maxStackSize = 4 << 20
 )
@@ -48,7 +52,7 @@ func Verify(ctx context.Context, path string) (result Result, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, self, Command, path)
+	cmd := exec.CommandContext(ctx, self, Command, "--", path)
 	cmd.Args[0] = "vipctl" // the program's name selects its role
 	output, err := cmd.Output()
 	if exit, hasExited := errors.AsType[*exec.ExitError](err); hasExited {
@@ -69,6 +73,9 @@ func Verify(ctx context.Context, path string) (result Result, err error) {
 func Serve(w io.Writer, path string) error {
 	debug.SetMaxStack(maxStackSize)
 	contents, err := inspect(path)
+	if errors.Is(err, bolterrors.ErrTimeout) {
+		return errors.New("the database is locked by another process, such as etcd")
+	}
 	if _, isSystemError := errors.AsType[syscall.Errno](err); isSystemError {
 		return err
 	}

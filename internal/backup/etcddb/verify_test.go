@@ -7,7 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+
+	"go.etcd.io/bbolt"
 
 	"github.com/vipctl/vipctl/internal/testutil/etcdfile"
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
@@ -17,7 +20,7 @@ func TestMain(m *testing.M) {
 	if os.Args[0] != "vipctl" {
 		os.Exit(testenv.Run(m.Run))
 	}
-	if err := Serve(os.Stdout, os.Args[2]); err != nil {
+	if err := Serve(os.Stdout, os.Args[len(os.Args)-1]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -74,5 +77,17 @@ func TestVerifyDetectsDamage(t *testing.T) {
 func TestUnreadableFileIsNotReportedAsDamage(t *testing.T) {
 	if got, err := Verify(t.Context(), filepath.Join(t.TempDir(), "missing")); err == nil {
 		t.Errorf("result = %+v; want an error", got)
+	}
+}
+
+func TestLockedDatabaseIsNotReportedAsDamage(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	db, err := bbolt.Open(path, 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if got, err := Verify(t.Context(), path); err == nil || !strings.Contains(err.Error(), "locked") {
+		t.Errorf("Verify() = %+v, %v; want an error that names the lock", got, err)
 	}
 }

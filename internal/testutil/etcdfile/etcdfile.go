@@ -38,6 +38,8 @@ func DatabaseWithMembers(t testing.TB, revisions int64, memberIDs map[int]uint64
 			check(err)
 			check(bucket.Put(key, value))
 		}
+		_, err := tx.CreateBucket([]byte("key"))
+		check(err)
 		for revision := int64(1); revision <= revisions; revision++ {
 			record, err := proto.Marshal(&mvccpb.KeyValue{Key: []byte("/registry/secrets"), ModRevision: revision, Value: make([]byte, 100)})
 			check(err)
