@@ -126,32 +126,29 @@ func (r Request) choose(clusters []*etcdCluster) []remedy.Step {
 
 // rejoin returns the steps that make the other nodes join a cluster that has quorum.
 func (r Request) rejoin(kept *etcdCluster) []remedy.Step {
-	isOutside := func(n *cluster.Node) bool {
-		isListed := slices.ContainsFunc(kept.latest.Members, func(m cluster.Member) bool { return isNodeOf(m, n) })
-		if r.copyOf(n).IsValid() {
-			return !isListed || !slices.Contains(kept.nodes, n)
-		}
-		isParticipating := hasQuorum(n) && kept.latest.hasKnownAll(n.Members.Value)
-		return !isParticipating && (!isListed || r.Etcd.MayHaveForeignData(n))
-	}
-	saved := r.nodesMatching(func(n *cluster.Node) bool { return isOutside(n) && r.isSaved(n) })
-	unreadable := r.nodesMatching(func(n *cluster.Node) bool { return isOutside(n) && r.isUnreadable(n) })
+	saved := r.nodesMatching(func(n *cluster.Node) bool { return r.isOutside(kept, n) && r.isSaved(n) })
+	unreadable := r.nodesMatching(func(n *cluster.Node) bool { return r.isOutside(kept, n) && r.isUnreadable(n) })
 	if len(unreadable) > 0 {
 		return r.shutDown(unreadable)
 	}
 	if len(saved) == 0 {
 		return []remedy.Step{instruction("etcd has quorum, and needs no restore. Check for other problems:"), doctor}
 	}
-	wipe, isWipe := r.WipeSteps(saved...)
+	steps, isWipe := r.wipe(kept, saved)
 	if !isWipe {
-		return append(wipe, r.repeat()...)
+		return steps
 	}
-	steps := []remedy.Step{instruction("%s", kept.describe())}
-	if slices.ContainsFunc(saved, hasQuorum) {
-		steps = append(steps, instruction("etcd on %s still accepts writes. The wipe loses every write after this backup.", names(saved)))
+	return append(steps, instruction("Each wiped node joins automatically. Then check the cluster:"), doctor)
+}
+
+// isOutside reports whether the node may have data that is not that of a member of the kept cluster.
+func (r Request) isOutside(kept *etcdCluster, n *cluster.Node) bool {
+	isListed := slices.ContainsFunc(kept.latest.Members, func(m cluster.Member) bool { return isNodeOf(m, n) })
+	if r.copyOf(n).IsValid() {
+		return !isListed || !slices.Contains(kept.nodes, n)
 	}
-	steps = append(steps, instruction("Continue only if %s should join that cluster. Power off a retired node instead.", names(saved)))
-	return append(slices.Concat(steps, wipe), instruction("Each wiped node joins automatically. Then check the cluster:"), doctor)
+	isParticipating := hasQuorum(n) && kept.latest.hasKnownAll(n.Members.Value)
+	return !isParticipating && (!isListed || r.Etcd.MayHaveForeignData(n))
 }
 
 // shutDown returns the steps for nodes whose data cannot be saved. Their disks stay as they are, like those of lost nodes.

@@ -70,3 +70,19 @@ func TestOneCommonMemberIDDoesNotMergeClusters(t *testing.T) {
 		t.Errorf("want a choice between two clusters:\n%s", got)
 	}
 }
+
+func TestRestoreWarnsBeforeItWipesALiveCluster(t *testing.T) {
+	w := newWorld(3)
+	w.nodes[1].data = nil
+	w.bootstrap(w.nodes[0], []string{"x"})
+	w.settle()
+	got := strings.Join(w.backUp(rules.Diagnose(w.snapshot()), "cp-3"), "\n")
+	assertMatches(t, got, `cp-1 and cp-2 still accepts writes.*only if cp-1 and cp-2 should join.*192.0.2.1 reset.*recover-from`)
+}
+
+func assertMatches(t *testing.T, steps, pattern string) {
+	t.Helper()
+	if !regexp.MustCompile("(?s)" + pattern).MatchString(steps) {
+		t.Errorf("want %q in the steps:\n%s", pattern, steps)
+	}
+}

@@ -41,9 +41,9 @@ func (r Request) avoidRestore(kept *etcdCluster) []remedy.Step {
 func (r Request) restore(kept *etcdCluster) []remedy.Step {
 	source := kept.nodes[0] // is wiped last, so that an interrupted restore can start again
 	saved := append(r.nodesMatching(func(n *cluster.Node) bool { return r.isSaved(n) && n != source }), source)
-	wipe, isWipe := r.WipeSteps(saved...)
+	wipe, isWipe := r.wipe(kept, saved)
 	if !isWipe {
-		return slices.Concat(r.conditions(kept), wipe, r.repeat())
+		return append(r.conditions(kept), wipe...)
 	}
 	// A node whose etcd runs has shown that its disk and configuration work.
 	target := cmp.Or(analysis.FindFirst(kept.nodes, func(n *cluster.Node) bool { return !analysis.IsEtcdStopped(n) }), source)
