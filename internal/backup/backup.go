@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -72,7 +73,7 @@ func (b *Backup) Run(ctx context.Context) (*Result, error) {
 	for _, n := range slices.DeleteFunc(s.Each(), analysis.TalosAPIResponds) {
 		result.Copies = append(result.Copies, restore.Copy{Node: n.Name, State: restore.Unreachable, Error: n.Reachable.Why()})
 	}
-	result.Steps = b.plan(ctx, restore.Request{Copies: result.Copies, Earlier: earlier, Keep: keep, Backup: b.Command})
+	result.Steps = b.plan(ctx, restore.Request{Copies: result.Copies, Earlier: earlier, Keep: keep, Backup: b.Command, IsWindows: runtime.GOOS == "windows"})
 	return result, ctx.Err()
 }
 

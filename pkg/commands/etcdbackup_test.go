@@ -137,8 +137,8 @@ func TestEtcdBackup(t *testing.T) {
 						t.Errorf("mode = %s; want 0600", info.Mode())
 					}
 				}
-				const wipe = "talosctl -n 10.5.0.2 reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false --context lab"
-				if slices.Contains(doc.Commands, wipe) != tt.wantsWipe {
+				const wipe = " && talosctl -n 10.5.0.2 reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false --context lab"
+				if strings.Contains(strings.Join(doc.Commands, "\n"), wipe) != tt.wantsWipe {
 					t.Errorf("steps = %q; want a wipe: %t", doc.Steps, tt.wantsWipe)
 				}
 			})

@@ -301,7 +301,7 @@ func (o operator) applyFix(p checks.Problem, healthyNode string) {
 	o.T.Helper()
 	commands := slices.DeleteFunc(slices.Clone(p.Do), func(line string) bool { return !strings.HasPrefix(line, "talosctl ") })
 	if len(commands) == 0 && slices.Contains(p.Do, "vipctl etcd backup") {
-		commands = o.awaitCommands("$ talosctl ", "etcd", "backup", o.T.TempDir(), "--keep", healthyNode)
+		commands = o.awaitCommands("&& talosctl ", "etcd", "backup", o.T.TempDir(), "--keep", healthyNode)
 	}
 	if len(commands) == 0 {
 		o.T.Fatalf("no talosctl command in %q", p.Do)

@@ -64,7 +64,7 @@ func (o operator) paste(command string) string {
 	return r.Stdout
 }
 
-var printedCommand = regexp.MustCompile(`(?m)^ +\$ (talosctl .*)$`)
+var printedCommand = regexp.MustCompile(`(?m)^ +\$ ((?:.* && )?talosctl .*)$`)
 
 // awaitCommands waits until "vipctl args..." prints the text, and returns the talosctl commands of that output.
 func (o operator) awaitCommands(text string, args ...string) (commands []string) {
@@ -108,6 +108,8 @@ func TestDoctorGuidesARestore(t *testing.T) {
 			}
 			commands := o.awaitCommands("--recover-from", "etcd", "backup", o.directory)
 			wipe, restore := commands[0], commands[1]
+			o.paste("mkdir elsewhere && mv *.snapshot elsewhere && ! (" + wipe + ") && mv elsewhere/* .")
+			o.paste("vipctl etcd verify *.snapshot")
 			o.paste(wipe)
 			o.awaitCommands("--recover-from=FILE", "doctor")
 			o.paste(restore)

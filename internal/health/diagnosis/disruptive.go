@@ -60,7 +60,7 @@ func (s *Symptom) AddRejoin(proof remedy.Proof) bool {
 		s.AddDataComparison()
 		return false
 	}
-	steps, isWipe := s.d.WipeSteps(n)
+	steps, isWipe := s.d.WipeSteps(Wipe{Node: n})
 	if isWipe {
 		steps = append(steps, remedy.Instruction("The node then rejoins etcd."))
 	} else {

@@ -15,15 +15,26 @@ const etcdVolumeSince = 14
 // BackUpEtcd is the step template that saves etcd's data. Without quorum or with two clusters, only that command prints a wipe.
 const BackUpEtcd = "$ vipctl etcd backup"
 
+// Wipe names a node whose etcd data is to be deleted.
+type Wipe struct {
+	Node *cluster.Node
+	// Guards are commands that must succeed first. They share the command line of the wipe.
+	Guards []remedy.Step
+}
+
 // WipeSteps returns the steps that delete the etcd data of the nodes. No other code builds a wipe. The caller must have proof
 // that the data also exists elsewhere.
 //
 // If a node must be prepared first, WipeSteps returns only the preparation, because a wipe must not follow a step that can fail.
-func (d *Diagnosis) WipeSteps(nodes ...*cluster.Node) (steps []remedy.Step, isWipe bool) {
-	if preparation := d.WipePreparation(nodes...); len(preparation) > 0 {
-		return preparation, false
+func (d *Diagnosis) WipeSteps(wipes ...Wipe) (steps []remedy.Step, isWipe bool) {
+	for _, wipe := range wipes {
+		steps = append(steps, d.WipePreparation(wipe.Node)...)
 	}
-	for _, n := range nodes {
+	if len(steps) > 0 {
+		return steps, false
+	}
+	for _, wipe := range wipes {
+		n := wipe.Node
 		if !n.Type.Known() {
 			steps = append(steps,
 				remedy.Instruction("The machine type of "+n.Name+" is unknown. Continue only if it is controlplane, "+
@@ -40,8 +51,11 @@ func (d *Diagnosis) WipeSteps(nodes ...*cluster.Node) (steps []remedy.Step, isWi
 		if partition == cluster.EphemeralVolume {
 			explanation += ", including its container images and local pod data"
 		}
-		steps = append(steps, remedy.Instruction(explanation+":"),
-			d.Talosctl(n, "reset", "--system-labels-to-wipe", partition, "--reboot", "--graceful=false"))
+		reset := d.Talosctl(n, "reset", "--system-labels-to-wipe", partition, "--reboot", "--graceful=false")
+		for _, guard := range wipe.Guards {
+			reset = reset.After(guard)
+		}
+		steps = append(steps, remedy.Instruction(explanation+":"), reset)
 	}
 	return steps, true
 }

@@ -1,7 +1,7 @@
 // Package restore decides which nodes "vipctl etcd backup" copies, and which steps the copies make safe. It does no I/O.
 //
 // The steps keep three invariants:
-//   - A node is wiped only if its data has just been saved, and a verified copy exists.
+//   - A node is wiped only if its data has just been saved, and a verified copy exists where the wipe runs.
 //   - No node is wiped for a restore while its cluster can regain quorum.
 //   - Of several clusters, the operator chooses the one to keep.
 package restore

@@ -70,6 +70,9 @@ func TestObedientOperatorKeepsTheLatestWrite(t *testing.T) {
 		"two nodes are behind a partition": {3, func(_ *world, n []*node) {
 			n[1].state, n[1].returnsIn, n[2].state, n[2].returnsIn = cutOff, 4, cutOff, 4
 		}},
+		"the first copies are missing": {3, func(w *world, n []*node) {
+			w.roundsInContainer, n[1].state, n[1].data, n[2].state, n[2].data = unreliableRounds+1, off, nil, off, nil
+		}},
 		"a node of type init was removed": {3, func(w *world, n []*node) {
 			n[0].isInit = true
 			w.clusters[0].remove(n[0])
@@ -149,7 +152,11 @@ func (o *operator) runBackup(keep string) {
 	if len(restore.SnapshotSources(d.Etcd)) > 0 {
 		return
 	}
+	files := maps.Clone(o.files)
 	steps := o.backUp(d, keep)
+	if o.round <= o.roundsInContainer {
+		o.files = files
+	}
 	if choices := keepFlag.FindAllStringSubmatch(strings.Join(steps, "\n"), -1); len(choices) > 0 {
 		o.chooseCluster(choices[o.random.IntN(len(choices))][1])
 		return
@@ -179,7 +186,7 @@ func (o *operator) named(sentence string) []*node {
 func (o *operator) follow(steps []string, isBackup bool) {
 	for _, step := range steps {
 		o.transcript = append(o.transcript, "  "+step)
-		switch {
+		switch step := o.runGuards(step); {
 		case step == "vipctl etcd backup" && !isBackup:
 			o.runBackup("")
 		case strings.HasPrefix(step, "talosctl -n "):
@@ -195,6 +202,17 @@ func (o *operator) follow(steps []string, isBackup bool) {
 		}
 	}
 	o.settle()
+}
+
+// runGuards returns the step without its guards, or "" if a guard fails.
+func (o *operator) runGuards(step string) string {
+	parts := strings.Split(step, " && ")
+	for _, guard := range parts[:len(parts)-1] {
+		if _, exists := o.files[strings.TrimPrefix(guard, "test -s ")]; !exists {
+			return ""
+		}
+	}
+	return parts[len(parts)-1]
 }
 
 // followGuide prepares the restore of an earlier backup, if there is one.
@@ -234,6 +252,9 @@ func (o *operator) isTrue(condition string) bool {
 func (o *operator) runTalosctl(command string) {
 	_, file, isRestore := strings.Cut(command, "--recover-from=")
 	if isRestore && file != "FILE" {
+		if _, exists := o.files[file]; !exists {
+			return
+		}
 		o.selectedFile = cmp.Or(o.selectedFile, file)
 	}
 	targets := o.nodesMatching(func(n *node) bool { return strings.Fields(command)[2] == snap.NodeAddr(n.number).String() })

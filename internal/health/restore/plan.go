@@ -24,6 +24,8 @@ type Request struct {
 	Keep string
 	// Backup is the command that repeats the backup, without --keep.
 	Backup remedy.Step
+	// IsWindows selects commands that need no POSIX shell.
+	IsWindows bool
 }
 
 // Plan returns the next steps after a backup of every node.

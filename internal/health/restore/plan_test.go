@@ -86,3 +86,9 @@ func assertMatches(t *testing.T, steps, pattern string) {
 		t.Errorf("want %q in the steps:\n%s", pattern, steps)
 	}
 }
+
+func TestGuardOnWindowsNeedsNoPOSIXShell(t *testing.T) {
+	w := newWorld(3)
+	w.isWindows, w.nodes[1].state, w.nodes[2].state = true, off, off
+	assertMatches(t, plan(w, w.snapshot()), `\nvipctl etcd verify /backups/\w+ && talosctl [^\n]* reset`)
+}

@@ -68,6 +68,9 @@ type world struct {
 	clusters []*etcdCluster
 	files    map[string]database
 	lastID   int
+
+	isWindows         bool
+	roundsInContainer int // the first rounds, in which the copies vanish when the backup exits
 }
 
 func (w *world) newID() string {
@@ -112,6 +115,7 @@ func randomWorld(r *rand.Rand) *world {
 		n.isInit = n.number == 1 && n.data != nil && r.IntN(4) == 0
 		n.hasEtcdPartition, n.isUnreadable = r.IntN(4) == 0, n.state == diskFull && r.IntN(3) == 0
 	}
+	w.roundsInContainer = []int{0, 0, 0, 3}[r.IntN(4)]
 	return w
 }
 
@@ -230,7 +234,7 @@ func (w *world) describe(n *node, s *cluster.Snapshot) {
 
 // backUp copies every node, and returns the steps that the backup prints.
 func (w *world) backUp(d *diagnosis.Diagnosis, keep string) []string {
-	request := restore.Request{Diagnosis: d, Keep: keep, Backup: remedy.Command("vipctl etcd backup")}
+	request := restore.Request{Diagnosis: d, Keep: keep, Backup: remedy.Command("vipctl etcd backup"), IsWindows: w.isWindows}
 	for _, n := range w.nodes {
 		request.Copies = append(request.Copies, w.copyData(n))
 	}
