@@ -36,10 +36,11 @@ func (r Request) avoidRestore(kept *etcdCluster) []remedy.Step {
 	return nil
 }
 
-// restore returns the steps that wipe every saved node, and restore the latest copy on one node. Talos refuses that bootstrap
+// restore returns the steps that wipe every saved node, and restore one copy on one node. Talos refuses that bootstrap
 // if the wipe has failed.
 func (r Request) restore(kept *etcdCluster) []remedy.Step {
-	source := kept.nodes[0] // is wiped last, so that an interrupted restore can start again
+	selected := kept.latest
+	source := r.Snapshot.Node(selected.Node) // is wiped last, so that an interrupted restore can start again
 	saved := append(r.nodesMatching(func(n *cluster.Node) bool { return r.isSaved(n) && n != source }), source)
 	wipe, isWipe := r.wipe(kept, saved)
 	if !isWipe {
@@ -47,27 +48,34 @@ func (r Request) restore(kept *etcdCluster) []remedy.Step {
 	}
 	// A node whose etcd runs has shown that its disk and configuration work.
 	target := cmp.Or(analysis.FindFirst(kept.nodes, func(n *cluster.Node) bool { return !analysis.IsEtcdStopped(n) }), source)
-	latest := kept.latest
+	return slices.Concat(r.conditions(kept), r.describeSelection(selected), wipe, r.bootstrap(target, selected))
+}
 
-	steps := append(r.conditions(kept),
+// describeSelection names the copy to restore, and its alternatives.
+func (r Request) describeSelection(selected Copy) []remedy.Step {
+	steps := []remedy.Step{
 		instruction("These steps restore the data of %s at revision %d. Writes that never reached %[1]s are lost. "+
-			"If the state of any node changes before you start, repeat the backup instead.", latest.Node, latest.Revision))
+			"If the state of any node changes before you start, repeat the backup instead.", selected.Node, selected.Revision),
+	}
 	wasWiped := func(n *cluster.Node) bool { return r.copyOf(n).State == Absent || analysis.RestoreError(n) != "" }
 	if wiped := r.nodesMatching(wasWiped); len(wiped) > 0 {
 		steps = append(steps, instruction("If you wiped %s for this restore, use the file that the first backup selected instead.", names(wiped)))
 	}
-	steps = append(steps, wipe...)
+	return steps
+}
+
+// bootstrap returns the steps that follow the wipes.
+func (r Request) bootstrap(target *cluster.Node, selected Copy) (steps []remedy.Step) {
 	introduction := instruction("When %s has booted, restore the copy:", target.Name)
-	if r.Earlier.Revision > latest.Revision && r.Keep == "" { // the earlier copy may be that of the discarded cluster
+	if r.Earlier.Revision > selected.Revision && r.Keep == "" { // the earlier copy may be that of the discarded cluster
 		steps = append(steps,
 			instruction("An earlier backup has the higher revision %d. Only if you saved it from this cluster since its last restore, "+
 				"restore that copy when %s has booted:", r.Earlier.Revision, target.Name),
 			r.Talosctl(target, "bootstrap", "--recover-from="+r.Earlier.File))
 		introduction = instruction("Otherwise, restore the new copy:")
 	}
-	return append(steps, introduction,
-		r.Talosctl(target, "bootstrap", "--recover-from="+latest.File),
-		instruction("The VIP returns after about a minute. Then get the next step:"), doctor)
+	steps = append(steps, introduction, r.Talosctl(target, "bootstrap", "--recover-from="+selected.File))
+	return append(steps, instruction("The VIP returns after about a minute. Then get the next step:"), doctor)
 }
 
 // conditions returns what the operator must verify before a restore, because no query can show it.
