@@ -58,7 +58,7 @@ To check existing files, use "vipctl etcd verify".`,
 			return runEtcdBackup(cmd, f, args, keep)
 		},
 	}
-	cmd.Flags().StringVar(&keep, "keep", "", "if there are several etcd clusters, print the steps that keep the cluster of this node")
+	cmd.Flags().StringVar(&keep, "keep", "", "if there are several etcd clusters or inconsistent members, print the steps that keep this node's data")
 	_ = cmd.RegisterFlagCompletionFunc("keep", cobrautil.CompleteList(f.CompleteNodeNames))
 	return f.WithOutputFormats(&report.EtcdBackup{}, f.WithClusterFlags(cmd))
 }

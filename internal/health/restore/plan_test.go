@@ -92,3 +92,16 @@ func TestGuardOnWindowsNeedsNoPOSIXShell(t *testing.T) {
 	w.isWindows, w.nodes[1].state, w.nodes[2].state = true, off, off
 	assertMatches(t, plan(w, w.snapshot()), `\nvipctl etcd verify /backups/\w+ && talosctl [^\n]* reset`)
 }
+
+func TestUnattributedCorruptionRestoresTheChosenCopy(t *testing.T) {
+	w := newWorld(3)
+	w.nodes[2].data.writes = []string{"chosen"}
+	d := rules.Diagnose(snap.Healthy(3, snap.RaiseAlarm("", cluster.AlarmCorrupt)))
+	got := strings.Join(w.backUp(d, "cp-3"), "\n")
+	for file, db := range w.files {
+		if strings.Contains(got, "--recover-from="+file) != (db.writes[0] == "chosen") {
+			t.Errorf("want only the restore of the chosen copy. %s has %q:\n%s", file, db.writes, got)
+		}
+	}
+	assertMatches(t, got, `data of cp-3 at revision 1.*recover-from.*etcd alarm disarm`)
+}

@@ -39,7 +39,7 @@ func (r Request) avoidRestore(kept *etcdCluster) []remedy.Step {
 // restore returns the steps that wipe every saved node, and restore one copy on one node. Talos refuses that bootstrap
 // if the wipe has failed.
 func (r Request) restore(kept *etcdCluster) []remedy.Step {
-	selected := kept.latest
+	selected := r.selectCopy(kept)
 	source := r.Snapshot.Node(selected.Node) // is wiped last, so that an interrupted restore can start again
 	saved := append(r.nodesMatching(func(n *cluster.Node) bool { return r.isSaved(n) && n != source }), source)
 	wipe, isWipe := r.wipe(kept, saved)
@@ -51,11 +51,22 @@ func (r Request) restore(kept *etcdCluster) []remedy.Step {
 	return slices.Concat(r.conditions(kept), r.describeSelection(selected), wipe, r.bootstrap(target, selected))
 }
 
+// selectCopy returns the latest copy. If the members have different data, the operator's choice takes precedence.
+func (r Request) selectCopy(kept *etcdCluster) Copy {
+	if r.Keep != "" && r.hasUnattributedCorruption() {
+		return r.copyOf(r.Snapshot.Node(r.Keep))
+	}
+	return kept.latest
+}
+
 // describeSelection names the copy to restore, and its alternatives.
 func (r Request) describeSelection(selected Copy) []remedy.Step {
 	steps := []remedy.Step{
 		instruction("These steps restore the data of %s at revision %d. Writes that never reached %[1]s are lost. "+
 			"If the state of any node changes before you start, repeat the backup instead.", selected.Node, selected.Revision),
+	}
+	if r.Keep == "" && r.hasUnattributedCorruption() {
+		steps = append(steps, instruction("To restore the copy of another node, get its steps instead:"), r.Backup.WithArgs([]string{"--keep", "NODE"}))
 	}
 	wasWiped := func(n *cluster.Node) bool { return r.copyOf(n).State == Absent || analysis.RestoreError(n) != "" }
 	if wiped := r.nodesMatching(wasWiped); len(wiped) > 0 {
@@ -75,6 +86,11 @@ func (r Request) bootstrap(target *cluster.Node, selected Copy) (steps []remedy.
 		introduction = instruction("Otherwise, restore the new copy:")
 	}
 	steps = append(steps, introduction, r.Talosctl(target, "bootstrap", "--recover-from="+selected.File))
+	if slices.ContainsFunc(r.Etcd.Alarms(), analysis.IsCorruptAlarm) {
+		steps = append(steps,
+			instruction("The copy includes the CORRUPT alarm. When etcd has started, disarm the alarm:"),
+			r.Talosctl(target, "etcd", "alarm", "disarm"))
+	}
 	return append(steps, instruction("The VIP returns after about a minute. Then get the next step:"), doctor)
 }
 

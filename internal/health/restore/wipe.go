@@ -11,10 +11,11 @@ import (
 // wipe returns the warnings and commands that wipe saved nodes, both for a restore and for a rejoin. If a node must be
 // prepared first, it returns the preparation and the next backup instead.
 func (r Request) wipe(kept *etcdCluster, nodes []*cluster.Node) (steps []remedy.Step, isWipe bool) {
+	selected := r.selectCopy(kept)
 	var wipes []diagnosis.Wipe
 	for _, n := range nodes {
-		guards := []remedy.Step{r.requireCopy(kept.latest)}
-		if own := r.copyOf(n); own.Revision > 0 && own.File != kept.latest.File {
+		guards := []remedy.Step{r.requireCopy(selected)}
+		if own := r.copyOf(n); own.Revision > 0 && own.File != selected.File {
 			guards = append(guards, r.requireCopy(own))
 		}
 		wipes = append(wipes, diagnosis.Wipe{Node: n, Guards: guards})
