@@ -72,7 +72,10 @@ func (r Request) describeSelection(selected Copy) []remedy.Step {
 	if wiped := r.nodesMatching(wasWiped); len(wiped) > 0 {
 		steps = append(steps, instruction("If you wiped %s for this restore, use the file that the first backup selected instead.", names(wiped)))
 	}
-	return steps
+	return append(steps,
+		instruction("Compare your earlier backups. If a valid one has a revision above %d, and was saved from this cluster "+
+			"since its last restore, restore that file instead:", selected.Revision),
+		remedy.Command("vipctl etcd verify FILE"))
 }
 
 // bootstrap returns the steps that follow the wipes.
