@@ -134,3 +134,21 @@ func TestNodeRejoinsAfterEtcdLeave(t *testing.T) {
 	}
 	o.WaitForNoProblems()
 }
+
+func TestRestoreFromALearner(t *testing.T) {
+	testenv.OnlyNightly(t)
+	t.Parallel()
+	o := newOperator(t)
+	o.WaitForNoProblems()
+	o.Fault("inject", "learner-stuck", "cp-3")
+	o.awaitCommands("learner cp-3 is not catching up", "doctor")
+	o.Fault("inject", "power-off", "cp-1", "--wipe")
+	o.Fault("inject", "power-off", "cp-2", "--wipe")
+
+	o.awaitCommands("$ vipctl etcd backup", "doctor")
+	commands := o.awaitCommands("--recover-from", "etcd", "backup", o.directory)
+	o.paste(commands[0])
+	o.awaitCommands("--recover-from=FILE", "doctor")
+	o.paste(commands[1])
+	o.awaitCommands("etcd runs only on cp-3", "doctor")
+}

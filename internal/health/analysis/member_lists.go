@@ -149,7 +149,7 @@ func (s *Etcd) classifyNonMember(n *cluster.Node) NonMember {
 		o.State = OwnCluster
 	case CauseInError(n.EtcdError.Value) == RemovedMemberData && state != cluster.ServiceFinished: // Talos deletes the data when a node leaves
 		o.State = Removed
-	case n.LatestEtcd().Value.Learner, MayAwaitEtcdCluster(n):
+	case s.isNewLearner(n), MayAwaitEtcdCluster(n):
 		o.State = Joining
 	case n.EtcdDatabase.Value && !s.Boots.IsInTransition(n): // a node with data never joins
 		o.State = Outside

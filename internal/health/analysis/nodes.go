@@ -30,7 +30,7 @@ type Nodes struct {
 func newNodes(snapshot *cluster.Snapshot) *Nodes {
 	s := &Nodes{Snapshot: snapshot, index: newIndex(snapshot), earlier: newIndex(snapshot.Earlier)}
 	s.nodes = s.index.nodes
-	s.hasLeader = s.Count(func(n *cluster.Node) bool { return n.LatestEtcd().Value.Leader != "" }) > 0
+	s.hasLeader = s.Any(s.followsLeader)
 	s.byEtcdFailure = sync.OnceValue(func() map[FailureCause][]*cluster.Node {
 		byCause := map[FailureCause][]*cluster.Node{}
 		for _, n := range s.nodes {

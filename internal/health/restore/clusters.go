@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
-	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -38,14 +37,15 @@ func groupByCluster(s *cluster.Snapshot, copies []Copy) (clusters []*etcdCluster
 			clusters = append(clusters, &etcdCluster{latest: saved, nodes: []*cluster.Node{n}})
 		}
 	}
-	return clusters
+	// A learner that has received nothing has a valid database, but no data to keep.
+	return slices.DeleteFunc(clusters, func(c *etcdCluster) bool { return c.latest.isEmpty() && !c.hasQuorum() })
 }
 
 // describe returns the facts by which an operator can recognize the cluster.
 func (c *etcdCluster) describe() string {
 	var members []string
-	for _, m := range c.latest.Members {
-		members = append(members, cmp.Or(m.Hostname, m.ID))
+	for _, m := range c.members() {
+		members = append(members, c.memberName(m))
 	}
 	slices.Sort(members)
 	status := "no quorum"
@@ -54,21 +54,6 @@ func (c *etcdCluster) describe() string {
 	}
 	return fmt.Sprintf("The cluster on %s has %s, revision %d, and the %s %s.",
 		names(c.nodes), status, c.latest.Revision, text.SingularOrPlural(members, "member", "members"), text.List(members))
-}
-
-// canRegainQuorum reports whether enough voting members have data with which etcd can start.
-func (c *etcdCluster) canRegainQuorum() bool {
-	voters, intact := 0, 0
-	for _, m := range c.latest.Members {
-		if m.Learner {
-			continue
-		}
-		voters++
-		if slices.ContainsFunc(c.nodes, func(n *cluster.Node) bool { return isNodeOf(m, n) && !mayHaveUnusableData(n) }) {
-			intact++
-		}
-	}
-	return quorum.IsMajority(intact, voters)
 }
 
 // mayHaveUnusableData reports whether etcd fails because of its data. The database can be valid while the Raft log is damaged.

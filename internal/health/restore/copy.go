@@ -48,8 +48,11 @@ type Contents struct {
 	RemovedIDs []string
 }
 
-// IsValid reports whether the copy can be restored.
+// IsValid reports whether the copy is complete and undamaged.
 func (c Copy) IsValid() bool { return c.State == Valid }
+
+// isEmpty reports whether the copy is a valid database without keys, which must never be restored.
+func (c Copy) isEmpty() bool { return c.IsValid() && c.Revision == 0 }
 
 // hasKnownAll reports whether each of the members belongs, or once belonged, to the cluster. The database does not store the
 // cluster ID. One common member proves nothing, because a node gets the same member ID whenever it is bootstrapped.

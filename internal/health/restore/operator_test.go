@@ -73,6 +73,14 @@ func TestObedientOperatorKeepsTheLatestWrite(t *testing.T) {
 		"the first copies are missing": {3, func(w *world, n []*node) {
 			w.roundsInContainer, n[1].state, n[1].data, n[2].state, n[2].data = unreliableRounds+1, off, nil, off, nil
 		}},
+		"old etcd has lost its first node, and another is repairable": {3, func(w *world, n []*node) {
+			w.hasOldEtcd, n[0].state, n[1].state, n[1].returnsIn = true, off, diskFull, 6
+		}},
+		"only the first node of old etcd survives": {3, func(w *world, n []*node) { w.hasOldEtcd, n[1].state, n[2].state = true, off, off }},
+		"only a learner survives":                  {3, func(w *world, n []*node) { w.clusters[0].learner, n[0].state, n[1].state = 3, off, off }},
+		"a voter and a restarted learner survive": {3, func(w *world, n []*node) {
+			w.clusters[0].learner, n[2].hasRestarted, n[1].state = 3, true, off
+		}},
 		"a node of type init was removed": {3, func(w *world, n []*node) {
 			n[0].isInit = true
 			w.clusters[0].remove(n[0])
@@ -82,7 +90,8 @@ func TestObedientOperatorKeepsTheLatestWrite(t *testing.T) {
 			w := newWorld(tt.size)
 			tt.change(w, w.nodes)
 			o := followAdvice(t, w, rand.New(rand.NewPCG(1, 0)))
-			if !o.isHealthy() || !slices.Contains(w.nodes[0].data.writes, "c") {
+			servesLatestWrite := func(n *node) bool { return n.state == running && slices.Contains(n.data.writes, "c") }
+			if !o.isHealthy() || !slices.ContainsFunc(w.nodes, servesLatestWrite) {
 				o.fail("the cluster does not serve the latest write")
 			}
 		})
@@ -92,6 +101,15 @@ func TestObedientOperatorKeepsTheLatestWrite(t *testing.T) {
 func TestObedientOperatorGetsAdviceIfTheOnlyDataIsOnALockedVolume(t *testing.T) {
 	w := newWorld(3)
 	w.nodes[0].data, w.nodes[1].data, w.nodes[2].state = nil, nil, locked
+	if o := followAdvice(t, w, rand.New(rand.NewPCG(1, 0))); !o.wasToldImpossible {
+		o.fail("the advice does not lead to an earlier backup")
+	}
+}
+
+func TestObedientOperatorRestoresNoEmptyDatabase(t *testing.T) {
+	w := newWorld(3)
+	w.nodes[0].state, w.nodes[1].state = off, off
+	w.clusters[0].learner, w.nodes[2].data.writes, w.nodes[2].hasRestarted = 3, nil, true
 	if o := followAdvice(t, w, rand.New(rand.NewPCG(1, 0))); !o.wasToldImpossible {
 		o.fail("the advice does not lead to an earlier backup")
 	}
@@ -229,7 +247,9 @@ func (o *operator) followGuide() {
 // acceptDataLoss verifies the statement that no reachable node has valid data.
 func (o *operator) acceptDataLoss() {
 	for _, n := range o.nodesMatching(func(n *node) bool { return n.state == running && n.data != nil && !n.data.isCorrupt }) {
-		o.fail("%s has valid data", n.name())
+		if len(n.data.writes) > 0 {
+			o.fail("%s has valid data", n.name())
+		}
 	}
 	o.wasToldImpossible = true
 }
@@ -240,6 +260,8 @@ func (o *operator) isTrue(condition string) bool {
 	switch {
 	case matches(`permanently lost|cannot be repaired|can come back`):
 		return !slices.ContainsFunc(o.named(condition), func(n *node) bool { return !n.isLost() })
+	case matches(`still elect no leader`):
+		return !slices.ContainsFunc(o.nodes, func(n *node) bool { return n.returnsIn > 0 })
 	case matches(`should be an etcd member again|should join that cluster`):
 		return true
 	case matches(`Only for a new cluster|will never return|no machine runs|still not responding`):
@@ -269,6 +291,8 @@ func (o *operator) runTalosctl(command string) {
 		o.acceptDataLoss() // the step asks for an earlier snapshot
 	case isRestore && o.files[o.selectedFile].isCorrupt:
 		o.fail("a corrupt copy is restored")
+	case isRestore && len(o.files[o.selectedFile].writes) == 0:
+		o.fail("an empty database is restored")
 	case isRestore && n.data == nil && n.state == running:
 		o.bootstrap(n, o.files[o.selectedFile].writes)
 		o.selectedFile = ""

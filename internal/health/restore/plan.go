@@ -104,11 +104,14 @@ func (r Request) withoutValidCopy() []remedy.Step {
 	if !r.Nodes.Any(r.isSaved) && !r.Nodes.Any(r.isUnreadable) {
 		return []remedy.Step{instruction("No reachable node has an etcd database. Get the next step:"), doctor}
 	}
-	return []remedy.Step{
+	var steps []remedy.Step
+	if empty := r.nodesMatching(func(n *cluster.Node) bool { return r.copyOf(n).isEmpty() }); len(empty) > 0 {
+		steps = append(steps, instruction("The database on %s is empty.", names(empty)))
+	}
+	return append(steps,
 		instruction("No copy can be restored, so do not wipe any node. Keep any corrupt copies, from which some data may be recoverable."),
 		instruction("Fix any errors, bring back any missing nodes, and repeat the backup:"), r.Backup,
-		instruction("If that is impossible, restore the copy from an earlier backup. See %s", earlierSnapshotGuide),
-	}
+		instruction("If that is impossible, restore the copy from an earlier backup. See %s", earlierSnapshotGuide))
 }
 
 // choose describes the clusters. It prints no wipe, because pasting the wipes of both choices would destroy both clusters.
@@ -116,7 +119,7 @@ func (r Request) choose(clusters []*etcdCluster) []remedy.Step {
 	steps := []remedy.Step{instruction("The nodes have the data of %d different etcd clusters, which cannot be merged. "+
 		"Their revisions are not comparable, and the larger cluster need not be the right one.", len(clusters))}
 	if r.Keep != "" {
-		steps = []remedy.Step{instruction("%s has no valid copy, so its cluster is unknown.", r.Keep)}
+		steps = []remedy.Step{instruction("%s has no copy that can be restored, so its cluster is unknown.", r.Keep)}
 	}
 	for _, c := range clusters {
 		steps = append(steps,
@@ -145,7 +148,7 @@ func (r Request) rejoin(kept *etcdCluster) []remedy.Step {
 
 // isOutside reports whether the node may have data that is not that of a member of the kept cluster.
 func (r Request) isOutside(kept *etcdCluster, n *cluster.Node) bool {
-	isListed := slices.ContainsFunc(kept.latest.Members, func(m cluster.Member) bool { return isNodeOf(m, n) })
+	isListed := kept.lists(n)
 	if r.copyOf(n).IsValid() {
 		return !isListed || !slices.Contains(kept.nodes, n)
 	}

@@ -106,3 +106,21 @@ func TestUnattributedCorruptionRestoresTheChosenCopy(t *testing.T) {
 	}
 	assertMatches(t, got, `data of cp-3 at revision 1.*recover-from.*etcd alarm disarm`)
 }
+
+func TestMembersWithoutAStoredNameAreQueriedAndNamed(t *testing.T) {
+	w := newWorld(3)
+	w.hasOldEtcd, w.nodes[1].state, w.nodes[2].state = true, off, off
+	s := w.snapshot()
+	s.Nodes = s.Nodes[:1]
+	assertMatches(t, plan(w, s), `^Continue only if the etcd data of 192.0.2.2 and 192.0.2.3 `)
+	s.Endpoints = s.Endpoints[:1]
+	assertMatches(t, plan(w, s), `^Do not wipe.*--endpoints 192.0.2.1,192.0.2.2,192.0.2.3`)
+}
+
+func TestIntactMembersOfOldEtcdAreNotWipedAfterAnAddressChange(t *testing.T) {
+	w := newWorld(3)
+	w.hasOldEtcd, w.nodes[0].state, w.nodes[1].state = true, off, diskFull
+	s := w.snapshot()
+	s.Nodes[1].Addr, s.Nodes[1].Addresses.Value = snap.NodeAddr(9), nil
+	assertMatches(t, plan(w, s), `^Do not wipe.*cp-2 and cp-3 is intact`)
+}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -14,14 +15,13 @@ import (
 // avoidRestore returns the next steps if the cluster may recover without a restore, or else nil.
 func (r Request) avoidRestore(kept *etcdCluster) []remedy.Step {
 	if !r.hasUnattributedCorruption() {
-		if slices.ContainsFunc(kept.nodes, func(n *cluster.Node) bool { return n.LatestEtcd().Value.Leader != "" }) {
+		// A learner keeps reporting a leader that has failed.
+		hasLeader := func(n *cluster.Node) bool { return n.LatestEtcd().Value.Leader != "" && !n.LatestEtcd().Value.Learner }
+		if slices.ContainsFunc(kept.nodes, hasLeader) {
 			return r.retry("etcd has a leader, so it may have quorum. Wait a minute.")
 		}
-		if kept.canRegainQuorum() && len(r.outdatedPeerAddresses()) == 0 {
-			return []remedy.Step{
-				instruction("Do not wipe any node. The data on %s is intact, and is enough for quorum. Repair etcd instead:", names(kept.nodes)), doctor,
-				instruction("If a node cannot be repaired, power it off, and repeat the backup. Keep the latest copy, which is %s", kept.latest.File),
-			}
+		if kept.canRegainQuorum() != quorum.Lost && len(r.outdatedPeerAddresses()) == 0 {
+			return r.repair(kept)
 		}
 	}
 	if unqueried := r.unqueriedMembers(kept); len(unqueried) > 0 {
@@ -36,10 +36,35 @@ func (r Request) avoidRestore(kept *etcdCluster) []remedy.Step {
 	return nil
 }
 
+// repair returns the steps for a cluster whose intact members may be a quorum.
+func (r Request) repair(kept *etcdCluster) []remedy.Step {
+	intact := kept.intactVoters()
+	isCertain, verb := kept.canRegainQuorum() == quorum.Won, "may be"
+	if isCertain {
+		verb = "is"
+	}
+	steps := []remedy.Step{
+		instruction("Do not wipe any node. The data on %s is intact, and %s enough for quorum. Repair etcd instead:", names(intact), verb), doctor,
+		instruction("If a node cannot be repaired, power it off, and repeat the backup. Keep the latest copy, which is %s", kept.latest.File),
+	}
+	if isCertain || slices.ContainsFunc(intact, analysis.IsEtcdStopped) {
+		return steps
+	}
+	oldest := intact[len(intact)-1]
+	steps = append(steps,
+		instruction("A learner has no vote, and the copies do not show reliably which member is one. Only if no other member can return, "+
+			"and %s reach each other but still elect no leader, shut down %s, and treat it as lost:", names(intact), oldest.Name),
+		r.Talosctl(oldest, "shutdown", "--force"))
+	return append(steps, r.repeat()...)
+}
+
 // restore returns the steps that wipe every saved node, and restore one copy on one node. Talos refuses that bootstrap
 // if the wipe has failed.
 func (r Request) restore(kept *etcdCluster) []remedy.Step {
 	selected := r.selectCopy(kept)
+	if selected.isEmpty() {
+		return r.retry("The database on %s is empty. Choose another copy.", selected.Node)
+	}
 	source := r.Snapshot.Node(selected.Node) // is wiped last, so that an interrupted restore can start again
 	saved := append(r.nodesMatching(func(n *cluster.Node) bool { return r.isSaved(n) && n != source }), source)
 	wipe, isWipe := r.wipe(kept, saved)
@@ -123,15 +148,14 @@ func (r Request) conditions(kept *etcdCluster) (steps []remedy.Step) {
 func (r Request) lostNodes(kept *etcdCluster) []string {
 	lost := r.Nodes.NamesMatching(analysis.IsUnreachable)
 	for _, m := range r.membersWithoutNode(kept) {
-		lost = text.AppendUnique(lost, m.Hostname)
+		lost = text.AppendUnique(lost, kept.memberName(m))
 	}
 	return lost
 }
 
 func (r Request) membersWithoutNode(kept *etcdCluster) []cluster.Member {
-	return slices.DeleteFunc(slices.Clone(kept.latest.Members), func(m cluster.Member) bool {
-		hasNeverStarted := m.Hostname == ""
-		return hasNeverStarted || r.Nodes.Any(func(n *cluster.Node) bool { return isNodeOf(m, n) })
+	return slices.DeleteFunc(slices.Clone(kept.members()), func(m cluster.Member) bool {
+		return nodeOf(m, r.Snapshot.Each()) != nil
 	})
 }
 

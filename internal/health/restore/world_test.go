@@ -20,6 +20,8 @@ import (
 type etcdCluster struct {
 	members     map[int]string // the member ID of each node number
 	removed     []string
+	founder     int  // the number of the node that did not join as a learner
+	learner     int  // the number of the node that is not promoted yet, or 0
 	isDiscarded bool // the operator has chosen another cluster
 }
 
@@ -50,17 +52,19 @@ type node struct {
 	// returnsIn is the round in which the node runs again, or 0 if that never happens.
 	returnsIn int
 
-	isInit, hasEtcdPartition, isUnreadable bool
+	isInit, hasEtcdPartition, isUnreadable, hasRestarted bool
 }
 
 func (n *node) name() string      { return snap.NodeName(n.number) }
 func (n *node) isReachable() bool { return n.state != off && n.state != cutOff }
 func (n *node) isLost() bool      { return n.state != running && n.returnsIn == 0 }
 
-// isMemberOf reports whether the node has data with which it can vote in the cluster.
+// isMemberOf reports whether the node has data with which it can take part in the cluster.
 func (n *node) isMemberOf(c *etcdCluster) bool {
 	return n.data != nil && !n.data.isCorrupt && n.data.cluster == c && c.members[n.number] == n.data.memberID
 }
+
+func (n *node) isVoterOf(c *etcdCluster) bool { return n.isMemberOf(c) && c.learner != n.number }
 
 // world simulates how Talos and etcd treat the data of the nodes.
 type world struct {
@@ -69,6 +73,7 @@ type world struct {
 	files    map[string]database
 	lastID   int
 
+	hasOldEtcd        bool // etcd never updates a stored member
 	isWindows         bool
 	roundsInContainer int // the first rounds, in which the copies vanish when the backup exits
 }
@@ -116,6 +121,11 @@ func randomWorld(r *rand.Rand) *world {
 		n.hasEtcdPartition, n.isUnreadable = r.IntN(4) == 0, n.state == diskFull && r.IntN(3) == 0
 	}
 	w.roundsInContainer = []int{0, 0, 0, 3}[r.IntN(4)]
+	w.hasOldEtcd = r.IntN(3) == 0
+	if last := w.nodes[len(w.nodes)-1]; len(w.nodes) > 1 && last.isMemberOf(original) && r.IntN(3) == 0 {
+		original.learner, last.data.writes = last.number, last.data.writes[:r.IntN(2)]
+		last.hasRestarted = r.IntN(2) == 0
+	}
 	return w
 }
 
@@ -124,12 +134,36 @@ func (c *etcdCluster) remove(n *node) {
 		c.removed = append(c.removed, id)
 		delete(c.members, n.number)
 	}
+	if c.learner == n.number {
+		c.learner = 0
+	}
+	if c.founder == n.number {
+		c.founder = 0
+	}
+}
+
+func (c *etcdCluster) isMajority(voters []*node) bool {
+	if c.learner != 0 {
+		return 2*len(voters) > len(c.members)-1
+	}
+	return 2*len(voters) > len(c.members)
+}
+
+// storedMembers returns the member list in a database.
+func (w *world) storedMembers(c *etcdCluster) []cluster.Member {
+	members := c.list()
+	for i, m := range members {
+		if w.hasOldEtcd && m.ID != c.members[c.founder] {
+			members[i].Hostname, members[i].Learner = "", true
+		}
+	}
+	return members
 }
 
 func (c *etcdCluster) list() (members []cluster.Member) {
 	for _, i := range slices.Sorted(maps.Keys(c.members)) {
 		url := fmt.Sprintf("https://%s:2380", snap.NodeAddr(i))
-		members = append(members, cluster.Member{ID: c.members[i], Hostname: snap.NodeName(i), PeerURLs: []string{url}})
+		members = append(members, cluster.Member{ID: c.members[i], Hostname: snap.NodeName(i), PeerURLs: []string{url}, Learner: i == c.learner})
 	}
 	return members
 }
@@ -139,6 +173,7 @@ func (w *world) bootstrap(n *node, writes []string) {
 	if n.number > 1 {                                                             // that ID belongs to a member that joined the first cluster
 		c.members[n.number] = "b" + c.members[n.number]
 	}
+	c.founder = n.number
 	w.clusters = append(w.clusters, c)
 	n.data = &database{cluster: c, memberID: c.members[n.number], writes: writes}
 }
@@ -148,13 +183,13 @@ func (w *world) nodesMatching(matches func(*node) bool) []*node {
 }
 
 func (w *world) voters(c *etcdCluster) []*node {
-	return w.nodesMatching(func(n *node) bool { return n.state == running && n.isMemberOf(c) })
+	return w.nodesMatching(func(n *node) bool { return n.state == running && n.isVoterOf(c) })
 }
 
-func (w *world) hasQuorum(c *etcdCluster) bool { return 2*len(w.voters(c)) > len(c.members) }
+func (w *world) hasQuorum(c *etcdCluster) bool { return c.isMajority(w.voters(c)) }
 
 func (w *world) willRegainQuorum(c *etcdCluster) bool {
-	return 2*len(w.nodesMatching(func(n *node) bool { return !n.isLost() && n.isMemberOf(c) })) > len(c.members)
+	return c.isMajority(w.nodesMatching(func(n *node) bool { return !n.isLost() && n.isVoterOf(c) }))
 }
 
 // settle lets empty nodes join a cluster that has quorum, and its members catch up.
@@ -168,6 +203,9 @@ func (w *world) settle() {
 			c.remove(n)
 			c.members[n.number] = w.newID()
 			n.data = &database{cluster: c, memberID: c.members[n.number]}
+		}
+		if c.learner != 0 && w.nodes[c.learner-1].state == running {
+			c.learner = 0
 		}
 		latest := slices.MaxFunc(w.voters(c), func(a, b *node) int { return len(a.data.writes) - len(b.data.writes) })
 		for _, n := range w.voters(c) {
@@ -221,7 +259,14 @@ func (w *world) describe(n *node, s *cluster.Snapshot) {
 	case w.hasQuorum(n.data.cluster):
 		facts.Etcd.Value.MemberID, facts.Etcd.Value.Leader = n.data.memberID, w.voters(n.data.cluster)[0].data.memberID
 		facts.Members = cluster.Got(n.data.cluster.list())
-	case n.number%2 == 0: // etcd has restarted since it lost quorum
+	case n.data.cluster.learner == n.number && !n.hasRestarted: // a learner never campaigns, so it keeps its last leader
+		facts.Etcd.Value.MemberID, facts.Etcd.Value.Learner = n.data.memberID, true
+		facts.Members = snap.Missing[[]cluster.Member](cluster.Failed)
+		facts.Services.Value[0].Since = snap.TestTime.Add(-time.Hour)
+		if len(w.voters(n.data.cluster)) == 0 {
+			facts.Peers = cluster.Got([]cluster.Connection{})
+		}
+	case n.number%2 == 0, n.hasRestarted: // etcd has restarted since it lost quorum
 		snap.EtcdStarting(n.number)(s)
 		if slices.ContainsFunc(w.clusters, func(c *etcdCluster) bool { return w.hasQuorum(c) && c.members[n.number] != "" }) {
 			facts.EtcdError = cluster.Got("request cluster ID mismatch")
@@ -261,7 +306,7 @@ func (w *world) copyData(n *node) restore.Copy {
 	}
 	if saved.File != "" && !n.data.isCorrupt {
 		saved.State = restore.Valid
-		saved.Contents = restore.Contents{Revision: int64(len(n.data.writes)), Members: n.data.cluster.list(), RemovedIDs: n.data.cluster.removed}
+		saved.Contents = restore.Contents{Revision: int64(len(n.data.writes)), Members: w.storedMembers(n.data.cluster), RemovedIDs: n.data.cluster.removed}
 	}
 	return saved
 }
@@ -286,8 +331,8 @@ func (w *world) String() string {
 	for _, n := range w.nodes {
 		line := fmt.Sprintf("%s: %s, returns in round %d", n.name(), n.state, n.returnsIn)
 		if db := n.data; db != nil {
-			line += fmt.Sprintf(", cluster %d, member %t, corrupt %t, writes %q",
-				slices.Index(w.clusters, db.cluster), n.isMemberOf(db.cluster), db.isCorrupt, db.writes)
+			line += fmt.Sprintf(", cluster %d, member %t, voter %t, corrupt %t, writes %q",
+				slices.Index(w.clusters, db.cluster), n.isMemberOf(db.cluster), n.isVoterOf(db.cluster), db.isCorrupt, db.writes)
 		}
 		lines = append(lines, line)
 	}
