@@ -98,7 +98,11 @@ func TestOldReleasesHideEtcdFromReaders(t *testing.T) {
 		"":        false,
 	} {
 		for method, hidden := range map[string]bool{"EtcdStatus": hides, "EtcdAlarmList": hides, "EtcdMemberList": false} {
-			if may := (Config{TalosVersion: version}).allowedRoles("/machine.MachineService/" + method).Includes(role.Reader); may == hidden {
+			roles := Config{TalosVersion: version}.allowedRoles("/machine.MachineService/" + method)
+			if may := roles.Includes(role.EtcdBackup); may == hides {
+				t.Errorf("%s: os:etcd:backup can call %s: %t; want %t", version, method, may, !hides)
+			}
+			if may := roles.Includes(role.Reader); may == hidden {
 				t.Errorf("%s: os:reader can call %s: %t; want %t", version, method, may, !hidden)
 			}
 		}

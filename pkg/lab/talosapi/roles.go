@@ -59,6 +59,9 @@ func (cfg Config) allowedRoles(method string) role.Set {
 	if isStatus && cfg.restrictsEtcdStatus() {
 		return role.MakeSet(role.Admin, role.Operator)
 	}
+	if method == machine.MachineService_EtcdMemberList_FullMethodName && cfg.restrictsEtcdStatus() {
+		return role.MakeSet(role.Admin, role.Operator, role.Reader)
+	}
 	if method == timeapi.TimeService_TimeCheck_FullMethodName && cfg.hasChange(labnode.RestrictsTimeCheck) {
 		return role.MakeSet(role.Admin, role.Operator)
 	}
@@ -66,7 +69,8 @@ func (cfg Config) allowedRoles(method string) role.Set {
 }
 
 // restrictsEtcdStatus reports whether the node's Talos release denies os:reader access to the etcd status and
-// alarms. This is the case before v1.9.6 and in v1.10.0 (siderolabs/talos#10824).
+// alarms, and allows os:etcd:backup only a snapshot. This is the case before v1.9.6 and in v1.10.0
+// (siderolabs/talos#10824).
 func (cfg Config) restrictsEtcdStatus() bool {
 	release, err := semver.ParseTolerant(cfg.TalosVersion)
 	if err != nil {
