@@ -40,7 +40,9 @@ type Backup struct {
 type Result struct {
 	Snapshot *cluster.Snapshot
 	Copies   []restore.Copy
-	// Steps is empty if one snapshot is a complete backup.
+	// Warning is the reason why the newest file may not have the current data, or "".
+	Warning string
+	// Steps is empty unless there is a warning.
 	Steps []remedy.Step
 }
 
@@ -58,7 +60,8 @@ func (b *Backup) Run(ctx context.Context) (*Result, error) {
 	if err := os.MkdirAll(b.Directory, 0o700); err != nil {
 		return nil, b.writeError(err)
 	}
-	if sources := restore.SnapshotSources(analysis.Analyze(s)); len(sources) > 0 {
+	etcd := analysis.Analyze(s)
+	if sources := restore.SnapshotSources(etcd); len(sources) > 0 {
 		return b.saveOneSnapshot(ctx, s, sources)
 	}
 	earlier := findEarlierCopy(b.Directory, s)
@@ -73,6 +76,9 @@ func (b *Backup) Run(ctx context.Context) (*Result, error) {
 	for _, n := range slices.DeleteFunc(s.Each(), analysis.TalosAPIResponds) {
 		result.Copies = append(result.Copies, restore.Copy{Node: n.Name, State: restore.Unreachable, Error: n.Reachable.Why()})
 	}
+	if result.Warning = restore.Warning(etcd, result.Copies); result.Warning == "" {
+		return result, nil
+	}
 	result.Steps = b.plan(ctx, restore.Request{Copies: result.Copies, Earlier: earlier, Keep: keep, Backup: b.Command, IsWindows: runtime.GOOS == "windows"})
 	return result, ctx.Err()
 }
@@ -81,6 +87,7 @@ func (b *Backup) Run(ctx context.Context) (*Result, error) {
 func (b *Backup) saveOneSnapshot(ctx context.Context, s *cluster.Snapshot, sources []*cluster.Node) (*Result, error) {
 	result := &Result{Snapshot: s}
 	if missing := analysis.Analyze(s).MissingAfterRestore(); len(missing) > 0 {
+		result.Warning = "etcd has only one member, and other nodes that may have newer data are unreachable"
 		result.Steps = []remedy.Step{remedy.Instruction("This etcd cluster has only one member. Any data on " + text.List(missing) + " was not saved.")}
 	}
 	for _, n := range sources {

@@ -37,6 +37,7 @@ only the os:etcd:backup role.
 Without quorum, or if the nodes may belong to different etcd clusters, the data
 of every reachable node is saved. The output then ends with the next steps, such
 as the commands that restore the best copy. That requires the os:admin role.
+In every output format, a warning on standard error marks such a backup.
 
 A transfer fails if it receives no data for three times --timeout. The exit code
 is 1 unless a copy is valid. -o name prints the path of each valid copy.
@@ -95,6 +96,9 @@ func runEtcdBackup(cmd *cobra.Command, f *factory.Factory, args []string, keep s
 	f.Streams.Clear()
 	if err != nil {
 		return err
+	}
+	if result.Warning != "" && result.Err() == nil {
+		f.Streams.Errorf("warning: %s", result.Warning)
 	}
 	return cmp.Or(f.WriteDocument(newBackupDocument(result, o.Renderer())), result.Err())
 }

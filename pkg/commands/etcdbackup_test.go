@@ -261,3 +261,66 @@ func TestEtcdBackupWipesOnlyTheClusterThatIsNotKept(t *testing.T) {
 		})
 	}
 }
+
+func TestEtcdBackupWarnsInEveryFormat(t *testing.T) {
+	withoutQuorum := func(t *testing.T) *factorytest.Harness {
+		h, nodes := setUpBackup(t)
+		loseQuorum(nodes)
+		return h
+	}
+	healthy := func(t *testing.T) *factorytest.Harness {
+		h, _ := setUpBackup(t)
+		return h
+	}
+	for want, setUp := range map[string]func(*testing.T) *factorytest.Harness{
+		"": healthy, "no quorum": withoutQuorum, "2 different etcd clusters": setUpTwoClusters,
+	} {
+		for _, format := range []string{report.Name, report.JSON, report.Table} {
+			synctest.Test(t, func(t *testing.T) {
+				h := setUp(t)
+				if code := h.Run("etcd", "backup", t.TempDir(), "-o", format); code != cli.ExitOK {
+					t.Errorf("%s: exit code %d; want 0", format, code)
+				}
+				assertStderr(t, h, want)
+			})
+		}
+	}
+}
+
+// Before Talos 1.9.6, the os:etcd:backup role can only save a snapshot.
+func TestEtcdBackupWithoutTheMemberList(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change      func([]*talostest.Node)
+		wantWarning string
+	}{
+		"healthy":          {change: func([]*talostest.Node) {}},
+		"one node is down": {change: func(nodes []*talostest.Node) { nodes[2].RejectForwardedRequests() }},
+		"one survivor":     {change: loseQuorum, wantWarning: "1 of 3 members"},
+		"a stale member": {
+			change: func(nodes []*talostest.Node) {
+				nodes[2].SetLog("snapshot", string(etcdfile.Snapshot(etcdfile.Database(t, 10))))
+			},
+			wantWarning: "older data",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h, nodes := setUpBackup(t)
+				for _, n := range nodes {
+					n.SetResponseHook(func(ctx context.Context, call string) error {
+						if call == "EtcdSnapshot" {
+							return nil
+						}
+						return deny(ctx, call)
+					})
+				}
+				tt.change(nodes)
+				code := h.Run("etcd", "backup", t.TempDir(), "--nodes", "10.5.0.2,10.5.0.3,10.5.0.4")
+				if hasSteps := strings.Contains(h.Out.String(), "os:admin"); code != cli.ExitOK || hasSteps != (tt.wantWarning != "") {
+					t.Errorf("exit code %d; want 0, and steps only with a warning\n%s", code, h.Out)
+				}
+				assertStderr(t, h, tt.wantWarning)
+			})
+		})
+	}
+}
