@@ -24,7 +24,7 @@ type partialFile struct {
 	onProgress func(size int64)
 }
 
-// createPartialFile creates a file that only its owner can read.
+// createPartialFile creates a file that only its owner can read, except on Windows.
 func createPartialFile(directory string, onProgress func(size int64)) (*partialFile, error) {
 	file, err := os.CreateTemp(directory, "incomplete-*.part")
 	if err != nil {

@@ -29,7 +29,8 @@ func newEtcdBackupCommand(f *factory.Factory) *cobra.Command {
 		Short: "Save and verify the data of etcd, with or without quorum",
 		Long: `Save the data of etcd in DIRECTORY, or in the current directory, and verify each
 copy. This command changes nothing in the cluster, and never replaces a file.
-The copies contain your Secrets, so only you can read them.
+The copies contain your Secrets. On Linux and macOS, only you can read them.
+On Windows, they inherit the permissions of the directory.
 
 If etcd has quorum, one snapshot is saved from a healthy member. That requires
 only the os:etcd:backup role.

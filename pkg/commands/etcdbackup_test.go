@@ -324,3 +324,11 @@ func TestEtcdBackupWithoutTheMemberList(t *testing.T) {
 		})
 	}
 }
+
+func TestEtcdBackupPromisesNoFileModeOnWindows(t *testing.T) {
+	h := newHarness(t)
+	h.Run("etcd", "backup", "--help")
+	if !regexp.MustCompile(`Linux and macOS,\s+only you[^.]*\.\s+On\s+Windows`).MatchString(h.Out.String()) {
+		t.Errorf("want the permissions of each platform:\n%s", h.Out)
+	}
+}
