@@ -22,7 +22,7 @@ type Quorum struct {
 func (q *Quorum) MissingNodes() (names []string) {
 	isLost := q.CurrentStatus() == quorum.Lost
 	for _, m := range q.etcd.MembersOrNodes() {
-		isOnlyLeaderless := isLost && m.State == NoLeader // without quorum, no member has a leader
+		isOnlyLeaderless := isLost && (m.State == NoLeader || m.Status().Learner) // without quorum, no member has a leader
 		takesPart := m.IsHealthy() && !m.Learner && !m.IsUnreliable
 		if m.Node != nil && m.State != Replaced && !isOnlyLeaderless && !takesPart {
 			names = append(names, m.Node.Name)

@@ -60,6 +60,7 @@ func TestEveryStateOfARestoreHasItsNextStep(t *testing.T) {
 		"init node":           {load("init-node-rejoins"), `type: controlplane`, `bootstrap`},
 		"two clusters":        {snap.Healthy(3, snap.SeparateCluster(1)), `vipctl etcd backup`, `bootstrap`},
 		"two nodes are off":   {snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.SimulateReactionToFault), `power.*etcd backup`, ` cp `},
+		"only a learner":      {load("only-a-learner-survives"), `power.*etcd backup`, `not running|back up on|Wait\.`},
 		"resetting":           {load("kubelet-1.34-resetting-for-restore"), `Wait for the reset`, `configuration again|any 2 of`},
 		"wiped long ago":      {load("wiped-40-minutes-ago"), `--recover-from=FILE`, `dmesg`},
 		"never bootstrapped":  {load("bootstrap-forgotten"), `waiting to be bootstrapped.*10.5.0.2 bootstrap`, `dmesg`},

@@ -192,7 +192,7 @@ func QuorumLossEvidence(d *diagnosis.Diagnosis) string {
 	}
 	leaderless := d.Nodes.NamesMatching(func(n *cluster.Node) bool {
 		status, known := n.LatestEtcd().Get()
-		return (known && status.Leader == "") || d.Etcd.IsWaitingForQuorum(n)
+		return (known && status.Leader == "") || status.Learner || d.Etcd.IsWaitingForQuorum(n)
 	})
 	if len(leaderless) == 0 {
 		return "etcd is not running on any node"
