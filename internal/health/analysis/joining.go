@@ -118,10 +118,19 @@ func (s *Nodes) JoinWaitTime(o NonMember) time.Duration {
 // Talos cannot unlock or mount the volume.
 func IsEtcdVolumeUnavailable(n *cluster.Node) bool { return EtcdFailureCause(n) == NoVolume }
 
+// IsOnlyMemberStarting reports whether the only member has elected itself, while Talos does not list its service as running
+// yet. That state follows a bootstrap or a restore.
+func (s *Etcd) IsOnlyMemberStarting() bool {
+	if len(s.Members) != 1 || s.Members[0].Status().Leader == "" {
+		return false
+	}
+	return Service(s.Members[0].Node, "etcd").State == cluster.ServicePreparing
+}
+
 // MissingAfterRestore returns the unreachable nodes and talosconfig endpoints of a cluster that looks as it does after a
 // restore: etcd has one member, and at least two other nodes are expected. It returns nil for any other cluster.
 func (s *Etcd) MissingAfterRestore() (missing []string) {
-	if len(s.Members) != 1 || s.Quorum.CurrentStatus() == quorum.Lost {
+	if len(s.Members) != 1 || (s.Quorum.CurrentStatus() == quorum.Lost && !s.IsOnlyMemberStarting()) {
 		return nil
 	}
 	missing = s.NamesMatching(IsUnreachable)

@@ -19,8 +19,11 @@ func TestPlanForOneSurvivor(t *testing.T) {
 		want      string
 		wantsWipe bool
 	}{
-		"the condition comes first":     {func(*cluster.Snapshot) {}, `^Continue only if .* cp-2 and cp-3 .*wipe.*recover-from=/backups/`, true},
-		"other backups are compared":    {func(*cluster.Snapshot) {}, `revision above 3.*\nvipctl etcd verify .*` + wipe, true},
+		"the condition comes first":  {func(*cluster.Snapshot) {}, `^Continue only if .* cp-2 and cp-3 .*wipe.*recover-from=/backups/`, true},
+		"other backups are compared": {func(*cluster.Snapshot) {}, `revision above 3.*\nvipctl etcd verify .*` + wipe, true},
+		"the steps cover secrets, clients and lost nodes": {
+			func(*cluster.Snapshot) {}, `original secrets.*` + wipe + `.*recover-from.*restart the clients.*Reinstall or replace cp-2 and cp-3`, true,
+		},
 		"a node refuses connections":    {snap.Down(2, cluster.Refused), `cp-2 may still be running`, false},
 		"a node is in maintenance mode": {snap.Down(2, cluster.Maintenance), `recover-from`, true},
 		"the other members were not queried": {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -73,7 +74,7 @@ func (r Request) restore(kept *etcdCluster) []remedy.Step {
 	}
 	// A node whose etcd runs has shown that its disk and configuration work.
 	target := cmp.Or(analysis.FindFirst(kept.nodes, func(n *cluster.Node) bool { return !analysis.IsEtcdStopped(n) }), source)
-	return slices.Concat(r.conditions(kept), r.describeSelection(selected), wipe, r.bootstrap(target, selected))
+	return slices.Concat(r.conditions(kept), r.describeSelection(selected), wipe, r.bootstrap(target, selected), r.afterRestore(kept))
 }
 
 // selectCopy returns the latest copy. If the members have different data, the operator's choice takes precedence.
@@ -103,7 +104,7 @@ func (r Request) describeSelection(selected Copy) []remedy.Step {
 		remedy.Command("vipctl etcd verify FILE"))
 }
 
-// bootstrap returns the steps that follow the wipes.
+// bootstrap returns the steps that start etcd from the copy.
 func (r Request) bootstrap(target *cluster.Node, selected Copy) (steps []remedy.Step) {
 	introduction := instruction("When %s has booted, restore the copy:", target.Name)
 	if r.Earlier.Revision > selected.Revision && r.Keep == "" { // the earlier copy may be that of the discarded cluster
@@ -119,7 +120,15 @@ func (r Request) bootstrap(target *cluster.Node, selected Copy) (steps []remedy.
 			instruction("The copy includes the CORRUPT alarm. When etcd has started, disarm the alarm:"),
 			r.Talosctl(target, "etcd", "alarm", "disarm"))
 	}
-	return append(steps, instruction("The VIP returns after about a minute. Then get the next step:"), doctor)
+	return steps
+}
+
+func (r Request) afterRestore(kept *etcdCluster) []remedy.Step {
+	steps := []remedy.Step{instruction("The VIP returns after about a minute."), instruction(diagnosis.RestartWatchers)}
+	if lost := r.lostNodes(kept); len(lost) > 0 {
+		steps = append(steps, instruction("Reinstall or replace %s. Each node then joins etcd automatically.", text.List(lost)))
+	}
+	return append(steps, instruction("Then get the next step:"), doctor)
 }
 
 // conditions returns what the operator must verify before a restore, because no query can show it.
@@ -141,7 +150,7 @@ func (r Request) conditions(kept *etcdCluster) (steps []remedy.Step) {
 		steps = append(steps, instruction("The members have different data, and etcd cannot determine which is right. "+
 			"Continue only if you have chosen the copy to restore. The leader's log lists the hash of each member's data."))
 	}
-	return steps
+	return append(steps, instruction(diagnosis.UseOriginalSecrets))
 }
 
 // lostNodes returns the unreachable nodes, and the members that no node in the snapshot matches.

@@ -55,22 +55,27 @@ func TestEveryStateOfARestoreHasItsNextStep(t *testing.T) {
 		snapshot     *cluster.Snapshot
 		want, reject string
 	}{
-		"corrupt and full":    {load("two-corrupt-one-full"), `vipctl etcd backup`, ` cp `},
-		"failed pull":         {load("image-pull-fails"), `failed to pull image`, `no etcd data|still has the`},
-		"init node":           {load("init-node-rejoins"), `type: controlplane`, `bootstrap`},
-		"two clusters":        {snap.Healthy(3, snap.SeparateCluster(1)), `vipctl etcd backup`, `bootstrap`},
-		"two nodes are off":   {snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.SimulateReactionToFault), `power.*etcd backup`, ` cp `},
-		"only a learner":      {load("only-a-learner-survives"), `power.*etcd backup`, `not running|back up on|Wait\.`},
-		"resetting":           {load("kubelet-1.34-resetting-for-restore"), `Wait for the reset`, `configuration again|any 2 of`},
-		"wiped long ago":      {load("wiped-40-minutes-ago"), `--recover-from=FILE`, `dmesg`},
-		"never bootstrapped":  {load("bootstrap-forgotten"), `waiting to be bootstrapped.*10.5.0.2 bootstrap`, `dmesg`},
-		"failed restore":      {load("restore-failed-on-1.15"), `missing hash.*--recover-from=FILE`, `empty etcd`},
-		"restore left data":   {edited(load("restore-failed-on-1.15"), hasDatabase), `missing hash.*etcd backup`, `--recover-from`},
-		"early replacement":   {edited(load("wiped-40-minutes-ago"), snap.Down(1, cluster.Maintenance)), `--recover-from=FILE`, `dmesg`},
-		"late replacements":   {load("kubelet-1.34-replacements-in-maintenance"), `apply-config --insecure -n 10.5.0.4`, `reinstall`},
-		"the join timed out":  {snap.Healthy(3, snap.NonMember(3, "Failed"), joinTimedOut), `192.0.2.3 reboot`, `etcd backup`},
-		"CNI addresses":       {load("etcd-on-cni-addresses"), `ovn0.*advertisedSubnets`, `etcd backup`},
-		"addresses were lost": {load("cni-addresses-do-not-return"), `cannot return.*advertisedSubnets.*etcd backup`, `bootstrap`},
+		"corrupt and full":  {load("two-corrupt-one-full"), `vipctl etcd backup`, ` cp `},
+		"failed pull":       {load("image-pull-fails"), `failed to pull image`, `no etcd data|still has the`},
+		"init node":         {load("init-node-rejoins"), `type: controlplane`, `bootstrap`},
+		"two clusters":      {snap.Healthy(3, snap.SeparateCluster(1)), `vipctl etcd backup`, `bootstrap`},
+		"two nodes are off": {snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3), snap.SimulateReactionToFault), `power.*etcd backup`, ` cp `},
+		"only a learner":    {load("only-a-learner-survives"), `power.*etcd backup`, `not running|back up on|Wait\.`},
+		"just restored": {
+			load("talos-main-just-restored"), `booting.*API is down.*reinstall.*original secrets.*restart the clients`, `Fix +If .* retired`,
+		},
+		"wiped":                  {load("wiped-for-a-restore"), `original secrets.*--recover-from=FILE.*restart the clients`, `dmesg`},
+		"the alarm was restored": {snap.Healthy(1, snap.RaiseAlarm("", cluster.AlarmCorrupt)), `alarm disarm`, `Restore all nodes`},
+		"resetting":              {load("kubelet-1.34-resetting-for-restore"), `Wait for the reset`, `configuration again|any 2 of`},
+		"wiped long ago":         {load("wiped-40-minutes-ago"), `--recover-from=FILE`, `dmesg`},
+		"never bootstrapped":     {load("bootstrap-forgotten"), `waiting to be bootstrapped.*10.5.0.2 bootstrap`, `dmesg`},
+		"failed restore":         {load("restore-failed-on-1.15"), `missing hash.*--recover-from=FILE`, `empty etcd`},
+		"restore left data":      {edited(load("restore-failed-on-1.15"), hasDatabase), `missing hash.*etcd backup`, `--recover-from`},
+		"early replacement":      {edited(load("wiped-40-minutes-ago"), snap.Down(1, cluster.Maintenance)), `--recover-from=FILE`, `dmesg`},
+		"late replacements":      {load("kubelet-1.34-replacements-in-maintenance"), `apply-config --insecure -n 10.5.0.4`, `reinstall`},
+		"the join timed out":     {snap.Healthy(3, snap.NonMember(3, "Failed"), joinTimedOut), `192.0.2.3 reboot`, `etcd backup`},
+		"CNI addresses":          {load("etcd-on-cni-addresses"), `ovn0.*advertisedSubnets`, `etcd backup`},
+		"addresses were lost":    {load("cni-addresses-do-not-return"), `cannot return.*advertisedSubnets.*etcd backup`, `bootstrap`},
 	} {
 		output, _ := doctorOutput(tt.snapshot)
 		if !regexp.MustCompile("(?s)"+tt.want).MatchString(output) || regexp.MustCompile(tt.reject+"|labels-to-wipe").MatchString(output) {

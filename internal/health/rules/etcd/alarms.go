@@ -93,7 +93,7 @@ func checkAlarms(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			if len(alarms) > 1 {
 				s.AddFix("Repair one member at a time, and run vipctl doctor again after each. Wiping several at once can lose quorum.")
 			}
-			adviseOnCorruption(s, alarm, m)
+			adviseOnCorruption(d, s, alarm, m)
 		} else {
 			adviseOnFullDatabase(d, s)
 		}
@@ -102,11 +102,13 @@ func checkAlarms(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 
 // adviseOnCorruption adds the steps that replace the divergent data and then disarm the alarm, which never clears
 // automatically.
-func adviseOnCorruption(s *diagnosis.Symptom, alarm cluster.Alarm, m *analysis.Member) {
+func adviseOnCorruption(d *diagnosis.Diagnosis, s *diagnosis.Symptom, alarm cluster.Alarm, m *analysis.Member) {
 	// etcd also refuses to revoke leases (v3.6.12 server/etcdserver/apply/corrupt.go).
 	s.Loss, s.Impact = "Kubernetes rejects reads and writes.", "The VIP can no longer fail over."
 	s.AddFix("Do not wipe any node before you have saved the data of every member:", diagnosis.BackUpEtcd)
 	switch {
+	case m == nil && len(d.Etcd.Members) == 1:
+		s.AddFix("The alarm survives a restore. If you have just restored etcd, the data has already been replaced.")
 	case alarm.MemberID == "": // no quorum of members has the same data (checkPeerHashes in v3.7.4 server/etcdserver/corrupt.go)
 		s.AddFix("etcd cannot determine which member is corrupt, so a wiped member could receive corrupt data. " +
 			"Restore all nodes from one copy, with the steps that the backup prints.")

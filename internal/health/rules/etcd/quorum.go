@@ -210,6 +210,11 @@ func reportLostQuorum(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	missing := d.Etcd.Quorum.MissingNodes()
 	recoverable := slices.DeleteFunc(slices.Clone(missing), func(name string) bool { return d.Etcd.MustRejoin(d.Nodes.Node(name)) })
 	s := found.Add(&quorumLost, missing...).With("evidence", QuorumLossEvidence(d)).With("recoverable", recoverable)
+	if d.Etcd.IsOnlyMemberStarting() {
+		s.Summary, s.Loss = "etcd is still starting", "Kubernetes is unavailable while etcd is starting."
+		s.AddFix("Check again in a minute.")
+		return
+	}
 	if d.Nodes.HasEtcdNeverRun() {
 		s.Summary, s.Loss = notStarted.Summary, "Kubernetes is unavailable until etcd starts."
 		if d.Nodes.Any(func(n *cluster.Node) bool { return n.EtcdDatabase.Value }) {

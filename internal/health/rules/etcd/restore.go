@@ -39,10 +39,11 @@ var (
 		Evidence:   "{missing} are unreachable, and are not etcd members.",
 		Impact:     "The VIP and the Kubernetes API are unavailable whenever {nodes} is down.",
 		Fix: []string{
-			"If you have restored etcd on {nodes}, reinstall or replace {missing} with the same machine configuration. " +
+			"If you have restored etcd on {nodes}, reinstall or replace {missing} with the same machine configuration and its original secrets. " +
 				"Each node then joins etcd automatically.",
 			"After a restore, do not boot them with their old etcd data, because they would form a second cluster.",
-			"If {nodes} was bootstrapped by mistake, they have the real data. Keep their disks, start them, and run vipctl doctor again.",
+			diagnosis.RestartWatchers,
+			"If {nodes} was bootstrapped by mistake, {missing} have the real data. Keep their disks, start them, and run vipctl doctor again.",
 			"If those nodes were retired, remove them from the endpoints of your talosconfig instead.",
 		},
 	}
@@ -73,10 +74,12 @@ const backUpForRestore = "If etcd cannot regain quorum, save the remaining data.
 // restoreSteps returns the steps that restore a backup on a node without data.
 func restoreSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
 	return []remedy.Step{
+		remedy.Instruction(diagnosis.UseOriginalSecrets),
 		remedy.Instruction(`If the cluster ran before, restore it on one node. FILE is the copy that "vipctl etcd backup" selected, ` +
 			"or else your latest snapshot:"),
 		d.Talosctl(n, "bootstrap", "--recover-from=FILE"),
 		remedy.Instruction("A database file that you copied without vipctl also requires --recover-skip-hash-check."),
+		remedy.Instruction(diagnosis.RestartWatchers),
 	}
 }
 

@@ -294,5 +294,8 @@ func retirementFix(d *diagnosis.Diagnosis, n *cluster.Node) []string {
 	if slices.ContainsFunc(d.Snapshot.Endpoints, func(e cluster.Endpoint) bool { return slices.Contains(e.Addresses, n.Addr) }) {
 		steps = append(steps, "Then remove {addresses} from the talosconfig.")
 	}
+	if len(d.Etcd.MissingAfterRestore()) > 0 {
+		steps = slices.Insert(steps, 0, "If you have restored etcd, keep {nodes} off until you reinstall {it|them}.")
+	}
 	return append(steps, "Otherwise, check the power and network of {nodes}.")
 }

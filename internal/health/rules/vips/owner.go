@@ -100,6 +100,9 @@ func checkOwners(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s = reportMissingOwner(d, found, v)
 		default:
 			s = found.Add(&ownerUnknown, possibleOwners(v)...).On(v.Addr).With("verdict", v.Ownership).With("reason", asSentence(d, v.Reason))
+			if d.Etcd.IsOnlyMemberStarting() { // unreachable nodes outside etcd are not the cause
+				s.Needs = diagnosis.EtcdQuorum
+			}
 			if v.Ownership == vip.Disputed {
 				s.Severity, s.Breaks, s.Needs = diagnosis.Fail, 0, diagnosis.VIPOwner|diagnosis.VIPARP
 			}
