@@ -43,7 +43,7 @@ var (
 				"Each node then joins etcd automatically.",
 			"After a restore, do not boot them with their old etcd data, because they would form a second cluster.",
 			diagnosis.RestartWatchers,
-			"If {nodes} was bootstrapped by mistake, {missing} have the real data. Keep their disks, start them, and run vipctl doctor again.",
+			"If {nodes} was bootstrapped by mistake, {missing} have the real data. Keep their disks, start them, and run {vipctl doctor} again.",
 			"If those nodes were retired, remove them from the endpoints of your talosconfig instead.",
 		},
 	}
@@ -75,7 +75,7 @@ const backUpForRestore = "If etcd cannot regain quorum, save the remaining data.
 func restoreSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
 	return []remedy.Step{
 		remedy.Instruction(diagnosis.UseOriginalSecrets),
-		remedy.Instruction(`If the cluster ran before, restore it on one node. FILE is the copy that "vipctl etcd backup" selected, ` +
+		remedy.Instruction("If the cluster ran before, restore it on one node. FILE is the copy that vipctl's backup selected, " +
 			"or else your latest snapshot:"),
 		d.Talosctl(n, "bootstrap", "--recover-from=FILE"),
 		remedy.Instruction("A database file that you copied without vipctl also requires --recover-skip-hash-check."),

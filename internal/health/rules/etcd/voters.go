@@ -156,6 +156,9 @@ func diagnoseVoter(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis.
 	switch m.State {
 	case analysis.NoNode:
 		s := found.Add(&memberWithoutNode).With("member", m.Label())
+		if addr := analysis.PeerAddr(m); d.Snapshot.VIP(addr) != nil { // a mistaken VIP hides the node
+			s.On(addr)
+		}
 		s.AddMemberRemoval(m, remedy.OnlyIf("the member's node will never return (a removed member cannot rejoin with its data)"))
 		// etcd rejects new members unless it reaches all voters (mayAddMember in v3.6.12 server/etcdserver/server.go).
 		if d.Etcd.HasWaitingNode() {

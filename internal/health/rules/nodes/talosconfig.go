@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -22,8 +24,9 @@ var EndpointsCheck = diagnosis.Check{
 	Title:    "every talosconfig endpoint is a control plane node, not the VIP",
 	Impact:   "talosctl cannot reach the cluster while the VIP is down.",
 	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireEndpoints)},
-	Rules:    []diagnosis.Rule{checkEndpoints},
+	Rules:    []diagnosis.Rule{checkEndpoints, checkSingleEndpoint},
 	Details: []string{
+		"If the talosconfig reaches only one of several nodes, doctor adds a note.",
 		"*Source:* the Talos documentation, [Virtual (shared) " +
 			"IP](https://docs.siderolabs.com/talos/v1.13/networking/advanced/vip).",
 	},
@@ -88,6 +91,11 @@ var (
 		Evidence: "Querying the endpoint failed: {error}.",
 		Impact:   "Every command may be delayed while it waits for this endpoint.",
 	}
+	singleEndpoint = diagnosis.Type{
+		Check: EndpointsID, Severity: diagnosis.Note,
+		Summary: "{endpoint} is the only endpoint in the talosconfig",
+		Impact:  "talosctl and vipctl cannot reach the cluster while that node is down.",
+	}
 )
 
 var regenerateTalosconfigFix = []string{
@@ -138,18 +146,49 @@ func checkEndpoints(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	if d.Snapshot.Forwarded {
 		return
 	}
+	var failed, errs []string
 	for _, endpoint := range d.Snapshot.Endpoints {
-		t := &endpointIsNotNode
 		isForwardedTo := func(n *cluster.Node) bool { return n.Via != "" && slices.Contains(endpoint.Addresses, n.Addr) }
 		if strings.HasSuffix(endpoint.Name, ":6443") && d.Nodes.Any(isForwardedTo) {
 			endpoint.Error = "port 6443 is that of the kube-apiserver, and the Talos API listens on port 50000"
 		}
-		if slices.ContainsFunc(d.Snapshot.VIPs, func(v cluster.VIP) bool { return slices.Contains(endpoint.Addresses, v.Addr) }) {
-			t = &endpointIsVIP
-		} else if endpoint.Error == "" {
-			continue
+		if i := slices.IndexFunc(d.VIPs, func(v analysis.VIP) bool { return slices.Contains(endpoint.Addresses, v.Addr) }); i >= 0 {
+			found.Add(&endpointIsVIP).On(d.VIPs[i].Addr).With("endpoint", endpoint.Name).Steps = setEndpointsSteps(d)
+		} else if endpoint.Error != "" {
+			failed, errs = text.AppendUnique(failed, endpoint.Name), text.AppendUnique(errs, endpoint.Error)
 		}
-		found.Add(t).With("endpoint", endpoint.Name).With("error", endpoint.Error).Steps = setEndpointsSteps(d)
+	}
+	if len(failed) == 0 {
+		return
+	}
+	s := found.Add(&endpointIsNotNode).With("endpoint", failed).With("error", strings.Join(errs, "; "))
+	s.Steps = setEndpointsSteps(d)
+	if len(failed) > 1 {
+		s.Summary = "talosconfig endpoints {endpoint} are not control plane nodes"
+		s.Evidence = "Querying the endpoints failed: {error}."
+		s.Impact = "Every command may be delayed while it waits for these endpoints."
+	}
+}
+
+// checkSingleEndpoint reports a talosconfig that depends on one node, although the other nodes are directly reachable.
+func checkSingleEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	isOverridden := len(d.Snapshot.Selection.Endpoints) > 0
+	isNoAlternative := func(n *cluster.Node) bool { return n.Via != "" || !analysis.TalosAPIResponds(n) }
+	if isOverridden || len(d.Snapshot.Nodes) < 2 || d.Nodes.Any(isNoAlternative) {
+		return
+	}
+	var nodes []string
+	for _, endpoint := range d.Snapshot.Endpoints {
+		for _, addr := range endpoint.Addresses {
+			node := d.Nodes.ClientEndpoints.SoleNodeWithAddress([]netip.Addr{addr})
+			if node == "" || d.Snapshot.VIP(addr) != nil { // a load balancer, or a problem of checkEndpoints
+				return
+			}
+			nodes = text.AppendUnique(nodes, node)
+		}
+	}
+	if len(nodes) == 1 {
+		found.Add(&singleEndpoint).With("endpoint", nodes).Steps = setEndpointsSteps(d)
 	}
 }
 

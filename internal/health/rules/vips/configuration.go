@@ -27,6 +27,7 @@ var ConfiguredCheck = diagnosis.Check{
 		"To add or change a VIP, see [the guide](vip.md).",
 		"The check also fails if no node has a VIP, unless the cluster endpoint appears to use a load balancer, " +
 			"round-robin DNS or anycast.",
+		"A VIP that is the etcd peer address of another control plane node is a failure too.",
 		"*Evidence:* vipctl infers a node's VIPs from the addresses that Talos excludes from etcd's advertised " +
 			"addresses (`talosctl -n NODE get etcdconfig -o yaml`).",
 	},
@@ -86,7 +87,7 @@ var configuredVIPs = diagnosis.FromEachNode("configured VIPs", func(n *cluster.N
 
 var (
 	noVIP = diagnosis.Type{
-		Check: ConfiguredID, Severity: diagnosis.Fail, Harm: diagnosis.Harmless,
+		Check: ConfiguredID, Severity: diagnosis.Fail, Needs: diagnosis.EtcdData | diagnosis.EtcdQuorum, Harm: diagnosis.Harmless,
 		Summary: "no VIP is configured on any node",
 		Impact:  "Kubernetes clients depend on the address of a single node.",
 		Fix: []string{
@@ -181,12 +182,13 @@ func checkConfiguration(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if d.Nodes.IsExternallyManaged(v) {
 			continue
 		}
+		isNodeAddress := checkNodeAddress(d, found, v)
 		usualSubnet := mostCommonSubnet(d, v.Addr)
 		for _, n := range d.Nodes.Each() {
-			if n.VIPs.Known() && !slices.Contains(n.VIPs.Value, v.Addr) {
-				reportNotConfigured(d, found, n, v.Addr)
-			} else {
+			if !n.VIPs.Known() || slices.Contains(n.VIPs.Value, v.Addr) {
 				checkCandidate(d, found, n, v.Addr)
+			} else if !isNodeAddress {
+				reportNotConfigured(d, found, n, v.Addr)
 			}
 			checkNetwork(d, found, n, v.Addr, usualSubnet)
 		}
@@ -205,7 +207,8 @@ func checkMissingVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		return
 	}
 	s := found.Add(&noVIP)
-	if len(d.Snapshot.Nodes) == 1 && len(d.Etcd.Members) == 1 && len(d.Etcd.MissingAfterRestore()) == 0 {
+	hasNoOtherMember := len(d.Etcd.Members) == 1 || d.Nodes.Any(d.Nodes.LacksData)
+	if len(d.Snapshot.Nodes) == 1 && hasNoOtherMember && len(d.Etcd.MissingAfterRestore()) == 0 {
 		s.Severity, s.Impact, s.Fix = diagnosis.Note, "A VIP helps only if there are other control plane nodes to take it over.", nil
 		return
 	}
@@ -250,6 +253,9 @@ func checkSubnet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Nod
 		case !usual.IsValid(), member != nil && usual.Contains(analysis.UnassignedPeerAddress(d.Snapshot, member, n)):
 			s.Needs = diagnosis.PeerAddress
 		}
+		return
+	}
+	if n.VIPs.Known() && !slices.Contains(n.VIPs.Value, addr) { // any election of the node is for another VIP
 		return
 	}
 	links := vipLinksOf(n, addr)

@@ -16,7 +16,8 @@ func reportNotConfigured(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 	if isChangingAddress(d) {
 		s := found.Add(&notConfigured, n.Name).On(addr).With("endpoints", d.Nodes.FormatGroupedBy(endpointAddress))
 		s.Severity, s.IsLatent = diagnosis.Warn, true
-		s.Evidence = "A change of the VIP seems to be in progress. The VIP and the endpoint are {endpoints}."
+		s.Summary = "a change of the VIP seems to be in progress"
+		s.Evidence = "The VIP and the endpoint are {endpoints}."
 		s.Fix = []string{"Move the clients to the new address, and then change the remaining nodes. See " + diagnosis.VIPGuide}
 		return
 	}
@@ -35,6 +36,10 @@ func reportNotConfigured(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		}
 		s.Impact = "{nodes} can never take over {vip}, and {conflicts|conflict} with any other use of {wrong}."
 		s.Fix = []string{"Replace {wrong} with {vip} on {nodes} only:", diagnosis.EditConfig}
+		return
+	}
+	if hasForeignHost(d.VIP(addr)) {
+		s.Fix = []string{"Do not add {vip} to further nodes while another host uses that address."}
 		return
 	}
 	lacksVIP := func(n *cluster.Node) bool { return n.VIPs.Known() && !slices.Contains(n.VIPs.Value, addr) }
