@@ -60,7 +60,7 @@ var (
 )
 
 const (
-	rebootToApplySettings = `Then reboot the nodes one at a time, in the order that "vipctl can-i reboot" shows.`
+	rebootToApplySettings = `Then reboot the nodes one at a time, in the order that "{vipctl can-i reboot}" shows.`
 	defragmentInTurn      = "Defragment the members one at a time, because a member serves no requests until it has finished:"
 	disarmAlarm           = "$ talosctl -n {other} etcd alarm disarm"
 )
@@ -91,7 +91,7 @@ func checkAlarms(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		s.BlockedNodes = d.Nodes.NamesMatching(func(n *cluster.Node) bool { return !d.Etcd.Liveness.IsDown(n) })
 		if analysis.IsCorruptAlarm(alarm) {
 			if len(alarms) > 1 {
-				s.AddFix("Repair one member at a time, and run vipctl doctor again after each. Wiping several at once can lose quorum.")
+				s.AddFix("Repair one member at a time, and run {vipctl doctor} again after each. Wiping several at once can lose quorum.")
 			}
 			adviseOnCorruption(d, s, alarm, m)
 		} else {
@@ -134,7 +134,7 @@ func adviseOnFullDatabase(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 		diagnosis.EditAllConfigs)
 	s.AddFix(defragment...)
 	// The reboots come last, because a node that reboots during the alarm cannot rejoin the VIP election.
-	s.AddFixIfEtcdNeedsReboot(`A new quota requires a reboot. Reboot the nodes one at a time, in the order that "vipctl can-i reboot" shows.`,
+	s.AddFixIfEtcdNeedsReboot(`A new quota requires a reboot. Reboot the nodes one at a time, in the order that "{vipctl can-i reboot}" shows.`,
 		"If the alarm returns before all nodes have rebooted, disarm it again.")
 }
 

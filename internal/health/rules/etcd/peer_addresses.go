@@ -157,7 +157,7 @@ func checkPeerAddresses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	if len(misaddressed) > 0 {
 		s := found.Add(&wrongPeerAddress, misaddressed...).With("peerAddresses", entries)
 		s.AddReboot(remedy.OnlyIf("the new address is permanent"),
-			"Reboot {node}, so that Talos updates its peer address in etcd. Run vipctl doctor again before the next node:")
+			"Reboot {node}, so that Talos updates its peer address in etcd. Run {vipctl doctor} again before the next node:")
 	}
 }
 
