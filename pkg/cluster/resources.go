@@ -1,6 +1,9 @@
 package cluster
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Diagnostic is a problem that Talos itself has detected on a node.
 type Diagnostic struct {
@@ -87,4 +90,30 @@ type TokenSettings struct {
 	Issuers []string `json:"issuers"`
 	// Audiences has the entries of --api-audiences.
 	Audiences []string `json:"audiences"`
+}
+
+// Equal reports whether both have the same issuers and audiences, in the same order.
+func (s TokenSettings) Equal(other TokenSettings) bool {
+	return slices.Equal(s.Issuers, other.Issuers) && slices.Equal(s.Audiences, other.Audiences)
+}
+
+// RejectsTokensOf reports whether a kube-apiserver is known to reject the tokens that another kube-apiserver issues.
+func (s TokenSettings) RejectsTokensOf(issuing TokenSettings) bool {
+	if len(s.Issuers) == 0 || len(issuing.Issuers) == 0 {
+		return false
+	}
+	sharesAudience := slices.ContainsFunc(issuing.Audiences, func(audience string) bool { return slices.Contains(s.Audiences, audience) })
+	return !slices.Contains(s.Issuers, issuing.Issuers[0]) || (len(issuing.Audiences) > 0 && !sharesAudience)
+}
+
+// ConfigLayout holds the properties of a machine configuration that determine the form of a patch.
+type ConfigLayout struct {
+	// Kinds lists the kinds of the documents, except for the v1alpha1 document.
+	Kinds []string `json:"kinds,omitempty"`
+	// CertSANs lists the extra names and addresses for the kube-apiserver's certificate.
+	CertSANs []string `json:"certSANs,omitempty"`
+	// HasTokenArguments is true if the kube-apiserver's extraArgs set the token issuer or the audiences.
+	HasTokenArguments bool `json:"hasTokenArguments,omitempty"`
+	// Interfaces lists the interfaces that are known to have an entry in machine.network.interfaces, by name or by selector.
+	Interfaces []string `json:"interfaces,omitempty"`
 }

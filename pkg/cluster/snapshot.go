@@ -93,6 +93,8 @@ type Endpoint struct {
 	// ServerName is the name that the endpoint's certificate must have. It is "*" if any name is accepted,
 	// and "" if unknown.
 	ServerName string `json:"serverName,omitempty"`
+	// KubeconfigCluster is the name of the kubeconfig's cluster entry that has this endpoint, or "" if unknown.
+	KubeconfigCluster string `json:"kubeconfigCluster,omitempty"`
 	// ClientExpires is the expiry time of the kubeconfig's client certificate, or zero if there is none.
 	ClientExpires time.Time `json:"clientExpires,omitzero"`
 	// Certificate is the certificate that the endpoint presents to a client that requests ServerName, because
@@ -313,6 +315,8 @@ type Node struct {
 	Schematic Fact[string] `json:"schematic,omitzero"`
 	// ConfigChangedAt is when the machine configuration was last loaded, applied or staged, by the node's clock. It requires os:admin.
 	ConfigChangedAt Fact[time.Time] `json:"configChangedAt,omitzero"`
+	// ConfigLayout describes the active machine configuration. It requires os:admin.
+	ConfigLayout Fact[ConfigLayout] `json:"configLayout,omitzero"`
 	// Neighbour is the entry for Addr in this machine's neighbor table. It provides the MAC address of a node
 	// that does not report its interfaces.
 	Neighbour Fact[Neighbour] `json:"neighbour"`

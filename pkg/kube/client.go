@@ -84,6 +84,7 @@ func (c *Client) Server(ctx context.Context) *cluster.Endpoint {
 	if at == nil || full.Proxy != nil {
 		return nil
 	}
+	at.KubeconfigCluster = c.cfg.cluster
 	at.ServerName = cmp.Or(full.ServerName, at.ServerName)
 	if full.Insecure {
 		at.ServerName = "*"

@@ -32,6 +32,7 @@ type Config struct {
 	Server string
 
 	context      string // the name of the context
+	cluster      string // the name of the context's cluster entry
 	certificates []tls.Certificate
 	roots        *x509.CertPool // nil if the context has no CA
 	full         *rest.Config   // nil if no kubeconfig is used
@@ -82,6 +83,9 @@ func Load(flag string) (*Config, error) {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
 	cfg.context = merged.CurrentContext
+	if current := merged.Contexts[cfg.context]; current != nil {
+		cfg.cluster = current.Cluster
+	}
 	return cfg, nil
 }
 

@@ -53,7 +53,7 @@ func LoadDefault() *Config {
 		if err != nil {
 			continue
 		}
-		candidate.context, candidate.isDiscovered = name, true
+		candidate.context, candidate.cluster, candidate.isDiscovered = name, file.Contexts[name].Cluster, true
 		if name == file.CurrentContext {
 			current = candidate
 		}

@@ -33,7 +33,7 @@ const (
 	// Agents adds Agent and AgentTrouble. These are expensive, because a node queries its container runtime
 	// once for each container in order to list them.
 	Agents
-	// Past adds the recent events in the etcd log, the log digests and ConfigChangedAt.
+	// Past adds the recent events in the etcd log, the log digests, ConfigChangedAt and ConfigLayout.
 	Past
 )
 
@@ -163,6 +163,7 @@ func (f Facts) queriesBeyondOwnership(n *cluster.Node) (queries []query) {
 	if f.has(digestFacts) {
 		queries = append(queries, digestQueries(n)...)
 		queries = append(queries, factQuery(Complete, &n.ConfigChangedAt, readConfigChangeTime))
+		queries = append(queries, factQuery(Complete, &n.ConfigLayout, readConfigLayout))
 	}
 	return queries
 }
