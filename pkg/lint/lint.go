@@ -13,6 +13,7 @@ package lint
 import (
 	"net/netip"
 
+	"github.com/vipctl/vipctl/internal/configpatch"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/input"
 	"github.com/vipctl/vipctl/pkg/lint/internal/rules"
@@ -108,7 +109,7 @@ const Notice = rules.NDISCNotifyPatch
 // VIPs.
 func Snippet(style string, addr netip.Addr, link string) string {
 	if style == Documents {
-		return rules.RenderVIPDocument(addr, link)
+		return configpatch.VIPDocument(addr.String(), link).YAML() + "\n"
 	}
-	return rules.RenderLegacyVIP(addr, link)
+	return configpatch.AnnouncedLegacyVIP(addr.String(), configpatch.ParseInterface(link).AssumingDHCP()).YAML() + "\n"
 }

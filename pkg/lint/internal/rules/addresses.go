@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/configpatch"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
@@ -61,7 +62,7 @@ func reportWrongLink(v *model.VIP, correctLink *model.Link, report reportFunc) {
 // suggestMoveTo returns the fix that moves the VIP to another link.
 func suggestMoveTo(v *model.VIP, other *model.Link) string {
 	if v.InInterface {
-		return fmt.Sprintf("Move the VIP to %s:\nvip:\n  ip: %s", other, v.Text)
+		return fmt.Sprintf("Move the VIP to %s:\n%s", other, configpatch.VIPSetting(v.Text).YAML())
 	}
 	return "link: " + other.Name
 }

@@ -2,12 +2,12 @@ package rules
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/configpatch"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
@@ -169,15 +169,15 @@ func suggestAddingVIP(m *model.Machine, addr netip.Addr, like *model.Machine) (a
 	}
 	switch {
 	case own != nil && has.InInterface:
-		return at, fmt.Sprintf("vip:\n  ip: %s", addr)
+		return at, configpatch.VIPSetting(addr.String()).YAML()
 	case own == nil && has.Link.Alias:
 		return at, ""
 	case !has.InInterface:
-		return at, strings.TrimSpace(RenderVIPDocument(addr, name))
+		return at, configpatch.VIPDocument(addr.String(), name).YAML()
 	case m.At.Has("ipAddress"): // a talhelper node
-		return at, "networkInterfaces:" + renderInterfaceWithVIP(addr, name, "\n  ")
+		return at, configpatch.TalhelperVIP(addr.String(), configpatch.ParseInterface(name).AssumingDHCP()).YAML()
 	}
-	return at, strings.TrimSpace(RenderLegacyVIP(addr, name))
+	return at, configpatch.AnnouncedLegacyVIP(addr.String(), configpatch.ParseInterface(name).AssumingDHCP()).YAML()
 }
 
 // checkVIPLinksMatch reports a VIP that is on different links on different nodes. It compares

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/configpatch"
 	"github.com/vipctl/vipctl/internal/etcdflags"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
@@ -206,9 +207,8 @@ func checkEtcdFlagName(m *model.Machine, key, value *tree.Node, report reportFun
 	report(key, finding.Warning, similar, "etcd will not start with the unknown flag %s, unless an etcd release after 3.7 added it", key.Value)
 }
 
-// ndiscNotifySysctl is the kernel parameter that makes a node announce a new IPv6 address. Talos itself
-// announces a VIP only with ARP, which is limited to IPv4.
-const ndiscNotifySysctl = "net.ipv6.conf.all.ndisc_notify"
+// NDISCNotifyPatch is a legacy-style patch that makes a node announce an IPv6 VIP after a failover.
+const NDISCNotifyPatch = "machine:\n  sysctls:\n    " + configpatch.NDISCNotifySysctl + ": \"1\"\n"
 
 // checkIPv6Announcement reports an IPv6 VIP on a node that does not enable ndisc_notify. Partial configurations
 // are skipped, because another file may set the parameter.
@@ -218,7 +218,7 @@ func checkIPv6Announcement(m *model.Machine, v *model.VIP, report reportFunc) {
 	}
 	fix := strings.TrimSpace(NDISCNotifyPatch)
 	if m.Release >= schema.KubeDocumentsRelease {
-		fix = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  " + ndiscNotifySysctl + ": \"1\""
+		fix = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  " + configpatch.NDISCNotifySysctl + ": \"1\""
 	}
 	report(v.At, finding.Note, fix,
 		"Talos does not announce IPv6 VIP %s after a failover. Neighbors may send traffic to the previous owner for up to 50s", v.Addr)

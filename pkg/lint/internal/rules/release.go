@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/configpatch"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
@@ -59,7 +60,7 @@ func checkDocumentKinds(m *model.Machine, report reportFunc) {
 		}
 		fix := "Upgrade Talos first, or remove the document."
 		if addr, err := netip.ParseAddr(d.TextAt("name")); err == nil && kind.Text() == "Layer2VIPConfig" {
-			fix = "Replace the document with an interface entry:\n" + strings.TrimSpace(RenderLegacyVIP(addr, d.TextAt("link")))
+			fix = "Replace the document with an interface entry:\n" + configpatch.AnnouncedLegacyVIP(addr.String(), configpatch.ParseInterface(d.TextAt("link")).AssumingDHCP()).YAML()
 		}
 		report(kind, severity, fix, "%s requires Talos 1.%d or later, but the %s is for Talos 1.%d%s", kind.Text(), since, source, release, unless)
 	}
