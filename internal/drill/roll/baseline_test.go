@@ -207,6 +207,19 @@ func TestBaselineExcusesOnlyWhatTheClusterHad(t *testing.T) {
 	})
 }
 
+func TestRollTellsAnIssuerRepairFromItsSpread(t *testing.T) {
+	const pinned = "https://192.0.2.1:6443"
+	for issuer, harm := range map[string]diagnosis.Harm{pinned: diagnosis.Harmless, oldIssuer: diagnosis.PossiblyIntended} {
+		simulate(t, issuer, func(t *testing.T, c *simulation) {
+			r := c.newPatchRoll(setsIssuers(issuer, issuer))
+			c.during(0, forever, setsIssuers(pinned, pinned)(1))
+			c.during(0, forever, setsIssuers(pinned, pinned)(2))
+			c.run(t.Context(), r)
+			c.expectReaction(t, r, configChange{harm: harm})
+		})
+	}
+}
+
 func TestContinuedRollKeepsItsBaseline(t *testing.T) {
 	simulate(t, "declined problem", func(t *testing.T, c *simulation) {
 		r := c.newPatchRoll(setsIssuers(loadBalancer, loadBalancer))

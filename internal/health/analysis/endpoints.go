@@ -79,13 +79,3 @@ func CertificateNames(certificate cluster.Certificate) []string {
 	}
 	return list
 }
-
-// RejectsTokensOf reports whether the kube-apiserver on a node is known to reject the service account tokens of another.
-func RejectsTokensOf(n, issuing *cluster.Node) bool {
-	own, other := n.Tokens.Value, issuing.Tokens.Value
-	if len(own.Issuers) == 0 || len(other.Issuers) == 0 {
-		return false
-	}
-	sharesAudience := slices.ContainsFunc(other.Audiences, func(audience string) bool { return slices.Contains(own.Audiences, audience) })
-	return !slices.Contains(own.Issuers, other.Issuers[0]) || (len(other.Audiences) > 0 && !sharesAudience)
-}

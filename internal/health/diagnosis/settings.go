@@ -8,7 +8,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// This file, etcdchange.go, patches.go and wipe.go hold all advice that depends on the Talos version.
+// This file, addvip.go, etcdchange.go, patches.go and wipe.go hold all advice that depends on the Talos version.
 
 // The first minor releases of Talos 1 that have a feature.
 const (

@@ -83,9 +83,13 @@ func (c Comparison) checkIssuers(found *diagnosis.Report) {
 	wasIssuerKnown := c.Before.Nodes.Any(func(n *cluster.Node) bool { return n.Tokens.Known() })
 	var rejecting, unverified, issuers []string
 	for _, n := range c.After.Nodes.Each() {
+		if c.hasOriginalTokens(n) {
+			continue
+		}
 		for _, issuing := range c.Before.Nodes.Each() {
-			if analysis.RejectsTokensOf(n, issuing) && !analysis.RejectsTokensOf(c.earlierStateOf(n), issuing) {
-				rejecting, issuers = text.AppendUnique(rejecting, n.Name), text.AppendUnique(issuers, issuing.Tokens.Value.Issuers[0])
+			tokens := issuing.Tokens.Value
+			if n.Tokens.Value.RejectsTokensOf(tokens) && !c.earlierStateOf(n).Tokens.Value.RejectsTokensOf(tokens) {
+				rejecting, issuers = text.AppendUnique(rejecting, n.Name), text.AppendUnique(issuers, tokens.Issuers[0])
 			}
 		}
 		if isKnown := wasIssuerKnown && n.Tokens.Known(); !isKnown && hasNewEndpoint(c.Before.Snapshot, n) {
@@ -98,6 +102,13 @@ func (c Comparison) checkIssuers(found *diagnosis.Report) {
 	if len(unverified) > 0 {
 		found.Add(&tokensUnverified, unverified...).Steps = c.After.RestoreIssuerSteps(c.Before, unverified)
 	}
+}
+
+// hasOriginalTokens reports whether a node has token settings that doctor would have advised. Such a repair necessarily rejects
+// the tokens of the mistaken issuer. An issuer that has only followed a new endpoint is no repair.
+func (c Comparison) hasOriginalTokens(n *cluster.Node) bool {
+	isAdopted := func(g analysis.TokenGroup) bool { return g.Tokens.Equal(n.Tokens.Value) }
+	return !hasNewEndpoint(c.Before.Snapshot, n) && slices.ContainsFunc(c.Before.Nodes.OriginalTokenGroups(), isAdopted)
 }
 
 // checkEndpoints reports a new endpoint that does not work, and an old endpoint whose VIP is being removed.

@@ -36,7 +36,7 @@ func TestSavedSnapshotsShowFactsAndNoNoise(t *testing.T) {
 		{name: "../reported/etcd-on-sd-cards", want: `Raft term 4187`, reject: `Likely`},
 		{name: "replaced-node-left-etcd", want: `only if cp-1 should be.*cp-1 is cordoned`, reject: `still on disk|Wipe`},
 		{name: "endpoint-is-one-node", want: `service account token.*docs/vip.md`, reject: `machineconfig`},
-		{name: "../causes/issuer-changed-on-one-node", want: `seems to be in progress.*reject each other's`, reject: `fail vip-`},
+		{name: "../causes/issuer-changed-on-one-node", want: `reject each other's.*seems to be in progress`, reject: `fail vip-configured`},
 		{name: "../causes/shared-storage-lost-under-all-nodes", want: `nodes share.*storage server.*Each of the nodes`, reject: `reset`},
 		{name: "../causes/new-endpoint-locks-the-pods-out", want: `warn apiserver-ready.*old issuer`, reject: `note apiserver-ready`},
 		{name: "../causes/second-vip-removed", want: `probably still campaign`, reject: `kubelet restart`},

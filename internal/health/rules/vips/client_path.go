@@ -43,7 +43,7 @@ func diagnoseEndpoint(
 		if len(d.VIPs) == 0 {
 			return s, s.ExpandSteps("To survive a node failure, point clients at a VIP, a load balancer, or a DNS name that resolves to all control plane nodes.")
 		}
-		return s, useVIP(d, s)
+		return s, useVIP(d, found, s)
 	}
 	failure := endpointFailure(d, endpoint)
 	if failure == "" {
@@ -119,7 +119,7 @@ func checkPortAndCertificates(d *diagnosis.Diagnosis, found *diagnosis.Report, e
 			s := found.Add(&wrongPort).With("host", u.Hostname()).With("used", port).With("listening", listening)
 			s.Steps = s.ExpandSteps(fetchKubeconfig...)
 			if endpoint.Name == d.Nodes.ClientEndpoints.ClusterEndpoint() {
-				s.Steps = d.MoveEndpointSteps(u.Hostname(), listening)
+				s.Steps = d.MoveEndpointSteps("https://" + strings.TrimSuffix(u.Host, ":"+u.Port()) + ":" + listening)
 			}
 			addWorkaround(s, workingServer(d, netip.Addr{}))
 			return true

@@ -10,7 +10,9 @@ import (
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/vip"
 )
 
 // UsedID is the ID of UsedCheck.
@@ -43,6 +45,8 @@ var UsedCheck = diagnosis.Check{
 		"An endpoint that points at a single node causes a warning. A working endpoint on another host causes " +
 			"only a note, because that host may be a load balancer. The check also covers the kubeconfig, and warns " +
 			"if KubePrism is enabled on only some nodes.",
+		"The check fails if the kube-apiservers reject each other's service account tokens, as after generating one " +
+			"node's configuration again with another endpoint. That failure blocks no roll.",
 		"Fetch a new kubeconfig after you change the cluster endpoint. A load balancer needs a health check for " +
 			"the kube-apiservers, or it keeps sending connections to nodes that are down. In a cluster without a " +
 			"VIP, vipctl still checks that the endpoint serves the Kubernetes API.",
@@ -83,11 +87,10 @@ var (
 		Impact:   "kubectl cannot connect unless another program forwards port {used}.",
 	}
 	issuersDiffer = diagnosis.Type{
-		Check: UsedID, Severity: diagnosis.Warn, IsLatent: true, Harm: diagnosis.Harmless,
+		Check: UsedID, Severity: diagnosis.Fail, Harm: diagnosis.Harmless,
 		Summary:  "the kube-apiservers reject each other's service account tokens",
-		Evidence: "The issuer is {issuers}.",
+		Evidence: "The {setting} is {values}.",
 		Impact:   "Requests from pods fail with HTTP 401, depending on the kube-apiserver that they reach.",
-		Fix:      []string{"Set service-account-issuer and api-audiences back to the earlier value. See " + diagnosis.VIPGuide},
 	}
 	kubeconfigRejected = diagnosis.Type{
 		Check: UsedID, Severity: diagnosis.Fail,
@@ -103,33 +106,52 @@ const endpointLoss = "Clients of {endpoint} fail. The Kubernetes API is still av
 var fetchKubeconfig = []string{"With the os:admin role, fetch a new kubeconfig:", "$ talosctl -n {other} kubeconfig"}
 
 // switchToVIP returns the steps that make a client use a VIP.
-type switchToVIP func(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step
+type switchToVIP func(d *diagnosis.Diagnosis, found *diagnosis.Report, s *diagnosis.Symptom) []remedy.Step
 
-var keepUntilVIPWorks = []remedy.Step{remedy.Instruction("Keep the current address until the VIP works, and is configured on every control plane node.")}
-
-func isServing(v *cluster.VIP) bool {
-	return v.APIServer.Value.Answered && v.APIServer.Value.Status < 500
-}
-
-// isReadyForClients reports whether the VIP is known to serve this machine, and can fail over to every node.
-func isReadyForClients(d *diagnosis.Diagnosis, addr netip.Addr) bool {
-	return isServing(d.Snapshot.VIP(addr)) && len(nodesWithVIP(d, addr)) == len(d.Snapshot.Nodes)
-}
-
-func pointEndpointAtVIP(d *diagnosis.Diagnosis, _ *diagnosis.Symptom) []remedy.Step {
-	for _, v := range d.VIPs {
-		if isReadyForClients(d, v.Addr) {
-			return d.MoveEndpointSteps(v.Addr.String(), fmt.Sprint(cluster.APIServerPort(d.Snapshot.Nodes, v.Addr)))
-		}
+// isHealthy reports whether the VIP serves this machine from its only owner. It relies on the symptoms of the earlier checks.
+func isHealthy(d *diagnosis.Diagnosis, found *diagnosis.Report, addr netip.Addr) bool {
+	response := d.Snapshot.VIP(addr).APIServer.Value
+	if !response.Answered || response.Status >= 500 || d.VIP(addr).Ownership != vip.Owned {
+		return false
 	}
-	return keepUntilVIPWorks
+	return !slices.ContainsFunc(found.Symptoms, func(s *diagnosis.Symptom) bool {
+		affectsClients := slices.Contains([]string{OwnerID, SourcesID, ResponseID, ResponderID}, s.Check)
+		return s.VIP == addr && affectsClients && s.Severity == diagnosis.Fail
+	})
+}
+
+// isDegraded reports whether the cluster has a problem that must be fixed before a roll restarts its kube-apiservers.
+func isDegraded(d *diagnosis.Diagnosis, found *diagnosis.Report) bool {
+	if d.Nodes.Any(func(n *cluster.Node) bool { return !analysis.IsReady(n) }) { // the check of the stage runs last
+		return true
+	}
+	return slices.ContainsFunc(found.Symptoms, func(s *diagnosis.Symptom) bool {
+		if s.Check == UsedID || s.Severity == diagnosis.Note {
+			return false
+		}
+		return s.Check == OwnerID || s.Check == SourcesID || (s.IsDegradation() && !s.IsLatent)
+	})
+}
+
+func pointEndpointAtVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, s *diagnosis.Symptom) []remedy.Step {
+	i := slices.IndexFunc(d.VIPs, func(v analysis.VIP) bool {
+		return isHealthy(d, found, v.Addr) && len(nodesWithVIP(d, v.Addr)) == len(d.Snapshot.Nodes)
+	})
+	switch {
+	case i < 0:
+		return s.ExpandSteps("Keep the current address until the VIP works, and is configured on every control plane node.")
+	case isDegraded(d, found):
+		return s.ExpandSteps("Once the cluster is healthy, doctor prints the steps that make the VIP the cluster endpoint.")
+	default:
+		return d.MoveEndpointSteps("https://" + d.APIServerAddress(d.VIPs[i].Addr))
+	}
 }
 
 // pointKubeconfigAtVIP fetches a kubeconfig, which names the cluster endpoint.
-func pointKubeconfigAtVIP(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
+func pointKubeconfigAtVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, s *diagnosis.Symptom) []remedy.Step {
 	for _, addr := range ResolvedClusterEndpoint(d).Addresses {
-		if v := d.Snapshot.VIP(addr); v != nil && !isServing(v) {
-			return []remedy.Step{remedy.Instruction("Keep this kubeconfig until the VIP responds.")}
+		if d.Snapshot.VIP(addr) != nil && !isHealthy(d, found, addr) {
+			return s.ExpandSteps("Keep this kubeconfig until the VIP works.")
 		}
 	}
 	return s.ExpandSteps(fetchKubeconfig...)
@@ -158,7 +180,7 @@ func checkClusterEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			target = "several addresses"
 		}
 		s := found.Add(&bypassesVIP).With("client", "the cluster endpoint").With("target", target).With("endpoint", endpoint.Name)
-		if s.Steps = pointEndpointAtVIP(d, s); node == "" { // the host may be a load balancer
+		if s.Steps = pointEndpointAtVIP(d, found, s); node == "" { // the host may be a load balancer
 			s.Severity, s.IsExemption, s.Steps = diagnosis.Note, true, nil
 		}
 	}
@@ -172,13 +194,28 @@ func checkClusterEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 }
 
 func checkTokenIssuers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	first := analysis.FindFirst(d.Nodes.Each(), func(n *cluster.Node) bool { return n.Tokens.Known() })
-	if first != nil && d.Nodes.Any(func(n *cluster.Node) bool {
-		return analysis.RejectsTokensOf(n, first) || analysis.RejectsTokensOf(first, n)
-	}) {
-		issuers := d.Nodes.FormatGroupedBy(func(n *cluster.Node) string { return strings.Join(n.Tokens.Value.Issuers, ",") })
-		found.Add(&issuersDiffer).With("issuers", issuers)
+	isRejected := func(g analysis.TokenGroup) bool {
+		return d.Nodes.Any(func(n *cluster.Node) bool { return n.Tokens.Value.RejectsTokensOf(g.Tokens) })
 	}
+	if !slices.ContainsFunc(d.Nodes.TokenGroups(), isRejected) {
+		return
+	}
+	setting, values := "issuer", d.Nodes.FormatGroupedBy(func(n *cluster.Node) string { return strings.Join(n.Tokens.Value.Issuers, ",") })
+	if len(values) == 1 {
+		setting, values = "audience", d.Nodes.FormatGroupedBy(func(n *cluster.Node) string { return strings.Join(n.Tokens.Value.Audiences, ",") })
+	}
+	s := found.Add(&issuersDiffer).With("setting", setting).With("values", values)
+	originals := d.Nodes.OriginalTokenGroups()
+	for _, original := range originals {
+		others := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return n.Tokens.Known() && !slices.Contains(original.Nodes, n.Name) })
+		instruction := fmt.Sprintf("Give %s the %s of %s.", text.List(others), setting, text.List(original.Nodes))
+		if len(originals) > 1 {
+			instruction = fmt.Sprintf("Only if the cluster's original %s is that of %s, patch %s.", setting, text.List(original.Nodes), text.List(others))
+		}
+		s.Steps = append(s.Steps, remedy.Instruction(instruction))
+		s.Steps = append(s.Steps, d.SetTokensSteps(original.Tokens, others)...)
+	}
+	s.Steps = append(s.Steps, remedy.Instruction("Then restart the pods that get HTTP 401, and add the patch to your configuration files."))
 }
 
 // checkKubeconfigServer checks the server that kubectl uses on this machine.
@@ -192,7 +229,7 @@ func checkKubeconfigServer(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	addBypass := func(target string) *diagnosis.Symptom {
 		s := found.Add(&bypassesVIP).With("client", "the kubeconfig").With("target", target).With("endpoint", server.Name)
-		s.Steps = pointKubeconfigAtVIP(d, s)
+		s.Steps = pointKubeconfigAtVIP(d, found, s)
 		return s
 	}
 	isKnown := func(addr netip.Addr) bool {

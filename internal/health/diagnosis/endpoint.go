@@ -1,0 +1,139 @@
+package diagnosis
+
+import (
+	"cmp"
+	"net/netip"
+	"net/url"
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/configpatch"
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// This file has the steps that change the cluster endpoint and the token issuer.
+
+// maxWorkerCommands is the number of workers up to which each worker gets its own command.
+const maxWorkerCommands = 5
+
+// MoveEndpointSteps returns the steps that change the cluster endpoint to a URL that already works.
+//
+// The clients move first, because the change restarts the kube-apiserver at their old address. The certificate's name and the
+// token issuer follow the endpoint. One call both pins them and moves the endpoint, so that no failed or skipped command can
+// invalidate the tokens.
+func (d *Diagnosis) MoveEndpointSteps(endpoint string) []remedy.Step {
+	nodes := d.Nodes.FilterByNames(d.Nodes.NamesMatching(func(n *cluster.Node) bool { return n.Endpoint.Value != endpoint }))
+	tokens, isKnown := d.sharedTokens()
+	if !isKnown || len(nodes) == 0 {
+		return []remedy.Step{
+			remedy.Instruction("The cluster endpoint should be " + endpoint + ", but changing only that setting can invalidate every service account token."),
+			remedy.Instruction("doctor prints a safe patch if it has the os:admin role, and all nodes are up and share one issuer. See " + VIPGuide),
+		}
+	}
+	patchNodes := stepsForLayout(nodes, func(layoutOf layoutFunc) []remedy.Step {
+		steps := append(patchWorkerSteps(nodes[0], configpatch.Endpoint(layoutOf(nodes[0]), endpoint)),
+			remedy.Instruction("Move the control plane's endpoint. The patches keep the old name and all service account tokens valid:"))
+		return append(steps, d.rollPatches(nodes, func(n *cluster.Node) []configpatch.Patch {
+			pin := configpatch.APIServerChange{Hosts: []string{hostOf(n.Endpoint.Value), hostOf(endpoint)}, From: tokens, To: tokens}
+			return append(pin.Patches(layoutOf(n)), configpatch.Endpoint(layoutOf(n), endpoint))
+		})...)
+	})
+	save := []remedy.Step{remedy.Instruction("Add the patches to your configuration files, so that a replacement node gets the same issuer.")}
+	return slices.Concat(d.moveClientSteps(endpoint), patchNodes, save, checkAgain)
+}
+
+// moveClientSteps edits the kubeconfig, because a new kubeconfig from Talos would still have the old endpoint.
+func (d *Diagnosis) moveClientSteps(endpoint string) []remedy.Step {
+	steps := []remedy.Step{remedy.Instruction("A new endpoint restarts each kube-apiserver. First point all clients at " + endpoint +
+		", including hard-coded addresses such as Cilium's.")}
+	var name string
+	if kubeconfig := d.Snapshot.Kubeconfig; kubeconfig != nil {
+		if kubeconfig.Name == endpoint || !slices.ContainsFunc(kubeconfig.Addresses, d.Nodes.ClientEndpoints.IsClusterAddress) {
+			return steps
+		}
+		name = kubeconfig.KubeconfigCluster
+	}
+	if name == "" {
+		steps = append(steps, remedy.Instruction("CLUSTER is the name of this cluster in your kubeconfig:"))
+	}
+	return append(steps, remedy.Command("kubectl config set-cluster %s --server %s", cmp.Or(name, "CLUSTER"), endpoint))
+}
+
+// patchWorkerSteps returns the steps that patch the workers that a node has discovered. vipctl does not query workers.
+func patchWorkerSteps(n *cluster.Node, patch configpatch.Patch) []remedy.Step {
+	workers, instruction := workerAddresses(n), "Patch the workers, one at a time:"
+	if len(workers) == 0 || len(workers) > maxWorkerCommands {
+		workers, instruction = []string{"WORKER"}, "If the cluster has workers, patch each WORKER, one at a time:"
+	}
+	steps := []remedy.Step{remedy.Instruction(instruction)}
+	for _, worker := range workers {
+		steps = append(steps, remedy.Command("talosctl").WithArgs(patchArgs(worker, patch)))
+	}
+	return steps
+}
+
+// workerAddresses returns an address of each worker that a node has discovered, if possible in the node's subnet.
+func workerAddresses(n *cluster.Node) (addresses []string) {
+	link, _ := n.Holds(n.Addr)
+	for _, peer := range n.Discovery.Value {
+		if peer.ControlPlane || len(peer.Addresses) == 0 {
+			continue
+		}
+		i := slices.IndexFunc(peer.Addresses, func(addr netip.Addr) bool {
+			_, via := analysis.SegmentOf(n, addr)
+			return via == link
+		})
+		addresses = text.AppendUnique(addresses, peer.Addresses[max(i, 0)].String())
+	}
+	return addresses
+}
+
+// RestoreEndpointSteps returns the steps that give nodes an earlier cluster endpoint.
+func (d *Diagnosis) RestoreEndpointSteps(endpoint string, names []string) []remedy.Step {
+	nodes := d.Nodes.FilterByNames(names)
+	steps := stepsForLayout(nodes, func(layoutOf layoutFunc) []remedy.Step {
+		return d.rollPatches(nodes, func(n *cluster.Node) []configpatch.Patch {
+			return []configpatch.Patch{configpatch.Endpoint(layoutOf(n), endpoint)}
+		})
+	})
+	return slices.Insert(steps, 0, remedy.Instruction("Unless workers and other clients can reach the new endpoint, restore the earlier one."))
+}
+
+// RestoreIssuerSteps returns the steps that give nodes the token settings of an earlier diagnosis.
+func (d *Diagnosis) RestoreIssuerSteps(earlier *Diagnosis, names []string) []remedy.Step {
+	tokens, isKnown := earlier.sharedTokens()
+	if !isKnown {
+		return []remedy.Step{remedy.Instruction("Otherwise, restore service-account-issuer and api-audiences on " + text.List(names) + ". See " + VIPGuide)}
+	}
+	return slices.Insert(d.SetTokensSteps(tokens, names), 0,
+		remedy.Instruction("Otherwise, restore the issuer, and then restart the pods that received a token in between."))
+}
+
+// SetTokensSteps returns the steps that give nodes the token settings.
+func (d *Diagnosis) SetTokensSteps(tokens cluster.TokenSettings, names []string) []remedy.Step {
+	nodes := d.Nodes.FilterByNames(names)
+	return stepsForLayout(nodes, func(layoutOf layoutFunc) []remedy.Step {
+		return d.rollPatches(nodes, func(n *cluster.Node) []configpatch.Patch {
+			return configpatch.APIServerChange{From: n.Tokens.Value, To: tokens}.Patches(layoutOf(n))
+		})
+	})
+}
+
+// sharedTokens returns the token settings if every node is known to have the same settings.
+func (d *Diagnosis) sharedTokens() (tokens cluster.TokenSettings, isKnown bool) {
+	groups := d.Nodes.TokenGroups()
+	if len(groups) == 0 {
+		return tokens, false
+	}
+	return groups[0].Tokens, len(groups[0].Nodes) == len(d.Nodes.Each())
+}
+
+func hostOf(endpoint string) string {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return ""
+	}
+	return u.Hostname()
+}

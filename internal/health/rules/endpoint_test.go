@@ -1,0 +1,145 @@
+package rules_test
+
+import (
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/configpatch"
+	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/health/safety"
+	"github.com/vipctl/vipctl/internal/testutil/profile"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+const (
+	nodeURL = "https://192.0.2.2:6443"
+	vipURL  = "https://192.0.2.50:6443"
+)
+
+func withIssuer(url string, nodes ...int) snap.Change {
+	return func(s *cluster.Snapshot) {
+		for _, i := range nodes {
+			s.Nodes[i-1].Tokens = cluster.Got(cluster.TokenSettings{Issuers: []string{url}, Audiences: []string{url}})
+		}
+	}
+}
+
+func withLayout(layout cluster.ConfigLayout, nodes ...int) snap.Change {
+	return func(s *cluster.Snapshot) {
+		for _, i := range nodes {
+			s.Nodes[i-1].ConfigLayout = cluster.Got(layout)
+		}
+	}
+}
+
+func withKubeconfigAt(host string) snap.Change {
+	return func(s *cluster.Snapshot) {
+		addresses := []netip.Addr{netip.MustParseAddr(host)}
+		s.Kubeconfig = &cluster.Endpoint{Name: "https://" + host + ":6443", Addresses: addresses, KubeconfigCluster: "home"}
+	}
+}
+
+// withUnusedVIP returns a cluster whose clients all use cp-2.
+func withUnusedVIP(changes ...snap.Change) *cluster.Snapshot {
+	base := []snap.Change{snap.SetClusterEndpoint(nodeURL), withIssuer(nodeURL, 1, 2, 3), withKubeconfigAt("192.0.2.2")}
+	return snap.Healthy(3, append(base, changes...)...)
+}
+
+// adviceCase has regular expressions for doctor's output.
+type adviceCase struct {
+	changes      []snap.Change
+	want, reject string
+}
+
+func expectAdvice(t *testing.T, cases map[string]adviceCase, base ...snap.Change) {
+	t.Helper()
+	for name, tt := range cases {
+		t.Run(name, func(t *testing.T) {
+			output, problems := doctorOutput(withUnusedVIP(slices.Concat(base, tt.changes)...))
+			verifyFixes(t, name, problems)
+			if !regexp.MustCompile("(?s)"+tt.want).MatchString(output) || regexp.MustCompile("(?s)"+tt.reject).MatchString(output) {
+				t.Errorf("want %q and no %q:\n%s", tt.want, tt.reject, output)
+			}
+		})
+	}
+}
+
+func TestEndpointPatchFitsTheConfiguration(t *testing.T) {
+	documents, legacy := configpatch.DocumentLayout(), cluster.ConfigLayout{CertSANs: []string{"192.0.2.2"}}
+	expectAdvice(t, map[string]adviceCase{
+		"documents": {[]snap.Change{withLayout(documents, 1, 2, 3)}, `roll --all .*"issuerURL":"` + nodeURL, `controlPlane|grep`},
+		"upgraded":  {[]snap.Change{withLayout(legacy, 1, 2, 3)}, `"certSANs":\["192.0.2.50"\]`, `KubeClusterConfig`},
+		"both": {
+			[]snap.Change{withLayout(legacy, 1, 2), withLayout(documents, 3)},
+			`roll cp-1 cp-2 [^\n]*controlPlane.*roll cp-3 [^\n]*KubeClusterConfig`, `--all`,
+		},
+		"unknown":    {nil, `grep.*do If .*roll [^\n]*KubeClusterConfig.*do If .*roll [^\n]*controlPlane`, `--patch.*grep`},
+		"wrong port": {[]snap.Change{snap.SetClusterEndpoint("https://192.0.2.50:443"), knownPort}, `SANs":\["192.0.2.50"\]`, `50","192.0.2.50"`},
+	}, onRelease("v1.14.1"))
+}
+
+func knownPort(s *cluster.Snapshot) { s.Nodes[0].APIServerPort = cluster.Got[uint16](6443) }
+
+func TestClientsMoveBeforeTheEndpoint(t *testing.T) {
+	worker := snap.EditNode(1, func(n *cluster.Node) {
+		addresses := []netip.Addr{netip.MustParseAddr("10.244.3.1"), snap.NodeAddr(9)}
+		n.Discovery = cluster.Got(append(n.Discovery.Value, cluster.PeerAddress{Hostname: "w-1", Addresses: addresses}))
+	})
+	expectAdvice(t, map[string]adviceCase{
+		"kubeconfig":       {nil, `set-cluster home --server ` + vipURL + `.*vipctl roll`, `CLUSTER`},
+		"no kubeconfig":    {[]snap.Change{func(s *cluster.Snapshot) { s.Kubeconfig = nil }}, `set-cluster CLUSTER .*vipctl roll`, `home`},
+		"moved kubeconfig": {[]snap.Change{withKubeconfigAt("192.0.2.50")}, `vipctl roll`, `set-cluster`},
+		"other cluster":    {[]snap.Change{withKubeconfigAt("203.0.113.7")}, `vipctl roll`, `set-cluster`},
+		"worker":           {[]snap.Change{worker}, `talosctl -n 192.0.2.9 patch [^\n]*` + vipURL + `.*vipctl roll`, `WORKER|2.9 [^\n]*issuer`},
+		"unknown workers":  {nil, `talosctl -n WORKER patch .*vipctl roll`, `WORKER [^\n]*issuer`},
+	})
+}
+
+func TestOnlyHealthyVIPGetsClients(t *testing.T) {
+	const moves = `--patch|set-cluster|talosctl [^\n]* kubeconfig`
+	faults := map[string]adviceCase{
+		"two owners":   {[]snap.Change{snap.AddAddress(3, "192.0.2.50/32", "eth0")}, `vip-used`, moves},
+		"another host": {[]snap.Change{snap.SetARPReplies(snap.MAC(1), snap.MAC(99))}, `vip-used`, moves},
+		"Service":      {[]snap.Change{snap.AddAddress(3, "192.0.2.50/32", "kube-ipvs0")}, `vip-used`, moves},
+	}
+	t.Run("endpoint", func(t *testing.T) { expectAdvice(t, faults) })
+	t.Run("kubeconfig", func(t *testing.T) { expectAdvice(t, faults, snap.SetClusterEndpoint(vipURL)) })
+}
+
+func TestDifferentIssuersFailWithARepair(t *testing.T) {
+	restartedLast := func(s *cluster.Snapshot) {
+		for i, n := range s.Each() {
+			n.StaticPod.Value.StartedAt = snap.TestTime.Add(time.Duration(i-9) * time.Hour)
+		}
+	}
+	audience := snap.EditNode(1, func(n *cluster.Node) { n.Tokens.Value.Audiences = []string{vipURL} })
+	documents := []snap.Change{withIssuer(vipURL, 3), onRelease("v1.14.1"), withLayout(configpatch.DocumentLayout(), 3)}
+	expectAdvice(t, map[string]adviceCase{
+		"replacement":      {[]snap.Change{withIssuer(vipURL, 1)}, `fail vip-used.*roll cp-1 --no-reboot .*issuer":"` + nodeURL, `":"` + vipURL},
+		"documents":        {documents, `roll cp-3 .*issuerURL":"` + nodeURL, `extraArgs`},
+		"audience":         {[]snap.Change{audience}, `evidence [^\n]*audience.*roll cp-1 .*audiences":"` + nodeURL, `":"` + vipURL},
+		"recent mistake":   {[]snap.Change{withIssuer(vipURL, 1, 2), restartedLast}, `roll cp-3 `, `roll cp-1`},
+		"two replacements": {[]snap.Change{withIssuer(vipURL, 2, 3), restartedLast}, `Only if.*roll cp-1 .*Only if.*roll cp-2 cp-3 `, `--all`},
+	}, snap.SetClusterEndpoint(vipURL), withKubeconfigAt("192.0.2.50"))
+}
+
+func TestRollAcceptsThePrintedEndpointChange(t *testing.T) {
+	for _, fault := range profile.Faults() {
+		if fault.Name == "is read through another" || fault.Name == "etcd status forbidden" { // the roll can run with other access
+			continue
+		}
+		s := withUnusedVIP(fault.On(fault.Nodes[0]))
+		if output, _ := doctorOutput(s); !strings.Contains(output, "service-account-issuer") {
+			continue
+		}
+		request := safety.Request{Action: safety.Reconfigure, Procedure: safety.Roll, Node: "cp-3", VIPs: []netip.Addr{s.VIPs[0].Addr}}
+		if blockers := safety.NewPolicy(rules.Diagnose(s)).Blockers(request); len(blockers) > 0 {
+			t.Errorf("%s: doctor prints a roll, although %s", fault.Name, blockers[0].Reason)
+		}
+	}
+}
