@@ -48,7 +48,7 @@ nodes. Use - to read from stdin. The supported inputs are:
 
 To generate a talosctl patch that configures a VIP, pass --vip and --link
 instead of files. The "document" style requires Talos 1.12 or later. The
-"legacy" style works with every version.
+"legacy" style works with every version, and is selected by an older --talos.
 
 The exit code is 3 if an error is found, and 2 if a file is not valid YAML.
 See docs/lint.md for a description of each rule.`,
@@ -69,7 +69,10 @@ See docs/lint.md for a description of each rule.`,
 				if err != nil {
 					return err
 				}
-				return opts.printSnippet(f.Streams.Out, addrs)
+				if !cmd.Flags().Changed("style") {
+					opts.Style = lint.StyleFor(opts.Talos)
+				}
+				return opts.printSnippet(f.Streams, addrs)
 			case len(args) == 0:
 				return usererr.WithHint(usererr.Usagef("no files specified"), "pass files or a directory, or use --vip and --link to generate a patch")
 			}
@@ -243,7 +246,7 @@ func (opts *lintOptions) readPatches() (patches []lint.File, err error) {
 }
 
 // printSnippet prints a machine configuration patch that configures the VIPs.
-func (opts *lintOptions) printSnippet(out io.Writer, addrs []netip.Addr) error {
+func (opts *lintOptions) printSnippet(streams *cli.Streams, addrs []netip.Addr) error {
 	switch {
 	case len(addrs) == 0 || opts.Link == "":
 		return usererr.WithHint(usererr.Usagef("--vip and --link must be used together"), "for example, --vip 10.5.0.50 --link eth0")
@@ -251,7 +254,7 @@ func (opts *lintOptions) printSnippet(out io.Writer, addrs []netip.Addr) error {
 		return usererr.WithHint(usererr.Usagef("unknown patch style %q", opts.Style), "use --style %s or --style %s", lint.Documents, lint.Legacy)
 	case opts.Style == lint.Legacy && len(addrs) > 1:
 		return usererr.WithHint(usererr.Usagef("the legacy patch style supports only one VIP per interface"),
-			"use --style %s for multiple VIPs", lint.Documents)
+			"use --style %s for multiple VIPs, which requires Talos 1.12 or later", lint.Documents)
 	case strings.ContainsAny(opts.Link, " \t\n:#'\"[]{},&*"), !text.IsStrictlyPrintable(opts.Link):
 		return usererr.WithHint(usererr.Usagef("invalid interface name %q for --link", opts.Link), `run "talosctl get links" to list the interfaces`)
 	}
@@ -266,6 +269,21 @@ func (opts *lintOptions) printSnippet(out io.Writer, addrs []netip.Addr) error {
 	if opts.Style == lint.Documents && slices.ContainsFunc(addrs, netip.Addr.Is6) {
 		snippets = append(snippets, lint.Notice)
 	}
-	_, err := io.WriteString(out, strings.Join(snippets, "---\n"))
+	opts.warnAboutSnippet(streams)
+	_, err := io.WriteString(streams.Out, strings.Join(snippets, "---\n"))
 	return err
+}
+
+// warnAboutSnippet states the assumptions of a generated patch.
+func (opts *lintOptions) warnAboutSnippet(streams *cli.Streams) {
+	if opts.Talos != "" && !lint.IsRelease(opts.Talos) {
+		streams.Errorf("warning: ignored the invalid Talos version %q", opts.Talos)
+	}
+	if opts.Style == lint.Legacy {
+		streams.Errorf("note: the patch assumes that %s uses DHCP", opts.Link)
+		streams.Errorf(`hint: remove "dhcp: true" from each interface or VLAN that has static addresses or needs no address`)
+	} else if lint.StyleFor(opts.Talos) == lint.Legacy {
+		streams.Errorf("warning: Talos %s rejects this patch", opts.Talos)
+		streams.Errorf("hint: use --style %s before Talos 1.12", lint.Legacy)
+	}
 }

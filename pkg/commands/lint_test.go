@@ -176,6 +176,23 @@ func TestLintSkipsUnreadableFiles(t *testing.T) {
 	}
 }
 
+func TestGeneratedPatchFitsTheRelease(t *testing.T) {
+	for flags, want := range map[string]struct{ stdout, stderr string }{
+		"":                               {"Layer2VIPConfig", ""},
+		"--talos v1.12":                  {"Layer2VIPConfig", ""},
+		"--talos v1.10":                  {"interfaces:", "DHCP"},
+		"--style legacy":                 {"dhcp: true", "DHCP"},
+		"--talos v1.10 --style document": {"Layer2VIPConfig", "--style legacy"},
+		"--talos latest":                 {"Layer2VIPConfig", "latest"},
+	} {
+		stdout, stderr, code := vipctl(t, "lint --vip 10.5.0.50 --link eth0 "+flags)
+		hasStderr := strings.Contains(stderr, want.stderr) && (stderr == "") == (want.stderr == "")
+		if code != 0 || !strings.Contains(stdout, want.stdout) || !hasStderr {
+			t.Errorf("%q: exit code %d, %q, %q; want %q", flags, code, stdout, stderr, want)
+		}
+	}
+}
+
 // Talos must accept the patch that lint generates, and lint must find no problems in that patch.
 func TestGeneratedPatchesAreValid(t *testing.T) {
 	base := generateConfig(t)
@@ -190,7 +207,7 @@ func TestGeneratedPatchesAreValid(t *testing.T) {
 		{"--vip 10.5.0.50 --link eth0.7 --style legacy", []string{"10.5.0.50 eth0.7"}},
 	} {
 		out, stderr, code := vipctl(t, "lint "+tt.flags)
-		if code != 0 || stderr != "" {
+		if code != 0 {
 			t.Errorf("vipctl lint %s = exit code %d, %q", tt.flags, code, stderr)
 		}
 		patch, err := configpatcher.LoadPatch([]byte(out))

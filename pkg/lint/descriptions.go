@@ -70,6 +70,10 @@ var descriptions = map[string]string{
 		"Pass `--skip vip-link-unaddressed` if the files do not show the source of the address, for example " +
 		"because the kernel argument is in a boot image.",
 
+	"vip-link-dhcp": "The patch from `vipctl lint --vip --style legacy` enables DHCP, because listing an interface ends its " +
+		"default DHCP. lint warns if a patch with the VIP enables DHCP on an interface with a static address in the VIP's subnet, or on the " +
+		"parent of the VIP's VLAN. If one file has the VIP, the address and DHCP, lint reports a note.",
+
 	"vip-ingress": "If a `NetworkLinkIngressConfig` (Talos 1.15) lists `destinationAddresses` for the VIP's " +
 		"interface, the list must include the VIP. Talos drops packets to all other addresses. lint compares interface " +
 		"names, and does not resolve aliases or selectors.",
@@ -171,7 +175,8 @@ var descriptions = map[string]string{
 		"and those nodes must all use the same URL. If the endpoint's host is the VIP, its port must be the " +
 		"kube-apiserver port (6443 by default). lint does not resolve DNS names.\n\n" +
 		"kube-apiservers with different endpoints reject each other's service account tokens, unless " +
-		"`KubeServiceAccountConfig` or the argument `service-account-issuer` sets the issuer.\n\n" +
+		"`KubeServiceAccountConfig` or the argument `service-account-issuer` sets the issuer. lint also compares the " +
+		"issuers and audiences of complete configurations, because generating one again derives both from the current endpoint.\n\n" +
 		"lint warns if the endpoint is an IP address that is not the VIP, a known node address, or an address that " +
 		"a Service in the files requests. Ignore the warning if a load balancer serves that address. In a cluster " +
 		"without a VIP, this warning is limited to IPv4 addresses in the nodes' subnet. In such a cluster, lint " +

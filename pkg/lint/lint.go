@@ -98,6 +98,14 @@ const (
 	Legacy    = "legacy"   // machine.network.interfaces
 )
 
+// StyleFor returns the newest style that a Talos release accepts, or Documents if the release is unknown.
+func StyleFor(talos string) string {
+	if IsRelease(talos) && schema.ParseMinorVersion(talos) < configpatch.VIPDocumentSince {
+		return Legacy
+	}
+	return Documents
+}
+
 // Notice is a legacy-style patch that enables the ndisc_notify sysctl, so that a node announces an IPv6 VIP
 // to its neighbors after a failover.
 const Notice = rules.NDISCNotifyPatch

@@ -28,6 +28,7 @@ type Link struct {
 	Alias             bool       // identified by an alias or selector, so the interface may also have another name
 	Selector          *tree.Node
 	VLAN              string // VLAN ID; "" if the link is not a VLAN
+	Parent            *Link  // the interface entry that contains a VLAN entry; nil for other links
 	macVLANParent     string // "" if the link is not a macvlan link
 	DHCP              bool
 	HasVIP            bool

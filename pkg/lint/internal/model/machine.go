@@ -308,7 +308,7 @@ func (m *Machine) readDevice(device *tree.Node) {
 	m.readLink(l, device)
 	for _, vlan := range device.Get("vlans").Items() {
 		v := m.findOrAddLink(name+"."+vlan.TextAt("vlanId"), vlan)
-		v.VLAN, v.Alias = vlan.TextAt("vlanId"), l.Alias
+		v.VLAN, v.Alias, v.Parent = vlan.TextAt("vlanId"), l.Alias, l
 		m.readLink(v, vlan)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/configpatch"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
@@ -56,8 +57,11 @@ func endpointSideEffect(m *model.Machine) string {
 	switch {
 	case m.Role == schema.Worker:
 		return ""
-	case hasOwnIssuer(m):
+	case m.IssuerArgument().Exists() && m.AudiencesArgument().Exists():
 		return restart
+	case m.Document(configpatch.ServiceAccountKind) != nil:
+		return restart + ". Pin the current issuer.issuerURL of KubeServiceAccountConfig in a patch, " +
+			"or generating the configuration again invalidates the existing service account tokens"
 	default:
 		return restart + " and invalidates the existing service account tokens"
 	}
@@ -66,21 +70,20 @@ func endpointSideEffect(m *model.Machine) string {
 // hasOwnIssuer reports whether the issuer of service account tokens is independent of the endpoint. An upgrade to Talos 1.14
 // does not make it so.
 func hasOwnIssuer(m *model.Machine) bool {
-	return slices.ContainsFunc(m.Documents, func(d *tree.Node) bool {
-		return d.DocumentKind() == "KubeServiceAccountConfig" || d.Has("cluster", "apiServer", "extraArgs", "service-account-issuer")
-	})
+	return m.IssuerArgument().Or(m.Document(configpatch.ServiceAccountKind)).Exists()
 }
 
 // checkEndpointsMatch reports cluster endpoints that differ between machines.
 func checkEndpointsMatch(c *model.Cluster, report reportFunc) {
 	commonEndpoint := mostCommonEndpoint(c)
+	usual := model.Find(c.ControlPlanes, func(m *model.Machine) bool { return m.Endpoint.KnownText() == commonEndpoint })
 	for _, m := range c.ControlPlanes {
 		text := m.Endpoint.KnownText()
 		if text == "" || text == commonEndpoint {
 			continue
 		}
 		severity, impact := finding.Warning, ""
-		if !hasOwnIssuer(m) {
+		if !hasOwnIssuer(m) && !sharesTokens(m, usual) {
 			severity, impact = finding.Error, ", so the API servers reject each other's service account tokens"
 		}
 		report(m.Endpoint, severity, commonEndpoint, "%s has a different cluster endpoint than the other control plane nodes%s", m.Name, impact)

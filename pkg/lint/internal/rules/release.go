@@ -60,8 +60,19 @@ func checkDocumentKinds(m *model.Machine, report reportFunc) {
 		}
 		fix := "Upgrade Talos first, or remove the document."
 		if addr, err := netip.ParseAddr(d.TextAt("name")); err == nil && kind.Text() == "Layer2VIPConfig" {
-			fix = "Replace the document with an interface entry:\n" + configpatch.AnnouncedLegacyVIP(addr.String(), configpatch.ParseInterface(d.TextAt("link")).AssumingDHCP()).YAML()
+			fix = "Replace the document with an interface entry:\n" + configpatch.AnnouncedLegacyVIP(addr.String(), entryFor(m, d.TextAt("link"))).YAML()
 		}
 		report(kind, severity, fix, "%s requires Talos 1.%d or later, but the %s is for Talos 1.%d%s", kind.Text(), since, source, release, unless)
 	}
+}
+
+// entryFor returns the interface entry for a link. The entry enables DHCP unless an existing entry decides the link's addressing.
+func entryFor(m *model.Machine, link string) configpatch.Interface {
+	hasEntry := func(l *model.Link) bool {
+		return l.Name == link && l.Definition != nil && l.Definition.DocumentKind() == ""
+	}
+	if model.Find(m.Links, hasEntry) != nil {
+		return configpatch.ParseInterface(link)
+	}
+	return configpatch.ParseInterface(link).AssumingDHCP()
 }

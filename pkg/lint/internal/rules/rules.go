@@ -67,6 +67,7 @@ var All = []Rule{
 	)},
 	{"link-missing", "every referenced interface is defined", forEachCluster(checkLinkReferences)},
 	{"vip-link-unaddressed", "the VIP's interface has a static address or uses DHCP", forEachVIP(checkVIPLinkHasAddress)},
+	{"vip-link-dhcp", "the VIP's interface does not combine DHCP with a static address", forEachVIP(checkVIPLinkDHCP)},
 	{"vip-ingress", "the VIP's interface accepts packets to the VIP", forEachMachine(checkLinkIngress)},
 	{"machine-unaddressed", "every machine gets an address", forEachCluster(checkMachinesHaveAddresses)},
 	{"vip-taken", "the VIP does not conflict with another address", combineChecks(
@@ -88,7 +89,7 @@ var All = []Rule{
 	{"control-planes", "the control plane tolerates the failure of one node", forEachCluster(checkControlPlaneCount)},
 
 	{"endpoint-reached", "the cluster endpoint points to the control plane and is the same on all nodes", combineChecks(
-		forEachCluster(checkEndpointsMatch), forEachCluster(checkEndpointTarget), checkEndpointsWithoutVIP,
+		forEachCluster(checkEndpointsMatch), forEachCluster(checkIssuersMatch), forEachCluster(checkEndpointTarget), checkEndpointsWithoutVIP,
 	)},
 	{"endpoint-one-machine", "the cluster endpoint does not depend on a single node", forEachCluster(checkSingleNodeEndpoint)},
 	{"kubeprism-off", "KubePrism is enabled", combineChecks(forEachCluster(checkKubePrism), forEachMachine(checkKubePrismReadiness))},
