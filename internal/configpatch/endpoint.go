@@ -81,7 +81,11 @@ func (c APIServerChange) needsOnlyIssuerURL(layout cluster.ConfigLayout) bool {
 	if !slices.Contains(layout.Kinds, ServiceAccountKind) || layout.HasTokenArguments {
 		return false
 	}
-	return c.From.Equal(c.To) || (hasOnlyIssuer(c.From) && hasOnlyIssuer(c.To))
+	if c.From.Equal(c.To) {
+		return true
+	}
+	hasPath := func(url string) bool { return strings.Count(url, "/") > 2 } // Talos merges URLs by field, so an old path would remain
+	return hasOnlyIssuer(c.From) && hasOnlyIssuer(c.To) && !slices.ContainsFunc(c.From.Issuers, hasPath)
 }
 
 func hasOnlyIssuer(tokens cluster.TokenSettings) bool {

@@ -3,13 +3,11 @@
 package roll
 
 import (
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
-	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
@@ -47,7 +45,7 @@ func followEndpointRepair(l *rollLab, r rollResult) {
 		t.Fatalf("new problems = %+v; want the tokens and the endpoint", problems)
 	}
 	fix := problems[1].Fix
-	command := fix[slices.IndexFunc(fix, func(step report.FixStep) bool { return step.IsCommand })].Text
+	command := fix[len(fix)-1].Text // the lab has no KubeClusterConfig
 	if repair := l.shell(strings.Replace(command, "vipctl roll", "vipctl roll --yes", 1)); repair.Code != 0 {
 		t.Fatal(repair)
 	}

@@ -1,11 +1,14 @@
 package diagnosis
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/configpatch"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -34,18 +37,25 @@ func stepsForLayout(nodes []*cluster.Node, build func(layoutFunc) []remedy.Step)
 			return n.ConfigLayout.Value
 		})
 	}
-	unknown := analysis.FindFirst(nodes, isUnknown)
-	if unknown == nil {
+	var names, addresses []string
+	for _, n := range nodes {
+		if isUnknown(n) {
+			names, addresses = append(names, n.Name), append(addresses, n.At())
+		}
+	}
+	if len(names) == 0 {
 		return assume(cluster.ConfigLayout{})
 	}
-	steps := []remedy.Step{
-		remedy.Instruction("With the os:admin role, check whether the configuration has the documents of Talos 1.14:"),
-		remedy.Command("talosctl -n %s get machineconfig v1alpha1 -o yaml | grep -c 'kind: "+configpatch.ClusterKind+"'", unknown.At()),
-		remedy.Instruction("If the count is 1:"),
+	const query = "talosctl -n %s get machineconfig v1alpha1 -o yaml | grep -c 'kind: " + configpatch.ClusterKind + "'"
+	ifCountIs := func(count int) remedy.Step {
+		return remedy.Instruction(fmt.Sprintf("If the count for %s is %d:", text.List(names), count))
 	}
-	steps = append(steps, assume(configpatch.DocumentLayout())...)
-	steps = append(steps, remedy.Instruction("If the count is 0:"))
-	return append(steps, assume(cluster.ConfigLayout{})...)
+	steps := []remedy.Step{
+		remedy.Instruction("The patch depends on the configuration's style, which doctor detects with the os:admin role. To check it yourself:"),
+		remedy.Command(query, strings.Join(addresses, ",")),
+		ifCountIs(len(names)),
+	}
+	return slices.Concat(steps, assume(configpatch.DocumentLayout()), []remedy.Step{ifCountIs(0)}, assume(cluster.ConfigLayout{}))
 }
 
 // rollPatches returns the commands that patch one node at a time. Nodes with the same patches share a roll.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/configpatch"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/rules"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/testutil/profile"
@@ -124,6 +125,7 @@ func TestDifferentIssuersFailWithARepair(t *testing.T) {
 		"documents":        {documents, `roll cp-3 .*issuerURL":"` + nodeURL, `extraArgs`},
 		"audience":         {[]snap.Change{audience}, `evidence [^\n]*audience.*roll cp-1 .*audiences":"` + nodeURL, `":"` + vipURL},
 		"recent mistake":   {[]snap.Change{withIssuer(vipURL, 1, 2), restartedLast}, `roll cp-3 `, `roll cp-1`},
+		"unknown style":    {[]snap.Change{withIssuer(vipURL, 2, 3), onRelease("v1.14.1")}, `(do If the count[^\n]*\s+do vipctl roll.*){4}`, `--all`},
 		"two replacements": {[]snap.Change{withIssuer(vipURL, 2, 3), restartedLast}, `Only if.*roll cp-1 .*Only if.*roll cp-2 cp-3 `, `--all`},
 	}, snap.SetClusterEndpoint(vipURL), withKubeconfigAt("192.0.2.50"))
 }
@@ -140,6 +142,19 @@ func TestRollAcceptsThePrintedEndpointChange(t *testing.T) {
 		request := safety.Request{Action: safety.Reconfigure, Procedure: safety.Roll, Node: "cp-3", VIPs: []netip.Addr{s.VIPs[0].Addr}}
 		if blockers := safety.NewPolicy(rules.Diagnose(s)).Blockers(request); len(blockers) > 0 {
 			t.Errorf("%s: doctor prints a roll, although %s", fault.Name, blockers[0].Reason)
+		}
+	}
+}
+
+func TestRepairsOfARollPatchTheDocuments(t *testing.T) {
+	before := rules.Diagnose(withUnusedVIP(onRelease("v1.14.1")))
+	after := rules.Diagnose(withUnusedVIP(onRelease("v1.14.1"), withIssuer(vipURL, 3)))
+	for want, steps := range map[string][]remedy.Step{
+		`"issuerURL":"` + nodeURL:                    after.RestoreIssuerSteps(before, []string{"cp-3"}),
+		`"KubeClusterConfig","endpoint":"` + nodeURL: after.RestoreEndpointSteps(nodeURL, []string{"cp-3"}),
+	} {
+		if !slices.ContainsFunc(steps, func(s remedy.Step) bool { return s.IsCommand() && strings.Contains(s.Text(), want) }) {
+			t.Errorf("steps = %v; want a command with %s", steps, want)
 		}
 	}
 }
