@@ -44,10 +44,7 @@ func TestLintAcceptsWhatTalosAccepts(t *testing.T) {
 		}
 	}
 	t.Logf("Talos %s accepts %d configurations", gendata.VersionTag, count)
-	vipctl := filepath.Join(t.TempDir(), "vipctl")
-	if output, err := exec.Command("go", "build", "-C", "../..", "-o", vipctl, "./cmd/vipctl").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
+	vipctl := buildVipctl(t)
 	for _, flags := range [][]string{{"--talos", gendata.VersionTag}, nil} {
 		// The other rules find mistakes that Talos accepts, so the exit code is irrelevant.
 		output, _ := exec.Command(vipctl, slices.Concat([]string{"lint", directory, "-o", "json"}, flags)...).Output()
@@ -64,6 +61,15 @@ func TestLintAcceptsWhatTalosAccepts(t *testing.T) {
 			}
 		}
 	}
+}
+
+func buildVipctl(t *testing.T) string {
+	t.Helper()
+	vipctl := filepath.Join(t.TempDir(), "vipctl")
+	if output, err := exec.Command("go", "build", "-C", "../..", "-o", vipctl, "./cmd/vipctl").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	return vipctl
 }
 
 // acceptedVariants returns the configurations that Talos accepts among those that result from adding an example of a
