@@ -53,7 +53,7 @@ func (b Blocker) IsPermanent() bool { return b.isPermanent }
 //
 // Any other ID is the ID of a doctor check or the name of an action:
 //
-//	the checks in requiredChecks  requiredCheckBlockers
+//	vips.RequiredChecks           requiredCheckBlockers
 //	apiserver-ready               also checkAPIServersSeenServing
 //	endpoint-not-vip              checkDirectPaths
 //	vip-answers                   checkVIPsRespond

@@ -10,7 +10,7 @@ import (
 
 // OverridableBlockerIDs returns the IDs of the blockers that a drill can override.
 func OverridableBlockerIDs() []string {
-	return slices.Concat(requiredChecks, []string{nodes.EndpointsID, nodes.TimeServersID, BlockerSuccessor, BlockerReturn, BlockerElection, BlockerReachable})
+	return slices.Concat(vips.RequiredChecks, []string{nodes.EndpointsID, nodes.TimeServersID, BlockerSuccessor, BlockerReturn, BlockerElection, BlockerReachable})
 }
 
 // RollOverridableBlockerIDs returns the IDs of the blockers that a roll can override. isOverridable restricts BlockerQuorum.

@@ -7,31 +7,14 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
+	"github.com/vipctl/vipctl/internal/health/rules/vips"
 )
-
-// requiredChecks are the doctor checks that must pass before and after a drill. A warning or an unknown result is a
-// blocker too.
-var requiredChecks = []string{
-	nodes.ReachableID,
-	nodes.UpID,
-	nodes.ReadyID,
-	nodes.HostnamesID,
-	etcd.StaleMembersID,
-	etcd.LearnersID,
-	etcd.AlarmsID,
-	etcd.MemberListsID,
-	etcd.PeerAddressesID,
-	etcd.PeersID,
-	etcd.VotersID,
-	etcd.LeaderID,
-	kubernetes.APIServerID,
-}
 
 // requiredCheckBlockers returns a blocker for each required check that does not pass, causes first. Unlike doctor, it
 // also lists the consequences, because accepting a cause must not accept its consequences on other nodes.
 func (p *Policy) requiredCheckBlockers() []Blocker {
 	var outcomes []diagnosis.Outcome
-	for _, id := range requiredChecks {
+	for _, id := range vips.RequiredChecks {
 		outcomes = append(outcomes, p.diagnosis.Run(id))
 	}
 	causes := p.activeCauses(outcomes...)
