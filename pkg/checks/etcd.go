@@ -154,12 +154,14 @@ func (l *noteList) add(isQuiet bool, about, hint, format string, args ...any) {
 	*l = append(*l, EtcdNote{About: about, Message: fmt.Sprintf(format, args...), Hint: hint, Quiet: isQuiet})
 }
 
-// etcdCommand returns a talosctl etcd command for a node, or "" if the node is unknown.
+// etcdCommand returns a talosctl etcd command for a node, or "" if the node is unknown or the connection cannot run the command.
 func (a *Assessment) etcdCommand(node, subcommand string) string {
-	if n := a.Snapshot.Node(node); n != nil {
-		return remedy.For(a.Snapshot).Command("talosctl -n %s etcd %s", n.At(), subcommand)
+	n := a.Snapshot.Node(node)
+	if n == nil {
+		return ""
 	}
-	return ""
+	_, commands := remedy.For(a.Snapshot).Steps(remedy.Command("talosctl -n %s etcd %s", n.At(), subcommand))
+	return strings.Join(commands, "")
 }
 
 // etcdNotes returns information that does not affect the verdict. Quiet notes are for scripts only, because

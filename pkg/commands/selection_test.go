@@ -154,7 +154,7 @@ func selectsStaging(t *testing.T, args []string) bool {
 	}
 	switch args[0] {
 	case "kubectl":
-		return has("--kubeconfig", staging.Kubeconfig) && has("--context", staging.KubeContext)
+		return has("--kubeconfig", staging.Kubeconfig) && (args[1] == "config" || has("--context", staging.KubeContext))
 	case "talosctl":
 		createsTalosconfig := args[1] == "gen" || has("--talosconfig", "talosconfig")
 		if slices.Contains(args, "kubeconfig") && !slices.Contains(args, staging.Kubeconfig) {

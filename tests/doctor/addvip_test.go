@@ -68,7 +68,6 @@ func isAPIDown() bool {
 func runSetCluster() int {
 	flags := pflag.NewFlagSet("kubectl", pflag.ExitOnError)
 	server, path := flags.String("server", "", ""), flags.String("kubeconfig", os.Getenv("KUBECONFIG"), "")
-	flags.String("context", "", "")
 	_ = flags.Parse(os.Args[1:]) // an error exits
 	config := clientcmd.GetConfigFromFileOrDie(*path)
 	config.Clusters[flags.Arg(2)].Server = *server

@@ -110,6 +110,11 @@ func (d *Diagnosis) Run(id string) Outcome {
 	return outcome
 }
 
+// LacksFactsFor reports whether a required fact of a check is missing. Unlike Run, it can be called from a rule.
+func (d *Diagnosis) LacksFactsFor(id string) bool {
+	return d.unmetRequirement(d.Check(id)).Status == Unknown
+}
+
 func (d *Diagnosis) unmetRequirement(check *Check) Outcome {
 	for _, e := range check.Evidence {
 		if outcome := e.Evaluate(d); outcome.Status != Pass {

@@ -50,7 +50,9 @@ func (d *Diagnosis) moveClientSteps(endpoint string) []remedy.Step {
 		", including hard-coded addresses such as Cilium's.")}
 	var name string
 	if kubeconfig := d.Snapshot.Kubeconfig; kubeconfig != nil {
-		if kubeconfig.Name == endpoint || !slices.ContainsFunc(kubeconfig.Addresses, d.Nodes.ClientEndpoints.IsClusterAddress) {
+		selection := d.Snapshot.Selection
+		isForeign := selection.RequiresKubeContext && selection.KubeContext == "" // two clusters can have the same addresses
+		if isForeign || kubeconfig.Name == endpoint || !slices.ContainsFunc(kubeconfig.Addresses, d.Nodes.ClientEndpoints.IsClusterAddress) {
 			return steps
 		}
 		name = kubeconfig.KubeconfigCluster

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/configpatch"
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -51,7 +52,8 @@ func stepsForLayout(nodes []*cluster.Node, build func(layoutFunc) []remedy.Step)
 		return remedy.Instruction(fmt.Sprintf("If the count for %s is %d:", text.List(names), count))
 	}
 	steps := []remedy.Step{
-		remedy.Instruction("The patch depends on the configuration's style, which doctor detects with the os:admin role. To check it yourself:"),
+		remedy.Instruction("The patch depends on the configuration's style, which doctor detects with the os:admin role. " +
+			"Count the " + configpatch.ClusterKind + " documents:"),
 		remedy.Command(query, strings.Join(addresses, ",")),
 		ifCountIs(len(names)),
 	}
@@ -70,11 +72,15 @@ func (d *Diagnosis) rollPatches(nodes []*cluster.Node, patchesFor func(*cluster.
 			rolls = append(rolls, roll{nodes: []string{n.Name}, args: args})
 		}
 	}
+	flags := []string{"--no-reboot"}
+	if len(d.Etcd.Members) > 0 && len(d.Etcd.Members) < quorum.MinVoters { // the roll cannot know that these patches never stop etcd
+		flags = append(flags, "--accept", "quorum")
+	}
 	for _, r := range rolls {
 		if len(r.nodes) == len(d.Snapshot.Nodes) {
 			r.nodes = []string{"--all"}
 		}
-		steps = append(steps, remedy.Command("vipctl roll").WithArgs(slices.Concat(r.nodes, []string{"--no-reboot", "--", "talosctl"}, r.args)))
+		steps = append(steps, remedy.Command("vipctl roll").WithArgs(slices.Concat(r.nodes, flags, []string{"--", "talosctl"}, r.args)))
 	}
 	return steps
 }

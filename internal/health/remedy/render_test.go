@@ -33,6 +33,7 @@ func TestRendererSelectsCluster(t *testing.T) {
 		{byFiles, "talosctl -n n1 kubeconfig", "talosctl -n n1 kubeconfig k --talosconfig t"},
 		{byFiles, "vipctl power on cp-1", "vipctl power on cp-1 --config c"},
 		{byFiles, "vipctl etcd verify FILE", "vipctl etcd verify FILE"},
+		{byFiles, "kubectl config set-cluster a", "kubectl config set-cluster a --kubeconfig k"},
 		{byFiles, "ping -c 3 n1", "ping -c 3 n1"},
 		{byAddress, "talosctl -n n2 dmesg", "talosctl -n n2 dmesg --endpoints e1,e2"},
 		{byAddress, "talosctl -n n2 -e n2 reset", "talosctl -n n2 -e n2 reset"},

@@ -32,6 +32,8 @@ func (r Renderer) withSelection(c call) call {
 			c = c.withArgs(r.Selection.Kubeconfig)
 		}
 		c = r.withTalosFlags(c, context)
+	case kubeconfigEntry:
+		c = c.withFlag("--kubeconfig", r.Selection.Kubeconfig)
 	case kubernetes:
 		c = r.withKubectlFlags(c, b.effect)
 	case wholeCluster:

@@ -10,6 +10,7 @@ const (
 	talosContext                  // a context of the talosconfig
 	talosNodes                    // the nodes in --nodes
 	kubeconfigFile                // like talosNodes, but the operand is a kubeconfig to write
+	kubeconfigEntry               // the entry of the kubeconfig that the operand names
 	kubernetes                    // the Kubernetes API
 	wholeCluster                  // the Talos API and the Kubernetes API of all control plane nodes
 	unfinishedRun                 // the run in the operand, or else the latest run. A run records its cluster.
@@ -36,6 +37,7 @@ type behavior struct {
 // behaviors is keyed by the start of a command. The entry of a program covers its other subcommands, which count as changes.
 var behaviors = map[string]behavior{
 	"kubectl":          {target: kubernetes},
+	"kubectl config":   {target: kubeconfigEntry},
 	"kubectl describe": {target: kubernetes, effect: reads},
 	"kubectl get":      {target: kubernetes, effect: reads},
 	"kubectl logs":     {target: kubernetes, effect: reads},

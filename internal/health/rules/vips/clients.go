@@ -120,19 +120,6 @@ func isHealthy(d *diagnosis.Diagnosis, found *diagnosis.Report, addr netip.Addr)
 	})
 }
 
-// isDegraded reports whether the cluster has a problem that must be fixed before a roll restarts its kube-apiservers.
-func isDegraded(d *diagnosis.Diagnosis, found *diagnosis.Report) bool {
-	if d.Nodes.Any(func(n *cluster.Node) bool { return !analysis.IsReady(n) }) { // the check of the stage runs last
-		return true
-	}
-	return slices.ContainsFunc(found.Symptoms, func(s *diagnosis.Symptom) bool {
-		if s.Check == UsedID || s.Severity == diagnosis.Note {
-			return false
-		}
-		return s.Check == OwnerID || s.Check == SourcesID || (s.IsDegradation() && !s.IsLatent)
-	})
-}
-
 func pointEndpointAtVIP(d *diagnosis.Diagnosis, found *diagnosis.Report, s *diagnosis.Symptom) []remedy.Step {
 	i := slices.IndexFunc(d.VIPs, func(v analysis.VIP) bool {
 		return isHealthy(d, found, v.Addr) && len(nodesWithVIP(d, v.Addr)) == len(d.Snapshot.Nodes)

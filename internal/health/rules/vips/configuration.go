@@ -144,6 +144,8 @@ var (
 	}
 )
 
+var addVIPLater = []string{"Once the cluster is healthy, doctor prints the steps that add the VIP."}
+
 const listInterfaces = "$ talosctl -n {addresses} get links"
 
 func subnets(n *cluster.Node) cluster.Fact[[]cluster.Address] {
@@ -210,6 +212,10 @@ func checkMissingVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	hasNoOtherMember := len(d.Etcd.Members) == 1 || d.Nodes.Any(d.Nodes.LacksData)
 	if len(d.Snapshot.Nodes) == 1 && hasNoOtherMember && len(d.Etcd.MissingAfterRestore()) == 0 {
 		s.Severity, s.Impact, s.Fix = diagnosis.Note, "A VIP helps only if there are other control plane nodes to take it over.", nil
+		return
+	}
+	if isDegraded(d, found) {
+		s.Fix = addVIPLater
 		return
 	}
 	first := d.Nodes.Each()[0]

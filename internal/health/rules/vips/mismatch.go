@@ -42,6 +42,11 @@ func reportNotConfigured(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		s.Fix = []string{"Do not add {vip} to further nodes while another host uses that address."}
 		return
 	}
+	mayBeCause := isClusterEndpoint(d, addr) && len(nodesWithVIP(d, addr)) == 0
+	if isDegraded(d, found) && !mayBeCause {
+		s.AddFix(addVIPLater...)
+		return
+	}
 	lacksVIP := func(n *cluster.Node) bool { return n.VIPs.Known() && !slices.Contains(n.VIPs.Value, addr) }
 	s.Steps = d.AddVIPSteps(addr, d.Nodes.FilterByNames(d.Nodes.NamesMatching(lacksVIP)))
 	configured := nodesWithVIP(d, addr)
