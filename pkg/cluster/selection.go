@@ -10,6 +10,8 @@ type Selection struct {
 	HasClientCertificate bool
 	// KubeContext is the kubeconfig context of the cluster, or "" if that context is unknown.
 	KubeContext string
+	// KubeCluster and KubeServer are the name and the URL of that context's cluster entry.
+	KubeCluster, KubeServer string
 	// RequiresKubeContext is true if kubectl would use another context by default.
 	RequiresKubeContext bool
 }

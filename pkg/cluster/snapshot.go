@@ -93,8 +93,6 @@ type Endpoint struct {
 	// ServerName is the name that the endpoint's certificate must have. It is "*" if any name is accepted,
 	// and "" if unknown.
 	ServerName string `json:"serverName,omitempty"`
-	// KubeconfigCluster is the name of the kubeconfig's cluster entry that has this endpoint, or "" if unknown.
-	KubeconfigCluster string `json:"kubeconfigCluster,omitempty"`
 	// ClientExpires is the expiry time of the kubeconfig's client certificate, or zero if there is none.
 	ClientExpires time.Time `json:"clientExpires,omitzero"`
 	// Certificate is the certificate that the endpoint presents to a client that requests ServerName, because

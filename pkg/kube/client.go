@@ -37,10 +37,10 @@ type Client struct {
 	// LeaseDuration is how long the Lease of a crashed drill blocks other drills. The minimum is one minute.
 	LeaseDuration time.Duration
 
-	cfg     *Config
-	adopted *atomic.Pointer[Config] // the candidate that belongs to this cluster
-	match   *atomic.Int32           // the first known contextMatch between cfg and a node
-	router  *router
+	cfg        *Config
+	adopted    *atomic.Pointer[Config]              // the candidate that belongs to this cluster
+	nodeServer *atomic.Pointer[tls.ConnectionState] // a handshake with the kube-apiserver of a node
+	router     *router
 
 	timeout   time.Duration
 	port      uint16    // the default for addresses that are not in ports
@@ -63,13 +63,13 @@ func New(cfg *Config, timeout time.Duration) (*Client, error) {
 		return nil, fmt.Errorf("timeout must be positive, got %s", timeout)
 	}
 	c := &Client{
-		cfg:       cfg,
-		adopted:   &atomic.Pointer[Config]{},
-		match:     &atomic.Int32{},
-		timeout:   timeout,
-		port:      Port,
-		ports:     &sync.Map{},
-		talosPort: TalosPort,
+		cfg:        cfg,
+		adopted:    &atomic.Pointer[Config]{},
+		nodeServer: &atomic.Pointer[tls.ConnectionState]{},
+		timeout:    timeout,
+		port:       Port,
+		ports:      &sync.Map{},
+		talosPort:  TalosPort,
 	}
 	c.router = &router{selectProxy: c.selectProxy, proxyCAs: c.proxyCAs}
 	return c, nil
@@ -84,7 +84,6 @@ func (c *Client) Server(ctx context.Context) *cluster.Endpoint {
 	if at == nil || full.Proxy != nil {
 		return nil
 	}
-	at.KubeconfigCluster = c.cfg.cluster
 	at.ServerName = cmp.Or(full.ServerName, at.ServerName)
 	if full.Insecure {
 		at.ServerName = "*"
@@ -125,9 +124,9 @@ func (c *Client) Look(ctx context.Context, at netip.AddrPort) cluster.APIServer 
 // probeResult is the result of a request for /readyz.
 type probeResult struct {
 	cluster.APIServer
-	accepted *Config   // the candidate whose credentials the server accepted, or nil
-	untried  []*Config // the other candidates whose CA verifies the server
-	match    contextMatch
+	accepted  *Config   // the candidate whose credentials the server accepted, or nil
+	untried   []*Config // the other candidates whose CA verifies the server
+	handshake *tls.ConnectionState
 }
 
 // probeWithServerName is like Look, but sends a server name. A proxy can route by that name, and a server can
@@ -164,7 +163,7 @@ func (c *Client) probe(ctx context.Context, cfg *Config, at netip.AddrPort, name
 		VerifyConnection: func(state tls.ConnectionState) error {
 			matching := cfg.credentialsFor(state)
 			credentials, server.untried = matching[0], matching[1:]
-			server.match = c.cfg.matchServer(state)
+			server.handshake = &state
 			return nil
 		},
 		GetClientCertificate: func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {

@@ -32,14 +32,14 @@ type Config struct {
 	Server string
 
 	context      string // the name of the context
-	cluster      string // the name of the context's cluster entry
 	certificates []tls.Certificate
 	roots        *x509.CertPool // nil if the context has no CA
 	full         *rest.Config   // nil if no kubeconfig is used
 
-	candidates   []*Config // the contexts of the default kubeconfig that a Client can adopt, best first
-	current      *Config   // the current context of the default kubeconfig, even if it is no candidate
-	isDiscovered bool      // this Config is from the default kubeconfig
+	entries      []contextEntry // all contexts of the file, for printed commands
+	candidates   []*Config      // the contexts of the default kubeconfig that a Client can adopt, best first
+	current      *Config        // the current context of the default kubeconfig, even if it is no candidate
+	isDiscovered bool           // this Config is from the default kubeconfig
 }
 
 // ConfigError is returned when a kubeconfig is unreadable or invalid.
@@ -82,10 +82,7 @@ func Load(flag string) (*Config, error) {
 	if err != nil {
 		return nil, &ConfigError{Path: path, Err: err}
 	}
-	cfg.context = merged.CurrentContext
-	if current := merged.Contexts[cfg.context]; current != nil {
-		cfg.cluster = current.Cluster
-	}
+	cfg.context, cfg.entries = merged.CurrentContext, listContexts(&merged)
 	return cfg, nil
 }
 

@@ -22,13 +22,12 @@ func (c *Client) config() *Config {
 	return cmp.Or(c.adopted.Load(), c.cfg)
 }
 
-// adopt adopts the candidate that a node's kube-apiserver accepted, if any, and records whether the specified context
-// matches. Another cluster can respond on a VIP or on the address of a missing node, so the node must have
-// responded to the Talos API directly.
+// adopt records the kube-apiserver of a node, and adopts the candidate that it accepted, if any. Another cluster can respond on
+// a VIP or on the address of a missing node, so the node must have responded to the Talos API directly.
 func (c *Client) adopt(server probeResult, n *cluster.Node) {
-	if n.Reachable.Known() && n.Via == "" {
+	if n.Reachable.Known() && n.Via == "" && server.handshake != nil {
 		c.adopted.CompareAndSwap(nil, server.accepted)
-		c.match.CompareAndSwap(int32(matchUnknown), int32(server.match))
+		c.nodeServer.Store(server.handshake)
 	}
 }
 

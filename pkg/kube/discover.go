@@ -53,7 +53,7 @@ func LoadDefault() *Config {
 		if err != nil {
 			continue
 		}
-		candidate.context, candidate.cluster, candidate.isDiscovered = name, file.Contexts[name].Cluster, true
+		candidate.context, candidate.isDiscovered = name, true
 		if name == file.CurrentContext {
 			current = candidate
 		}
@@ -66,7 +66,7 @@ func LoadDefault() *Config {
 			withCertificate = append(withCertificate, candidate)
 		}
 	}
-	return &Config{current: current, candidates: append(withCertificate, withToken...)}
+	return &Config{entries: listContexts(file), current: current, candidates: append(withCertificate, withToken...)}
 }
 
 // isAdoptable reports whether a context has a CA, and credentials that work without a plugin.

@@ -17,19 +17,25 @@ func TestSelectionNamesOnlyContextOfThisCluster(t *testing.T) {
 	own, other, proxied := testContext{ca, user}, testContext{otherCA, user}, testContext{issue(t, nil, x509.Certificate{}), user}
 	for _, tt := range []struct {
 		source       string
-		current      testContext
+		contexts     []testContext
 		want         string
 		wantRequired bool
 	}{
-		{"default", own, "current", false},
-		{"default", other, "second", true},
-		{"variable", own, "current", false},
-		{"variable", other, "", true},
-		{"variable", proxied, "", false},
-		{"flag", other, "", true},
-		{"flag", proxied, "current", false},
+		{"default", []testContext{own, own}, "current", false},
+		{"default", []testContext{other, own}, "another", true},
+		{"variable", []testContext{own}, "current", false},
+		{"variable", []testContext{other, own}, "another", true},
+		{"variable", []testContext{proxied}, "", false},
+		{"flag", []testContext{other}, "", true},
+		{"flag", []testContext{proxied}, "current", false},
+		{"flag", []testContext{proxied, own}, "another", true},
+		{"flag", []testContext{proxied, proxied}, "", false},
 	} {
-		path := writeDefaultKubeconfig(t, map[string]testContext{"current": tt.current, "second": own})
+		contexts := map[string]testContext{"current": tt.contexts[0]}
+		if len(tt.contexts) > 1 {
+			contexts["another"] = tt.contexts[1]
+		}
+		path := writeDefaultKubeconfig(t, contexts)
 		cfg, err := Load(path)
 		if err != nil {
 			t.Fatal(err)
@@ -42,7 +48,7 @@ func TestSelectionNamesOnlyContextOfThisCluster(t *testing.T) {
 			selection.Kubeconfig = path
 		}
 		client, _ := probeNode(t, cfg, serving, cluster.Node{Reachable: cluster.Got(true)})
-		if got := client.WithContext(selection); got.KubeContext != tt.want || got.RequiresKubeContext != tt.wantRequired {
+		if got := client.WithContext(selection); got.KubeContext != tt.want || got.KubeCluster != tt.want || got.RequiresKubeContext != tt.wantRequired {
 			t.Errorf("%s: got %+v, want the context %q (required: %t)", tt.source, got, tt.want, tt.wantRequired)
 		}
 	}

@@ -48,19 +48,25 @@ func (d *Diagnosis) MoveEndpointSteps(endpoint string) []remedy.Step {
 func (d *Diagnosis) moveClientSteps(endpoint string) []remedy.Step {
 	steps := []remedy.Step{remedy.Instruction("A new endpoint restarts each kube-apiserver. First point all clients at " + endpoint +
 		", including hard-coded addresses such as Cilium's.")}
-	var name string
-	if kubeconfig := d.Snapshot.Kubeconfig; kubeconfig != nil {
-		selection := d.Snapshot.Selection
-		isForeign := selection.RequiresKubeContext && selection.KubeContext == "" // two clusters can have the same addresses
-		if isForeign || kubeconfig.Name == endpoint || !slices.ContainsFunc(kubeconfig.Addresses, d.Nodes.ClientEndpoints.IsClusterAddress) {
-			return steps
-		}
-		name = kubeconfig.KubeconfigCluster
-	}
+	name, server := d.Snapshot.Selection.KubeCluster, d.Snapshot.Selection.KubeServer
 	if name == "" {
 		steps = append(steps, remedy.Instruction("CLUSTER is the name of this cluster in your kubeconfig:"))
+	} else if server == endpoint || !d.isDirectServer(server) {
+		return steps
 	}
 	return append(steps, remedy.Command("kubectl config set-cluster %s --server %s", cmp.Or(name, "CLUSTER"), endpoint))
+}
+
+// isDirectServer reports whether a URL is the cluster endpoint or an address of the cluster, rather than a tunnel or a proxy.
+func (d *Diagnosis) isDirectServer(server string) bool {
+	addresses := []netip.Addr{analysis.AddrFromURL(server)}
+	if resolved := d.Snapshot.Kubeconfig; resolved != nil && resolved.Name == server {
+		addresses = resolved.Addresses
+	}
+	isDirect := func(addr netip.Addr) bool {
+		return addr.IsGlobalUnicast() && d.Nodes.ClientEndpoints.IsClusterAddress(addr)
+	}
+	return server == d.Nodes.ClientEndpoints.ClusterEndpoint() || slices.ContainsFunc(addresses, isDirect)
 }
 
 // patchWorkerSteps returns the steps that patch the workers that a node has discovered. vipctl does not query workers.

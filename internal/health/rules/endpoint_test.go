@@ -41,7 +41,8 @@ func withLayout(layout cluster.ConfigLayout, nodes ...int) snap.Change {
 func withKubeconfigAt(host string) snap.Change {
 	return func(s *cluster.Snapshot) {
 		addresses := []netip.Addr{netip.MustParseAddr(host)}
-		s.Kubeconfig = &cluster.Endpoint{Name: "https://" + host + ":6443", Addresses: addresses, KubeconfigCluster: "home"}
+		s.Kubeconfig = &cluster.Endpoint{Name: "https://" + host + ":6443", Addresses: addresses}
+		s.Selection = cluster.Selection{KubeCluster: "home", KubeServer: s.Kubeconfig.Name}
 	}
 }
 
@@ -93,9 +94,10 @@ func TestClientsMoveBeforeTheEndpoint(t *testing.T) {
 	})
 	expectAdvice(t, map[string]adviceCase{
 		"kubeconfig":       {nil, `set-cluster home --server ` + vipURL + `.*vipctl roll`, `CLUSTER`},
-		"no kubeconfig":    {[]snap.Change{func(s *cluster.Snapshot) { s.Kubeconfig = nil }}, `set-cluster CLUSTER .*vipctl roll`, `home`},
+		"unknown context":  {[]snap.Change{func(s *cluster.Snapshot) { s.Selection.KubeCluster = "" }}, `set-cluster CLUSTER .*vipctl roll`, `home`},
 		"moved kubeconfig": {[]snap.Change{withKubeconfigAt("192.0.2.50")}, `vipctl roll`, `set-cluster`},
-		"other cluster":    {[]snap.Change{withKubeconfigAt("203.0.113.7")}, `vipctl roll`, `set-cluster`},
+		"tunnel":           {[]snap.Change{withKubeconfigAt("127.0.0.1"), snap.AddAddress(1, "127.0.0.1/8", "lo")}, `vipctl roll`, `set-cluster`},
+		"proxy":            {[]snap.Change{withKubeconfigAt("203.0.113.7")}, `vipctl roll`, `set-cluster`},
 		"worker":           {[]snap.Change{worker}, `talosctl -n 192.0.2.9 patch [^\n]*` + vipURL + `.*vipctl roll`, `WORKER|2.9 [^\n]*issuer`},
 		"unknown workers":  {nil, `talosctl -n WORKER patch .*vipctl roll`, `WORKER [^\n]*issuer`},
 	})
