@@ -52,7 +52,7 @@ func (d *Diagnosis) WipeSteps(wipes ...Wipe) (steps []remedy.Step, isWipe bool) 
 			explanation += ", including its container images and local pod data"
 		}
 		reset := d.Talosctl(n, "reset", "--system-labels-to-wipe", partition, "--reboot", "--graceful=false")
-		for _, guard := range wipe.Guards {
+		for _, guard := range slices.Backward(wipe.Guards) {
 			reset = reset.After(guard)
 		}
 		steps = append(steps, remedy.Instruction(explanation+":"), reset)

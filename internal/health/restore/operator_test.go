@@ -226,8 +226,10 @@ func (o *operator) follow(steps []string, isBackup bool) {
 func (o *operator) runGuards(step string) string {
 	parts := strings.Split(step, " && ")
 	for _, guard := range parts[:len(parts)-1] {
-		if _, exists := o.files[strings.TrimPrefix(guard, "test -s ")]; !exists {
-			return ""
+		for file := range strings.FieldsSeq(strings.TrimPrefix(strings.TrimPrefix(guard, "test -s "), "vipctl etcd verify ")) {
+			if _, exists := o.files[file]; !exists {
+				return ""
+			}
 		}
 	}
 	return parts[len(parts)-1]

@@ -92,16 +92,15 @@ func (r Request) describeSelection(selected Copy) []remedy.Step {
 			"If the state of any node changes before you start, repeat the backup instead.", selected.Node, selected.Revision),
 	}
 	if r.Keep == "" && r.hasUnattributedCorruption() {
-		steps = append(steps, instruction("To restore the copy of another node, get its steps instead:"), r.Backup.WithArgs([]string{"--keep", "NODE"}))
+		steps = append(steps, instruction("To restore the copy of another node, repeat the backup with --keep NODE instead."))
 	}
 	wasWiped := func(n *cluster.Node) bool { return r.copyOf(n).State == Absent || analysis.RestoreError(n) != "" }
 	if wiped := r.nodesMatching(wasWiped); len(wiped) > 0 {
 		steps = append(steps, instruction("If you wiped %s for this restore, use the file that the first backup selected instead.", names(wiped)))
 	}
 	return append(steps,
-		instruction("Compare your earlier backups. If a valid one has a revision above %d, and was saved from this cluster "+
-			"since its last restore, restore that file instead:", selected.Revision),
-		remedy.Command("vipctl etcd verify FILE"))
+		instruction(`Compare your earlier backups with "vipctl etcd verify". If a valid one has a revision above %d, `+
+			"and was saved from this cluster since its last restore, restore that file instead.", selected.Revision))
 }
 
 // bootstrap returns the steps that start etcd from the copy.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -14,29 +15,30 @@ func (r Request) wipe(kept *etcdCluster, nodes []*cluster.Node) (steps []remedy.
 	selected := r.selectCopy(kept)
 	var wipes []diagnosis.Wipe
 	for _, n := range nodes {
-		guards := []remedy.Step{r.requireCopy(selected)}
-		if own := r.copyOf(n); own.Revision > 0 && own.File != selected.File {
-			guards = append(guards, r.requireCopy(own))
+		files := []string{selected.File}
+		if own := r.copyOf(n); own.IsValid() && !own.isEmpty() {
+			files = text.AppendUnique(files, own.File)
 		}
-		wipes = append(wipes, diagnosis.Wipe{Node: n, Guards: guards})
+		wipes = append(wipes, diagnosis.Wipe{Node: n, Guards: r.requireCopies(files)})
 	}
 	commands, isWipe := r.WipeSteps(wipes...)
 	if !isWipe {
 		return append(commands, r.repeat()...), false
 	}
 	steps = append(r.warnAboutOutsideNodes(kept, nodes),
-		instruction("A wipe does nothing unless the saved data is on the machine that runs talosctl. "+
+		instruction("Before each wipe, the saved data must be intact on the machine that runs talosctl. "+
 			"If the backup ran in a container or on another host, first make its files available at the same paths."))
 	return append(steps, commands...), true
 }
 
-// requireCopy returns a command that fails if the copy is missing. Only the shell is certain to have the same file system as
-// talosctl, because vipctl may be an alias for a container. The shells of Windows have no such command in common.
-func (r Request) requireCopy(saved Copy) remedy.Step {
+// requireCopies returns commands that fail if a file is missing or damaged. vipctl may be an alias for a container, so the shell
+// also checks that talosctl will find the first file. The shells of Windows have no such command in common.
+func (r Request) requireCopies(files []string) []remedy.Step {
+	guards := []remedy.Step{remedy.Command("vipctl etcd verify").WithArgs(files)}
 	if r.IsWindows {
-		return remedy.Command("vipctl etcd verify %s", saved.File)
+		return guards
 	}
-	return remedy.Command("test -s %s", saved.File)
+	return append(guards, remedy.Command("test -s %s", files[0]))
 }
 
 func (r Request) warnAboutOutsideNodes(kept *etcdCluster, nodes []*cluster.Node) []remedy.Step {
