@@ -69,7 +69,7 @@ See docs/lint.md for a description of each rule.`,
 				if err != nil {
 					return err
 				}
-				if !cmd.Flags().Changed("style") {
+				if !cmd.Flags().Changed("style") && len(addrs) == 1 { // only documents can hold several VIPs
 					opts.Style = lint.StyleFor(opts.Talos)
 				}
 				return opts.printSnippet(f.Streams, addrs)
@@ -284,6 +284,6 @@ func (opts *lintOptions) warnAboutSnippet(streams *cli.Streams) {
 		streams.Errorf(`hint: remove "dhcp: true" from each interface or VLAN that has static addresses or needs no address`)
 	} else if lint.StyleFor(opts.Talos) == lint.Legacy {
 		streams.Errorf("warning: Talos %s rejects this patch", opts.Talos)
-		streams.Errorf("hint: use --style %s before Talos 1.12", lint.Legacy)
+		streams.Errorf("hint: use --style %s with one VIP before Talos 1.12", lint.Legacy)
 	}
 }
