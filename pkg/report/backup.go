@@ -63,4 +63,9 @@ func (b *EtcdBackup) Grids(wide bool) []Grid {
 	return []Grid{copies, files, {Footer: markCommands(b.Steps, b.Commands, "  "+prompt)}}
 }
 
-func formatCopySize(bytes int64) string { return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20)) }
+func formatCopySize(bytes int64) string {
+	if bytes < 100<<10 {
+		return fmt.Sprintf("%.1f KiB", float64(bytes)/(1<<10))
+	}
+	return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
+}

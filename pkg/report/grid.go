@@ -240,7 +240,7 @@ var (
 )
 
 // quotedCommand matches a vipctl command with flags in a sentence.
-var quotedCommand = text.LazyRegexp(`"vipctl [a-z-]+ --[^"]+"`)
+var quotedCommand = text.LazyRegexp(`"vipctl [a-z -]+ --(\\'|'[^']*'|[^"'])+"`)
 
 // commandEnd matches the punctuation at which a sentence continues after a command.
 var commandEnd = text.LazyRegexp(`[,;] |\(`)

@@ -128,13 +128,14 @@ func (s *Symptom) FixText() []string {
 	return lines
 }
 
-// dropRepeatedSteps keeps the first of equal steps. It keeps a repeated command that follows its own introduction, which
-// would otherwise be left without a command.
+// dropRepeatedSteps keeps the first of equal steps. It keeps a repeated command that follows its own introduction, and
+// the repeated introduction of a new command.
 func dropRepeatedSteps(steps []remedy.Step) (kept []remedy.Step) {
 	isKept := map[string]bool{}
-	for _, step := range steps {
+	for i, step := range steps {
 		isIntroduced := step.IsCommand() && len(kept) > 0 && strings.HasSuffix(kept[len(kept)-1].Text(), ":")
-		if isIntroduced || !isKept[step.Text()] {
+		isIntroduction := strings.HasSuffix(step.Text(), ":") && i+1 < len(steps) && !isKept[steps[i+1].Text()]
+		if isIntroduced || isIntroduction || !isKept[step.Text()] {
 			isKept[step.Text()] = true
 			kept = append(kept, step)
 		}

@@ -24,7 +24,7 @@ import (
 //	{each}, {every}          in a command, repeats the command for each of {addresses} or {cluster}
 //	{vip}, {server}, {port}  the symptom's VIP or all VIPs, the VIP with the kube-apiserver port, and that port
 //	{uplink}                 what connects the nodes to their network
-//	{vipctl doctor}          in a sentence, any vipctl command with the selection of the cluster
+//	{vipctl doctor}          in a sentence, any vipctl command in quotes, with the selection of the cluster
 //	{is|are}                 the first text for a single node, and the second for several
 //
 // Templates are literals in the source code. Values are inserted in a single pass, so text from a node is never expanded.
@@ -93,7 +93,7 @@ func (s *Symptom) values(inBraces string) []string {
 		return []string{singular}
 	}
 	if strings.HasPrefix(name, "vipctl ") {
-		return []string{remedy.For(s.d.Snapshot).Command(name)}
+		return []string{`"` + remedy.For(s.d.Snapshot).Command(name) + `"`}
 	}
 	if values, isSet := s.args[name]; isSet {
 		return values

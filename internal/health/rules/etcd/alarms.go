@@ -60,7 +60,7 @@ var (
 )
 
 const (
-	rebootToApplySettings = `Then reboot the nodes one at a time, in the order that "{vipctl can-i reboot}" shows.`
+	rebootToApplySettings = `Then reboot the nodes one at a time, in the order that {vipctl can-i reboot} shows.`
 	defragmentInTurn      = "Defragment the members one at a time, because a member serves no requests until it has finished:"
 	disarmAlarm           = "$ talosctl -n {other} etcd alarm disarm"
 )
@@ -134,7 +134,7 @@ func adviseOnFullDatabase(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 		diagnosis.EditAllConfigs)
 	s.AddFix(defragment...)
 	// The reboots come last, because a node that reboots during the alarm cannot rejoin the VIP election.
-	s.AddFixIfEtcdNeedsReboot(`A new quota requires a reboot. Reboot the nodes one at a time, in the order that "{vipctl can-i reboot}" shows.`,
+	s.AddFixIfEtcdNeedsReboot(`A new quota requires a reboot. Reboot the nodes one at a time, in the order that {vipctl can-i reboot} shows.`,
 		"If the alarm returns before all nodes have rebooted, disarm it again.")
 }
 
