@@ -99,6 +99,7 @@ func TestClientsMoveBeforeTheEndpoint(t *testing.T) {
 		"tunnel":           {[]snap.Change{withKubeconfigAt("127.0.0.1"), snap.AddAddress(1, "127.0.0.1/8", "lo")}, `vipctl roll`, `set-cluster`},
 		"proxy":            {[]snap.Change{withKubeconfigAt("203.0.113.7")}, `vipctl roll`, `set-cluster`},
 		"worker":           {[]snap.Change{worker}, `talosctl -n 192.0.2.9 patch [^\n]*` + vipURL + `.*vipctl roll`, `WORKER|2.9 [^\n]*issuer`},
+		"no workers":       {[]snap.Change{snap.ListedByDiscovery(2), snap.ListedByDiscovery(3)}, `vipctl roll`, `WORKER`},
 		"unknown workers":  {nil, `talosctl -n WORKER patch .*vipctl roll`, `WORKER [^\n]*issuer`},
 	})
 }

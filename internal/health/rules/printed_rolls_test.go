@@ -32,6 +32,7 @@ func TestRollAcceptsThePrintedVIPSetup(t *testing.T) {
 			size  int
 			fault []snap.Change
 		}{
+			{size: 1},
 			{size: 2},
 			{size: 3},
 			{size: 4},
@@ -39,7 +40,11 @@ func TestRollAcceptsThePrintedVIPSetup(t *testing.T) {
 			{3, []snap.Change{snap.RaiseAlarm("a3", "NOSPACE")}},
 			{3, []snap.Change{snap.AddStaleMember("192.0.2.9")}},
 		} {
-			start := []snap.Change{onRelease("v1.13.9"), snap.SetClusterEndpoint(nodeURL), withIssuer(nodeURL, []int{1, 2, 3, 4}[:tt.size]...)}
+			if tt.size == 1 && changes != nil { // a single node needs no VIP
+				continue
+			}
+			url := "https://192.0.2.1:6443"
+			start := []snap.Change{onRelease("v1.13.9"), snap.SetClusterEndpoint(url), withIssuer(url, []int{1, 2, 3, 4}[:tt.size]...)}
 			s := snap.Healthy(tt.size, slices.Concat(start, changes, tt.fault)...)
 			output, _ := doctorOutput(s)
 			roll := printedRoll.FindStringSubmatch(output)
@@ -53,7 +58,7 @@ func TestRollAcceptsThePrintedVIPSetup(t *testing.T) {
 			for _, v := range s.VIPs {
 				vips = append(vips, v.Addr)
 			}
-			request := safety.Request{Action: safety.Reconfigure, Procedure: safety.Roll, Node: "cp-2", VIPs: vips}
+			request := safety.Request{Action: safety.Reconfigure, Procedure: safety.Roll, Node: snap.NodeName(min(2, tt.size)), VIPs: vips}
 			for _, b := range safety.NewPolicy(rules.Diagnose(s)).Blockers(request) {
 				if !b.Overridable || !slices.Contains(strings.Split(roll[2], ","), b.ID) {
 					t.Errorf("%s, %d nodes: doctor prints %q despite %s: %s", stage, tt.size, roll[0], b.ID, b.Reason)
