@@ -87,7 +87,7 @@ var configuredVIPs = diagnosis.FromEachNode("configured VIPs", func(n *cluster.N
 
 var (
 	noVIP = diagnosis.Type{
-		Check: ConfiguredID, Severity: diagnosis.Fail, Needs: diagnosis.EtcdData | diagnosis.EtcdQuorum, Harm: diagnosis.Harmless,
+		Check: ConfiguredID, Severity: diagnosis.Fail, Harm: diagnosis.Harmless,
 		Summary: "no VIP is configured on any node",
 		Impact:  "Kubernetes clients depend on the address of a single node.",
 		Fix: []string{
@@ -216,6 +216,9 @@ func checkMissingVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	if isDegraded(d, found) {
 		s.Fix = addVIPLater
+		for _, earlier := range found.Symptoms { // without a working etcd, the missing VIP is no separate problem yet
+			s.Needs |= earlier.Breaks & (diagnosis.EtcdData | diagnosis.EtcdQuorum)
+		}
 		return
 	}
 	first := d.Nodes.Each()[0]
