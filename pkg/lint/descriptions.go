@@ -70,7 +70,7 @@ var descriptions = map[string]string{
 		"Pass `--skip vip-link-unaddressed` if the files do not show the source of the address, for example " +
 		"because the kernel argument is in a boot image.",
 
-	"vip-link-dhcp": "The patch from `vipctl lint --vip --style legacy` enables DHCP, because listing an interface ends its " +
+	"vip-link-dhcp": "The patch from `--style legacy` enables DHCP, because listing an interface ends its " +
 		"default DHCP. lint warns if a patch with the VIP enables DHCP on an interface with a static address in the VIP's subnet, or on the " +
 		"parent of the VIP's VLAN. If one file has the VIP, the address and DHCP, lint reports a note.",
 
