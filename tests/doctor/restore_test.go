@@ -109,7 +109,7 @@ func TestDoctorGuidesARestore(t *testing.T) {
 			commands := o.awaitCommands("--recover-from", "etcd", "backup", o.directory)
 			wipe, restore := commands[0], commands[1]
 			o.paste("mkdir elsewhere && mv *.snapshot elsewhere && ! (" + wipe + ") && mv elsewhere/* .")
-			o.paste("cp *.snapshot elsewhere && truncate -s 5000 *.snapshot && ! (" + wipe + ") && mv elsewhere/* .")
+			o.paste("for f in *.snapshot; do mv $f elsewhere && head -c 5000 elsewhere/$f >$f; done && ! (" + wipe + ") && mv elsewhere/* .")
 			o.paste(wipe)
 			o.awaitCommands("--recover-from=FILE", "doctor")
 			o.paste(restore)
