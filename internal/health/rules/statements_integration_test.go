@@ -12,7 +12,7 @@ import (
 func TestStatementsAgreeWithSnapshot(t *testing.T) {
 	snapshots := allSnapshots(t)
 	for i, e := range examples() {
-		snapshots[fmt.Sprintf("example %d of docs/checks.md (%s)", i, e.check)] = e.snapshot
+		snapshots[fmt.Sprintf("example %d (%s)", i, e.check)] = e.snapshot
 	}
 	var made []string
 	for name, s := range snapshots {

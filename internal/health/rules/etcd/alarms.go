@@ -20,8 +20,10 @@ var AlarmsCheck = diagnosis.Check{
 	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireAlarms), diagnosis.EtcdStatus, diagnosis.EtcdConfig},
 	Rules:    []diagnosis.Rule{checkAlarms, checkDatabaseSize, checkPastAlarms},
 	Details: []string{
-		"During an alarm, etcd stores no new data and grants no leases. The VIP can fail over only to nodes that " +
-			"are already in the election. During a CORRUPT alarm, it cannot fail over at all.",
+		"During an alarm, Kubernetes rejects writes. During a CORRUPT alarm, the VIP cannot fail over at all.",
+		"etcd raises a NOSPACE alarm when its database reaches `quota-backend-bytes`, and the check warns above " +
+			"80% of that quota. Run `talosctl -n NODE etcd defrag` on one member at a time, because a member serves no " +
+			"requests until it has finished.",
 		"Alarms do not clear automatically. Fix the cause, then run `talosctl -n NODE etcd alarm disarm`. " +
 			"*Source:* [siderolabs/talos#4888](https://github.com/siderolabs/talos/issues/4888).",
 		"Before Talos 1.9.6, and in 1.10.0, the `os:reader` role cannot read alarms or member status. The check is " +

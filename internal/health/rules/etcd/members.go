@@ -23,8 +23,7 @@ var StaleMembersCheck = diagnosis.Check{
 	Rules:    []diagnosis.Rule{checkMembers},
 	Details: []string{
 		"A node that is reinstalled with a different address or name leaves a stale member behind. A three-node " +
-			"cluster then has four members and needs all three running members for quorum, so etcd cannot tolerate " +
-			"another failure.",
+			"cluster then has four members and cannot tolerate a failure.",
 		"*Source:* [siderolabs/talos#9145](https://github.com/siderolabs/talos/issues/9145).",
 	},
 }
@@ -40,7 +39,8 @@ var LearnersCheck = diagnosis.Check{
 	Impact:   "A learner does not count toward quorum.",
 	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireMembers), diagnosis.EtcdStatus, diagnosis.Services},
 	Details: []string{
-		"A new member is a learner until it has caught up with the leader, which usually takes less than three minutes.",
+		"A new member is a learner until it has caught up with the leader, which usually takes less than three " +
+			"minutes. Until then, no other node can join, because etcd allows only one learner at a time.",
 		"*Source:* [siderolabs/talos#13710](https://github.com/siderolabs/talos/issues/13710).",
 	},
 }

@@ -29,9 +29,13 @@ var MemberListsCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkNonMembers, checkMemberLists},
 	Details: []string{
-		"Reset a node only if doctor recommends it and the other members have quorum. If the nodes may have the data of different " +
-			"clusters, [compare their data](recovery.md#choose-between-two-clusters) first. *Source:* " +
-			"[siderolabs/talos#9789](https://github.com/siderolabs/talos/issues/9789).",
+		"Do not bootstrap a node that cannot join etcd. That would create a second cluster.",
+		"A removed member can rejoin only after its etcd data is wiped. Reset a node only if doctor recommends it " +
+			"and the other members have quorum. If the nodes may have the data of different clusters, [compare their " +
+			"data](recovery.md#choose-between-two-clusters) first. If the node has an `ETCD` partition, wipe that " +
+			"partition. Otherwise, wipe `EPHEMERAL`, including container images and local pod data:",
+		"```text\ntalosctl -n NODE -e NODE reset --system-labels-to-wipe EPHEMERAL --reboot --graceful=false\n```",
+		"*Source:* [siderolabs/talos#9789](https://github.com/siderolabs/talos/issues/9789).",
 	},
 }
 

@@ -44,6 +44,10 @@ var NotOnVIPCheck = diagnosis.Check{
 		diagnosis.FromEachNode("advertised etcd addresses", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.Advertise }).Required(),
 	},
 	Rules: []diagnosis.Rule{checkAdvertisedVIP},
+	Details: []string{
+		"Set etcd's `advertisedSubnets` to the nodes' subnet and `!VIP/32` (`!VIP/128` for IPv6). Change and reboot " +
+			"one node at a time.",
+	},
 }
 
 var (

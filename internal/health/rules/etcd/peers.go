@@ -24,6 +24,8 @@ var PeersCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkPeerConnections, checkDialedAddresses},
 	Details: []string{
+		"Port 2380 must be open in both directions between the nodes, and the network must carry full-size packets " +
+			"(MTU).",
 		"The check is skipped if your role or the Talos version does not allow vipctl to list a node's " +
 			"connections. If a node is unreachable or the request fails, the result is unknown.",
 		"In a three-member cluster, two followers that cannot reach each other both report that they are healthy " +

@@ -35,8 +35,8 @@ var VotersCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkRaftProgress, checkSlowDisks, checkExits},
 	Details: []string{
-		"If etcd has exited, doctor quotes the error from etcd or Talos. If doctor recognizes the error, it also " +
-			"suggests a specific fix.",
+		"The check also reports slow members and slow disks, which delay Kubernetes API requests and can cause " +
+			"leader elections. A healthy member responds within 0.1s.",
 		"If etcd keeps exiting on a node, keep the other nodes up until that etcd member has run for ten " +
 			"minutes. While etcd has no quorum, do not wipe any node except as part of a [restore](recovery.md).",
 	},

@@ -29,7 +29,8 @@ var CertificateNamesCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkVIPCertificates},
 	Details: []string{
-		"Talos adds the VIP to a node's certificate automatically once the node has owned the VIP.",
+		"Talos adds the VIP to a node's certificate automatically once the node has owned the VIP. To add the VIP " +
+			"in advance, list it in `cluster.apiServer.certSANs` (or `certExtraSANs` of `KubeAPIServerConfig`).",
 	},
 }
 
@@ -48,9 +49,8 @@ var CertificateExpiryCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkCertificateExpiry},
 	Details: []string{
-		"The check covers the serving certificate of each kube-apiserver. Talos issues a new certificate when " +
-			"the node reboots. A certificate that expires within a week is a warning, and an expired certificate is " +
-			"a failure.",
+		"Talos normally renews each kube-apiserver's certificate after six months, and when the node reboots. The " +
+			"check only warns until a certificate has expired.",
 	},
 }
 

@@ -23,11 +23,10 @@ var ClocksCheck = diagnosis.Check{
 	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireClocks)},
 	Rules:    []diagnosis.Rule{checkClockSkew},
 	Details: []string{
-		"vipctl compares each node's clock with the median of the node clocks, and subtracts the measurement " +
-			"error. Clock skew of more than a second is a warning. Clock skew of more than a minute is a failure.",
-		"If the clock of the machine that runs vipctl differs from the node clocks by more than a minute, doctor " +
-			"prints a note. The check does not fail, because certificates can appear expired or not yet valid only " +
-			"on that machine.",
+		"vipctl compares each node's clock with the median of the node clocks, and subtracts the measurement error. " +
+			"The check warns above 1s, and fails above 1m.",
+		"If this machine's clock differs from the node clocks by more than a minute, certificates can appear " +
+			"invalid only on this machine, so doctor prints a note.",
 	},
 }
 
@@ -47,8 +46,8 @@ var TimeServersCheck = diagnosis.Check{
 			"reboot` returns no for that node, and drills that would reboot it are refused.",
 		"Since Talos v1.13.11 and v1.14.3, `os:reader` can query only the first configured time server, and none from DHCP. " +
 			"If that is inconclusive and the node logs no failures, the check is skipped.",
-		"If the nodes do not need a time server, set `machine.time.disabled` to `true`. The check is then " +
-			"skipped.",
+		"Time sync uses UDP port 123. If the nodes do not need a time server, set `machine.time.disabled` to " +
+			"`true`. The check is then skipped.",
 	},
 }
 

@@ -34,9 +34,9 @@ var DiskSpaceCheck = diagnosis.Check{
 			"than 15% is available, and fails below 10%. These are the kubelet's default eviction thresholds, " +
 			"`imagefs.available` and `nodefs.available`. Usage of up to 85% is normal, because the kubelet keeps " +
 			"unused images until then. vipctl does not read custom thresholds.",
-		"The check also fails if the available space is less than the etcd database size plus 128 MiB. etcd " +
-			"writes a second copy of its database when it defragments or receives a snapshot, and it preallocates " +
-			"write-ahead log files of 64 MB.",
+		"The check also fails if the available space is less than the etcd database size plus 128 MiB. etcd writes " +
+			"a second copy of its database when it defragments or receives an etcd snapshot from the leader, and it " +
+			"preallocates write-ahead log files of 64 MB.",
 		"On Talos v1.14, a node can have separate partitions. The etcd limit then applies to `ETCD`, the 10% " +
 			"limit to `KUBELET` and `CRI`, and the 15% limit to `CRI`.",
 		"Talos lists all mounts in one call, which hangs if a network file system is unreachable. The check is then " +

@@ -28,7 +28,6 @@ var MemoryCheck = diagnosis.Check{
 			"MiB, and warns below 200 MiB. The kubelet's eviction signal, `memory.available`, is computed " +
 			"differently.",
 		"The check also warns if a node ran out of memory in the last ten minutes and has not recovered yet.",
-		"If the kernel or the OOM controller of Talos killed a failing component, doctor quotes the kill from `dmesg`.",
 	},
 }
 

@@ -24,8 +24,8 @@ var ReadyCheck = diagnosis.Check{
 	Rules:    []diagnosis.Rule{checkReadiness, checkControllers},
 	RunsLast: true,
 	Details: []string{
-		"If no other check explains why a node is not ready, doctor quotes the unmet conditions that Talos " +
-			"reports.",
+		"A node is NotReady until a CNI plugin runs on it. Talos reboots a node whose services are not all running " +
+			"within 70 minutes of booting.",
 		"For up to two minutes after etcd, the kubelet or the kube-apiserver starts, or a static pod's " +
 			"configuration changes, a node that is not ready usually causes only a warning. This grace period does " +
 			"not apply if a component crashes or logs a fatal error, or if vipctl cannot read the node's logs.",

@@ -28,8 +28,7 @@ var UpCheck = diagnosis.Check{
 		"A crash or power loss is reported as a note for a day after the node boots. Graceful reboots do not " +
 			"count as crashes, and neither do drills that were started from this machine.",
 		"If a node crashes again within minutes of booting, keep the other nodes up until that node has run for " +
-			"ten minutes. For a node that keeps crashing at longer intervals, the wait is twice its previous uptime. " +
-			"The note states how long the node must stay up.",
+			"ten minutes. For a node that keeps crashing at longer intervals, the wait is twice its previous uptime.",
 		"The check also reports disk errors that the kernel or a service has logged, but only while a service on " +
 			"that node is down.",
 	},

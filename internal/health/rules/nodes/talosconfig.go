@@ -26,7 +26,7 @@ var EndpointsCheck = diagnosis.Check{
 	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireEndpoints)},
 	Rules:    []diagnosis.Rule{checkEndpoints, checkSingleEndpoint},
 	Details: []string{
-		"If the talosconfig reaches only one of several nodes, doctor adds a note.",
+		"List all control plane nodes with `talosctl config endpoint`.",
 		"*Source:* the Talos documentation, [Virtual (shared) " +
 			"IP](https://docs.siderolabs.com/talos/v1.13/networking/advanced/vip).",
 	},
@@ -44,12 +44,10 @@ var TalosconfigCheck = diagnosis.Check{
 	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireClientCertificate)},
 	Rules:    []diagnosis.Rule{checkTalosconfigExpiry},
 	Details: []string{
-		"By default, talosctl generates a talosconfig that is valid for one year. To request a new talosconfig " +
-			"from a node, you need an `os:admin` talosconfig that has not expired. After expiry, generating a new " +
-			"talosconfig requires the cluster secrets.",
-		"The check is skipped if the talosconfig has no client certificate, as with Omni. It is also skipped if " +
-			"the certificate was issued for less than 60 days, because vipctl assumes that such a certificate is " +
-			"renewed automatically, as it is for a pod.",
+		"By default, talosctl generates a talosconfig that is valid for one year. `talosctl config new` requires an " +
+			"unexpired `os:admin` talosconfig. After expiry, generating a new talosconfig requires the cluster secrets.",
+		"The check is skipped without a client certificate, as with Omni. It also skips certificates issued for " +
+			"less than 60 days, such as a pod's, which are presumably renewed automatically.",
 	},
 }
 

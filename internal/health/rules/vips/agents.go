@@ -27,14 +27,12 @@ var AgentsCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkAgents},
 	Details: []string{
-		"If the VIP owner crashes, the agent on the etcd leader's node moves the VIP. The failover usually takes " +
-			"less than 1s. If the VIP owner was also the etcd leader, it takes 1-2s, because etcd must first elect " +
-			"a new leader. `vipctl monitor --fast-failover` does the same without pods, but doctor cannot detect " +
-			"the monitor. See [how to install the agent](failover.md#install-the-agent).",
-		"The check is skipped if no node runs an agent. It warns if an agent is running but cannot move the " +
-			"VIPs, and quotes the reason. It also warns if the agents have reached their limit of three moves in ten " +
-			"minutes away from a node whose kube-apiserver keeps failing. Failover after a crash still works at that " +
-			"limit.",
+		"If the VIP owner crashes, the agent on the etcd leader's node moves the VIP. Without that agent, the VIP " +
+			"is down for up to 60s. `vipctl monitor --fast-failover` also moves the VIP, but doctor cannot detect the " +
+			"monitor. See [how to install the agent](failover.md#install-the-agent).",
+		"The check is skipped if no node runs an agent. It warns if an agent is running but cannot move the VIPs. " +
+			"It also warns if the agents have reached their limit of three moves in ten minutes away from a node whose " +
+			"kube-apiserver keeps failing. Failover after a crash still works at that limit.",
 	},
 }
 

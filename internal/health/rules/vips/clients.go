@@ -45,11 +45,12 @@ var UsedCheck = diagnosis.Check{
 		"An endpoint that points at a single node causes a warning. A working endpoint on another host causes " +
 			"only a note, because that host may be a load balancer. The check also covers the kubeconfig, and warns " +
 			"if KubePrism is enabled on only some nodes.",
-		"The check fails if the kube-apiservers reject each other's service account tokens, as after generating one " +
-			"node's configuration again with another endpoint. That failure blocks no roll.",
-		"Fetch a new kubeconfig after you change the cluster endpoint. A load balancer needs a health check for " +
-			"the kube-apiservers, or it keeps sending connections to nodes that are down. In a cluster without a " +
-			"VIP, vipctl still checks that the endpoint serves the Kubernetes API.",
+		"The check fails if the kube-apiservers reject each other's service account tokens, as after generating " +
+			"one node's configuration again with another endpoint. That failure blocks no roll. Changing only the " +
+			"endpoint can invalidate every token, so follow [the guide](vip.md), and then fetch a new kubeconfig.",
+		"A load balancer must pass TCP through without terminating TLS. It also needs a health check for the " +
+			"kube-apiservers, or it keeps sending connections to nodes that are down. In a cluster without a VIP, " +
+			"vipctl still checks that the endpoint serves the Kubernetes API.",
 		"*Evidence:* the server in the kubeconfig, and the cluster endpoint. vipctl reads the cluster endpoint " +
 			"from a node's KubePrism endpoints, or else from the `--service-account-issuer` of its kube-apiserver.",
 	},

@@ -52,12 +52,11 @@ var SegmentCheck = diagnosis.Check{
 	},
 	Rules: []diagnosis.Rule{checkKubeSpan},
 	Details: []string{
-		"Talos announces a new VIP owner with gratuitous ARP, which does not cross routers.",
 		"The check fails if a node has no address in the VIP's subnet. For an IPv6 VIP, that is only a warning, " +
 			"because the prefix may come from a router advertisement. Subnets are not checked on Hetzner Cloud and " +
 			"Equinix Metal, where a cloud API moves the VIP.",
-		"By default, Linux replies to ARP requests for all of its addresses on every interface. The check warns " +
-			"if a node replies for the VIP on several interfaces.",
+		"By default, Linux replies to ARP requests for all of its addresses on every interface. The check warns if " +
+			"a node replies for the VIP on several interfaces, because some clients then lose their connections.",
 		"With KubeSpan, other nodes can keep routing the VIP to a crashed owner until its discovery record " +
 			"expires after 30m. The check warns if a KubeSpan node does not exclude the VIP with " +
 			"`excludeAdvertisedNetworks`, which requires Talos v1.12.4 or later on all nodes. *Evidence:* the node's " +
@@ -81,6 +80,9 @@ var LinkCheck = diagnosis.Check{
 		diagnosis.Condition(requireVIPInterfaces),
 	},
 	Rules: []diagnosis.Rule{checkBonds},
+	Details: []string{
+		"Check the interface, any bond or VLAN, and the switch port.",
+	},
 }
 
 var configuredVIPs = diagnosis.FromEachNode("configured VIPs", func(n *cluster.Node) cluster.Fact[[]netip.Addr] { return n.VIPs })

@@ -31,9 +31,8 @@ var ElectionCheck = diagnosis.Check{
 		"Configure the VIP on an interface that exists on the node, or select the interface with " +
 			"`deviceSelector`. On Hetzner Cloud and Equinix Metal, also check the API token in the VIP " +
 			"configuration, because Talos calls the cloud API before it acquires the VIP.",
-		"The check warns instead of failing if a node is out of the election for a temporary reason, such as a " +
-			"boot, an etcd alarm, or an unhealthy etcd member or kubelet. The node rejoins automatically once that " +
-			"condition has cleared.",
+		"The check only warns if a node is out of the election for a temporary reason, such as a boot, an etcd " +
+			"alarm, or an unhealthy etcd member or kubelet. The node rejoins automatically afterward.",
 		"*Evidence:* Talos adds a finalizer to the KubeletLifecycle resource for each interface that is in a VIP " +
 			"election (`talosctl -n NODE get kubeletlifecycle -o yaml`). *Source:* " +
 			"[siderolabs/talos#8662](https://github.com/siderolabs/talos/issues/8662).",

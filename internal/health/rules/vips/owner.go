@@ -30,8 +30,8 @@ var OwnerCheck = diagnosis.Check{
 		"If the VIP has no owner or several owners, vipctl queries the nodes again 2s later, because a graceful " +
 			"handover takes up to a second.",
 		"If two nodes own the VIP, one of them usually has a leftover address, has the VIP as a static address, " +
-			"or runs a separate etcd cluster. Two nodes with the same hostname can also both own the VIP. A VIP " +
-			"without an owner is usually the consequence of another problem, which doctor reports first.",
+			"runs a separate etcd cluster, or has the other node's hostname. A VIP without an owner is usually the " +
+			"consequence of another problem.",
 		"The check warns if the VIP keeps moving without a reboot or a requested failover. It also warns " +
 			"if a node's addresses cannot be read, because that node could be a second owner.",
 	},

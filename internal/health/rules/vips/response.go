@@ -27,6 +27,8 @@ var ResponseCheck = diagnosis.Check{
 	Evidence: []diagnosis.Evidence{diagnosis.HasVIP, diagnosis.Condition(requireResponse), diagnosis.VIPProbe},
 	Rules:    []diagnosis.Rule{checkResponses},
 	Details: []string{
+		"If the VIP has an owner but is unreachable, check the router's ARP entry, any firewall, and port security " +
+			"on the switch or hypervisor.",
 		"vipctl requests `/readyz` on the VIP. HTTP 401 and 403 count as responses, but do not [prove " +
 			"readiness](#apiserver-ready). After either, the result is therefore unknown if the VIP owner's etcd " +
 			"member is failing.",
@@ -51,6 +53,9 @@ var ResponderCheck = diagnosis.Check{
 		diagnosis.APIServerProbe,
 	},
 	Rules: []diagnosis.Rule{checkResponders},
+	Details: []string{
+		"vipctl identifies the responding node by the certificate that is served on the VIP.",
+	},
 }
 
 var (

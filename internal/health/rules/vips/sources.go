@@ -40,9 +40,9 @@ var SourcesCheck = diagnosis.Check{
 	Details: []string{
 		"The check compares the [sources](reference.md#sources-of-the-owner) that `vipctl owner -o wide` lists. It is skipped " +
 			"if the nodes' address lists are the only available source.",
-		"An ARP entry goes stale if the previous VIP owner crashed and the new owner's gratuitous ARP was lost. " +
-			"A node with proxy ARP enabled can reply for a VIP that it does not own. Its replies arrive late, but " +
-			"some clients still accept them.",
+		"The sources disagree if another host uses the VIP, or if an ARP entry is stale. An entry goes stale if " +
+			"the previous VIP owner crashed and the new owner's gratuitous ARP was lost. A node with proxy ARP enabled " +
+			"can reply for a VIP that it does not own. Its replies arrive late, but some clients still accept them.",
 	},
 }
 
