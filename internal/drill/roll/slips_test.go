@@ -50,13 +50,15 @@ func TestPlanWarnsOfSlips(t *testing.T) {
 }
 
 func TestPlanShowsTheWarningsOfCanI(t *testing.T) {
-	simulate(t, "the cluster endpoint is a node", func(t *testing.T, c *simulation) {
-		c.during(0, forever, snap.SetClusterEndpoint("https://"+c.snapshot().Nodes[1].At()+":6443"))
-		r := c.newRoll("")
-		if _, _, err := r.Plan(t.Context()); err != nil || !strings.Contains(strings.Join(r.Warnings(r.latest.State), " "), "cluster endpoint") {
-			t.Errorf("error = %v, warnings = %q; want a warning about the endpoint", err, r.Warnings(r.latest.State))
-		}
-	})
+	for command, want := range map[string]string{"": "cp-2 is down", patch: "change restarts"} {
+		simulate(t, want, func(t *testing.T, c *simulation) {
+			c.during(0, forever, snap.SetClusterEndpoint("https://"+c.snapshot().Nodes[1].At()+":6443"))
+			r := c.newRoll(command)
+			if _, _, err := r.Plan(t.Context()); err != nil || !strings.Contains(strings.Join(r.Warnings(r.latest.State), " "), want) {
+				t.Errorf("error = %v, warnings = %q; want a warning about the endpoint", err, r.Warnings(r.latest.State))
+			}
+		})
+	}
 }
 
 func TestCommandMustNotChangeAnotherNode(t *testing.T) {

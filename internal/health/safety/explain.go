@@ -81,11 +81,7 @@ func (p *Policy) quorumWarnings(action Action, name string) (warnings []string) 
 
 func (p *Policy) nodeWarnings(action Action, n *cluster.Node) (warnings []string) {
 	if endpoint := vips.ResolvedClusterEndpoint(p.diagnosis); p.nodes.ClientEndpoints.SoleNodeWithAddress(endpoint.Addresses) == n.Name {
-		until := "while " + n.Name + " is down"
-		if action.Name == Reset.Name {
-			until = "until " + n.Name + " is reinstalled, so move the endpoint first"
-		}
-		warnings = append(warnings, "clients of the cluster endpoint "+endpoint.Name+" lose the Kubernetes API "+until)
+		warnings = append(warnings, describeEndpointOutage(action, endpoint.Name, n.Name))
 	}
 	if action.Name == Reset.Name && analysis.IsEtcdStopped(n) {
 		warnings = append(warnings, "etcd is not running on "+n.Name+", so talosctl reset requires --graceful=false")
@@ -99,6 +95,19 @@ func (p *Policy) nodeWarnings(action Action, n *cluster.Node) (warnings []string
 		warnings = append(warnings, n.Name+" has not booted with its latest machine configuration, and some settings fail only during a boot")
 	}
 	return warnings
+}
+
+// describeEndpointOutage states the effect of an action on the only node that serves the cluster endpoint.
+func describeEndpointOutage(action Action, endpoint, node string) string {
+	outage := "clients of the cluster endpoint " + endpoint + " lose the Kubernetes API "
+	switch action.Name {
+	case Reconfigure.Name:
+		return "if the change restarts the kube-apiserver on " + node + ", it interrupts the clients of " + endpoint
+	case Reset.Name:
+		return outage + "until " + node + " is reinstalled, so move the endpoint first"
+	default:
+		return outage + "while " + node + " is down"
+	}
 }
 
 // preUpgradeSteps returns the steps that must precede a Talos upgrade of the node.
