@@ -154,6 +154,9 @@ func (r *DrillReport) DowntimeAt(at time.Time) string {
 
 // formatDowntime formats the downtime for every table and sentence.
 func (d Drill) formatDowntime() string {
+	if d.IsVIPRemoved {
+		return "VIP removed"
+	}
 	if d.isUndisrupted() {
 		return "none"
 	}

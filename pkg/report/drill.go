@@ -161,6 +161,8 @@ type Drill struct {
 	Caveats []string `json:"caveats,omitempty"`
 	// HasNewProblems is true if the cluster had a problem after this node of a roll that it did not have before the roll.
 	HasNewProblems bool `json:"hasNewProblems,omitempty"`
+	// IsVIPRemoved is true if no node had the VIP after this node of a roll, because the user removed the VIP on purpose.
+	IsVIPRemoved bool `json:"isVIPRemoved,omitempty"`
 	// FaultAt is the instant just before the request that injected the fault was sent, or before a roll moved the VIP away.
 	// It is null if no fault was injected.
 	FaultAt *Instant `json:"faultAt" jsonschema:"nullable"`

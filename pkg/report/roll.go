@@ -105,6 +105,9 @@ func (r *DrillReport) Back() string {
 	if last.NewOwner == "" {
 		vip = fmt.Sprintf("%s has no known owner. Downtime: %s.", r.VIP, last.formatDowntime())
 	}
+	if last.IsVIPRemoved {
+		vip = r.VIP + " was removed from all nodes."
+	}
 	return strings.Join(slices.Concat([]string{node, vip}, describeOtherVIPs([]Drill{last})), " ")
 }
 
@@ -165,7 +168,7 @@ func (r *DrillReport) rollResultGrid() Grid {
 				d.Target,
 				cmp.Or(r.Roll.formatVersions(d.Target), "-"),
 				cmp.Or(d.formatRecoveryTime(), "-"),
-				cmp.Or(d.NewOwner, "?"),
+				d.formatNewOwner(),
 				d.formatDowntime(),
 				result,
 			)
@@ -177,6 +180,13 @@ func (r *DrillReport) rollResultGrid() Grid {
 		return g.withoutColumns("BACK AFTER", "VIP OWNER")
 	}
 	return g
+}
+
+func (d Drill) formatNewOwner() string {
+	if d.IsVIPRemoved {
+		return "-"
+	}
+	return cmp.Or(d.NewOwner, "?")
 }
 
 // formatRecoveryTime formats the time from the fault until the node was reachable again. It returns "" if

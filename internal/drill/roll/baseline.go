@@ -62,6 +62,14 @@ func (r *Roll) mayRemove(addr netip.Addr) bool {
 	return slices.Contains(slices.Concat(r.Accept, r.Overrides.IDs), vips.ConfiguredID) || slices.ContainsFunc(r.baseline.Symptoms(), isMistake)
 }
 
+// HasRemoved reports whether the roll has removed a VIP from every node, with the user's consent.
+func (r *Roll) HasRemoved(addr netip.Addr) bool {
+	mayHaveVIP := func(n *cluster.Node) bool {
+		return !r.latest.isRetired(n.Name) && (!n.VIPs.Known() || slices.Contains(n.VIPs.Value, addr) || analysis.HasAddress(n, addr))
+	}
+	return r.latest != nil && slices.Contains(r.latest.removedVIPs, addr) && !r.latest.nodes.Any(mayHaveVIP)
+}
+
 // reconstructBaseline returns the baseline for a roll of an earlier release, which saved only the interrupted node.
 func reconstructBaseline(now cluster.Snapshot, interrupted *cluster.Node) *cluster.Snapshot {
 	now.Nodes = slices.Clone(now.Nodes)

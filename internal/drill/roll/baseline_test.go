@@ -282,3 +282,35 @@ func TestRollNamesTheSettingBehindAnOutage(t *testing.T) {
 		}
 	})
 }
+
+// changesAddress replaces a node's VIP and endpoint with newVIP. The owner must go last.
+func changesAddress(i int) snap.Change {
+	return func(s *cluster.Snapshot) {
+		campaigns := s.Nodes[i-1].Campaigns
+		together(removesVIP(i), addsVIP(newVIP)(i), setsEndpoint("https://192.0.2.60:6443")(i))(s)
+		s.Nodes[i-1].Campaigns = campaigns
+	}
+}
+
+func TestRollChangesTheAddressOfAVIP(t *testing.T) {
+	simulate(t, "the first node", func(t *testing.T, c *simulation) {
+		r := c.newPatchRoll(changesAddress, vips.ConfiguredID)
+		r.All, r.Left = false, []string{"cp-2"}
+		if result, err := c.run(t.Context(), r); result != chaos.ResultPass || len(r.Problems()) != 1 || r.HasRemoved(snap.TestVIP) {
+			t.Errorf("result = %s, %v with %q; want a pass that reports the unfinished change", result, err, describeProblems(r))
+		}
+	})
+	simulate(t, "all nodes", func(t *testing.T, c *simulation) {
+		r := c.newPatchRoll(changesAddress, vips.ConfiguredID)
+		c.run(t.Context(), r)
+		c.expectReaction(t, r, configChange{harm: diagnosis.Harmless})
+		if !r.HasRemoved(snap.TestVIP) || r.HasRemoved(newVIP) {
+			t.Error("the roll must report only the old VIP as removed")
+		}
+	})
+	simulate(t, "without consent", func(t *testing.T, c *simulation) {
+		r := c.newPatchRoll(changesAddress)
+		c.run(t.Context(), r)
+		c.expectReaction(t, r, configChange{harm: diagnosis.Unintended})
+	})
+}

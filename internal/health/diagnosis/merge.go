@@ -44,10 +44,12 @@ func (all Symptoms) merge() (merged Symptoms) {
 		key := s.mergeKey()
 		first := byKey[key]
 		if first == nil {
-			byKey[key] = s
+			byKey[key], s.vipsByNode = s, map[string][]netip.Addr{}
+			s.addVIPOf(s)
 			merged = append(merged, s)
 			continue
 		}
+		first.addVIPOf(s)
 		first.Nodes = text.AppendUnique(first.Nodes, s.Nodes...)
 		first.Affected = text.AppendUnique(first.Affected, s.Affected...)
 		first.BlockedNodes = text.AppendUnique(first.BlockedNodes, s.BlockedNodes...)
@@ -66,6 +68,22 @@ func (all Symptoms) merge() (merged Symptoms) {
 		}
 	}
 	return merged
+}
+
+func (s *Symptom) addVIPOf(part *Symptom) {
+	for _, node := range part.Nodes {
+		s.vipsByNode[node] = append(s.vipsByNode[node], part.VIP)
+	}
+}
+
+// IsOfOtherVIPs reports whether a node has the symptom only for other VIPs than the given ones. A merged symptom can concern
+// a different VIP on each node.
+func (s *Symptom) IsOfOtherVIPs(node string, addrs []netip.Addr) bool {
+	concerned, isMerged := s.vipsByNode[node]
+	if !isMerged {
+		concerned = []netip.Addr{s.VIP}
+	}
+	return !slices.ContainsFunc(concerned, func(addr netip.Addr) bool { return !addr.IsValid() || slices.Contains(addrs, addr) })
 }
 
 func (s *Symptom) mergeKey() mergeKey {

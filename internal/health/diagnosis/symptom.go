@@ -144,6 +144,9 @@ type Symptom struct {
 	kill   *Kill
 	memory string
 
+	// vipsByNode has the VIPs of the symptoms that were merged into this symptom.
+	vipsByNode map[string][]netip.Addr
+
 	// See resources.go.
 	impairs       Components
 	impairedNodes []string

@@ -102,7 +102,7 @@ func (p *Policy) Risks(node string, addrs []netip.Addr) []Blocker {
 	var risks []Blocker
 	for _, s := range p.diagnosis.Symptoms() {
 		isInFailures := slices.Contains(vips.RequiredChecks, s.Check) || s.Check == vips.ResponseID
-		isOfOtherVIP := s.VIP.IsValid() && !slices.Contains(p.remainingVIPs(addrs), s.VIP)
+		isOfOtherVIP := s.IsOfOtherVIPs(node, p.remainingVIPs(addrs))
 		if isInFailures || isOfOtherVIP || s.Severity == diagnosis.Note || !slices.Contains(s.Nodes, node) {
 			continue
 		}

@@ -155,6 +155,7 @@ func (o *rollOptions) recordNode(ctx context.Context, d *session, out chaos.Outc
 	d.recordOutcome(ctx, out, caveats...)
 	last := &d.doc.Drills[len(d.doc.Drills)-1]
 	last.HasNewProblems = len(d.doc.Roll.NewProblems) > 0
+	last.IsVIPRemoved = o.HasRemoved(d.env.VIP)
 	last.Hint = cmp.Or(usererr.HintOf(d.env.Observer.Renderer().Hint(out.Err)), last.Hint)
 	if out.Result == chaos.ResultPass && !o.DryRun {
 		d.progress.print(time.Now(), d.doc.Back())
