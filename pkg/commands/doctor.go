@@ -131,7 +131,7 @@ func areCategories(names ...string) bool {
 func newExplainCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain ID",
-		Short: "Describe a check and how to fix its failures",
+		Short: "Describe a check and the impact of its failure",
 		Example: `  vipctl doctor explain etcd-learners
   vipctl doctor explain vip-segment`,
 		Args:              cobrautil.RangeArgs(1, 1, "one check ID", "vip-segment"),

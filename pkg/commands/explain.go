@@ -44,11 +44,6 @@ func writeMarkdownAsText(out io.Writer, width int, markdown string) error {
 			for _, row := range lines[2:] {
 				all = append(all, "- "+stripMarkdown(strings.Replace(strings.Trim(row, "| "), " | ", ": ", 1)))
 			}
-		case strings.HasPrefix(block, "*Problem* |"):
-			all = append(all, "The following are examples, not results from your cluster.")
-			for _, row := range lines[2:] {
-				all = append(append(all, ""), renderPlainRow(row)...)
-			}
 		default:
 			prose := strings.ReplaceAll(markdownListItem.ReplaceAllString(block, "\r$1 "), "\n", " ")
 			prose = markdownLabel.ReplaceAllString(prose, "\r$1")
@@ -78,26 +73,9 @@ func wrapWithHangingIndent(line string, width int) string {
 }
 
 var (
-	linePrefix  = regexp.MustCompile(`^(- |[0-9]+\. |  Impact    |  Fix       | {12})`)
+	linePrefix  = regexp.MustCompile(`^(- |[0-9]+\. )`)
 	labelPrefix = regexp.MustCompile(`^[A-Z][a-z ]+: `)
 )
-
-// renderPlainRow renders a table row in the layout of a doctor problem: the summary, the impact, and one line for each step of the
-// fix.
-func renderPlainRow(row string) (lines []string) {
-	for i, cell := range strings.SplitN(row, " | ", 3) {
-		label := []string{"Example: ", "  Impact    ", "  Fix       "}[i]
-		for line := range strings.SplitSeq(cell, "<br>") {
-			line = strings.TrimPrefix(line, "- ")
-			if code := markdownCode.FindStringSubmatch(line); code != nil && code[0] == line && commandPrefix.MatchString(code[1]) {
-				line = "$" + noBreak + line
-			}
-			lines = append(lines, label+stripMarkdown(line))
-			label = strings.Repeat(" ", len(label))
-		}
-	}
-	return lines
-}
 
 // stripMarkdown removes inline code, link and emphasis markup from prose. The URLs of HTTPS links are kept.
 func stripMarkdown(prose string) string {
