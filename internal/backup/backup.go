@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -22,6 +23,9 @@ import (
 	"github.com/vipctl/vipctl/pkg/collect"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
+
+// Guide is the URL of the guide to backups.
+const Guide = "https://github.com/vipctl/vipctl/blob/main/docs/backups.md"
 
 // Backup describes one backup.
 type Backup struct {
@@ -126,6 +130,9 @@ func (b *Backup) nodeToKeep(s *cluster.Snapshot) (string, error) {
 			return n.Name, nil
 		}
 		known = append(known, n.Name)
+	}
+	if _, err := strconv.Atoi(b.Keep); err == nil {
+		return "", usererr.WithHint(usererr.Usagef("--keep requires a node, not a number of copies"), "to delete old copies, see %s", Guide)
 	}
 	return "", usererr.Usagef("--keep: %w", &checks.UnknownNameError{What: "control plane node", Name: b.Keep, Known: known})
 }

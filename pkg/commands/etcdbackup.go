@@ -43,7 +43,9 @@ In every output format, a warning on standard error marks such a backup.
 A transfer fails if it receives no data for three times --timeout. The exit code
 is 1 unless a copy is valid. -o name prints the path of each valid copy.
 
-To check existing files, use "vipctl etcd verify".`,
+To check existing files, use "vipctl etcd verify". For a nightly job that
+deletes old copies, and for restoring a copy, see
+` + backup.Guide,
 		Example: `  vipctl etcd backup
   vipctl etcd backup backups -o name`,
 		Args: validateBackupArgs,
@@ -124,7 +126,7 @@ func newTransferProgress(streams *cli.Streams) func(node string, size int64) {
 }
 
 func newBackupDocument(result *backup.Result, renderer remedy.Renderer) *report.EtcdBackup {
-	doc := &report.EtcdBackup{}
+	doc := &report.EtcdBackup{Warning: result.Warning}
 	doc.Meta = report.Meta{APIVersion: report.APIVersion, Kind: report.KindEtcdBackup}
 	doc.TakenAt, doc.Context = result.Snapshot.TakenAt, result.Snapshot.Context
 	for _, c := range result.Copies {

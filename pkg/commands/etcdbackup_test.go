@@ -262,6 +262,15 @@ func TestEtcdBackupWipesOnlyTheClusterThatIsNotKept(t *testing.T) {
 	}
 }
 
+func TestEtcdBackupExplainsThatKeepIsNoCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, _ := setUpBackup(t)
+		if code := h.Run("etcd", "backup", t.TempDir(), "--keep", "7"); code != cli.ExitUsage || !strings.Contains(h.Err.String(), "backups.md") {
+			t.Errorf("exit code %d; want a usage error that names the guide\n%s", code, h.Err)
+		}
+	})
+}
+
 func TestEtcdBackupWarnsInEveryFormat(t *testing.T) {
 	withoutQuorum := func(t *testing.T) *factorytest.Harness {
 		h, nodes := setUpBackup(t)
@@ -282,6 +291,9 @@ func TestEtcdBackupWarnsInEveryFormat(t *testing.T) {
 					t.Errorf("%s: exit code %d; want 0", format, code)
 				}
 				assertStderr(t, h, want)
+				if hasField := strings.Contains(h.Out.String(), `"warning":`); format == report.JSON && hasField != (want != "") {
+					t.Errorf("want the warning %q in the document:\n%s", want, h.Out)
+				}
 			})
 		}
 	}

@@ -8,6 +8,8 @@ import (
 type EtcdBackup struct {
 	Look
 	Copies []EtcdCopy `json:"copies"`
+	// Warning is the reason why the copies may not have the cluster's latest data. It is omitted after a routine backup.
+	Warning string `json:"warning,omitempty"`
 	// Steps lists the next steps, as commands and sentences. It is empty if one snapshot is a complete backup.
 	Steps []string `json:"steps"`
 	// Commands are the entries of Steps that are commands. They are safe only under the conditions that Steps states.
