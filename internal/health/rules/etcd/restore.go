@@ -59,6 +59,9 @@ func lastResort(d *diagnosis.Diagnosis, s *diagnosis.Symptom) []remedy.Step {
 		return analysis.IsShuttingDown(n) || (d.Nodes.Boots.IsStarting(n) && !d.Etcd.IsWaitingForQuorum(n))
 	}
 	mayHaveStableData := func(n *cluster.Node) bool {
+		if hasLeftWithoutData(n) {
+			return false
+		}
 		// A database on an unavailable volume seems absent, and its etcd has not run since the boot.
 		mayHaveData := n.EtcdDatabase.Value || analysis.IsEtcdVolumeUnavailable(n) || (!d.Nodes.HasEtcdNeverRun() && !d.Nodes.LacksData(n))
 		return analysis.TalosAPIResponds(n) && !isAboutToChange(n) && mayHaveData
@@ -115,18 +118,38 @@ func reportFailedRestore(d *diagnosis.Diagnosis, found *diagnosis.Report) bool {
 	return true
 }
 
-// reportAwaitingData reports the reachable nodes if all of them may lack etcd data, while other nodes are unreachable.
+// reportAwaitingData reports the reachable nodes if all of them may lack etcd data, while other nodes are unreachable or
+// have left etcd.
 func reportAwaitingData(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	waiting := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return isPreparing(d, n) })
 	lost := d.Nodes.NamesMatching(analysis.IsUnreachable)
-	if len(waiting) == 0 || len(waiting)+len(lost) < len(d.Snapshot.Nodes) || d.Nodes.Any(d.Etcd.Liveness.MayRunEtcd) {
+	left := d.Nodes.NamesMatching(hasLeftWithoutData)
+	if len(waiting) == 0 || len(waiting)+len(lost)+len(left) < len(d.Snapshot.Nodes) || d.Nodes.Any(d.Etcd.Liveness.MayRunEtcd) {
 		return
 	}
-	s := found.Add(&awaitingData, waiting...)
+	s := found.Add(&awaitingData, slices.Concat(waiting, left)...)
 	if lost = text.Without(lost, d.Nodes.NamesMatching(analysis.IsInMaintenanceMode)...); len(lost) > 0 {
 		s.With("lost", lost).AddFix("If {lost} can come back with the etcd data, wait for that. A bootstrap would create a second cluster.")
 	}
-	s.Steps = bootstrapSteps(d, s.FirstNode())
+	target := d.Nodes.Node(waiting[0])
+	if len(left) == 0 {
+		s.Steps = bootstrapSteps(d, target)
+		return
+	}
+	if !analysis.HasAllControlPlaneNodes(d.Snapshot) {
+		s.AddFix(otherNodesWarning)
+	}
+	s.Summary = "etcd is waiting to be restored on {target}"
+	s.With("target", target.Name).With("left", left).Evidence = "No reachable node runs etcd, and {left} left the etcd cluster."
+	s.Steps = append(restoreSteps(d, target), remedy.Instruction("Then get the steps that let the other nodes rejoin:"), remedy.Command("vipctl doctor"))
+}
+
+// hasLeftWithoutData reports whether a node is in the state that follows "talosctl etcd leave". During a shutdown, etcd has
+// finished too, and its database seems absent once the volume is unmounted.
+func hasLeftWithoutData(n *cluster.Node) bool {
+	hasFinished := analysis.Service(n, "etcd").State == cluster.ServiceFinished
+	isDatabaseAbsent := n.EtcdDatabase.Known() && !n.EtcdDatabase.Value && !analysis.IsEtcdVolumeUnavailable(n)
+	return hasFinished && isDatabaseAbsent && n.Stage.Value.Stage == cluster.StageRunning
 }
 
 // checkMissingAfterRestore reports an etcd cluster with one member, if several other nodes of the cluster are unreachable.

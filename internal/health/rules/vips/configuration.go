@@ -223,6 +223,13 @@ func checkMissingVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		}
 		return
 	}
+	if endpoint, holder := findFloatingEndpoint(d); holder != "" {
+		s.With("endpoint", endpoint).With("holder", holder)
+		s.Evidence = "The cluster endpoint {endpoint} is an additional address of {holder}, which a program such as kube-vip may manage."
+		s.Impact = "vipctl cannot verify that the endpoint survives a node failure."
+		s.Fix = []string{"Do not add {endpoint} as a VIP while a node has that address. See " + diagnosis.VIPGuide + "#move-from-kube-vip"}
+		return
+	}
 	first := d.Nodes.Each()[0]
 	isPrimary := func(a cluster.Address) bool { return a.Prefix.Addr() == first.Addr && !a.Prefix.IsSingleIP() }
 	if i := slices.IndexFunc(first.Addresses.Value, isPrimary); i >= 0 && !analysis.IsInCloud(first) {
@@ -230,6 +237,22 @@ func checkMissingVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		return
 	}
 	s.Fix = []string{"If the nodes share a layer 2 network, add a VIP. Otherwise, use a load balancer or your provider's floating IP. See " + diagnosis.VIPGuide}
+}
+
+// findFloatingEndpoint returns the address of the cluster endpoint, and a node that has it as an additional host address in its
+// subnet, as kube-vip assigns it.
+func findFloatingEndpoint(d *diagnosis.Diagnosis) (endpoint netip.Addr, holder string) {
+	for _, n := range d.Nodes.Each() {
+		for _, a := range n.Addresses.Value {
+			addr := a.Prefix.Addr()
+			subnet, _ := analysis.SegmentOf(n, addr)
+			isAdditional := a.Prefix.IsSingleIP() && addr != n.Addr && subnet.IsValid()
+			if isAdditional && isClusterEndpoint(d, addr) {
+				return addr, n.Name
+			}
+		}
+	}
+	return netip.Addr{}, ""
 }
 
 // checkNetwork checks the subnet and the interface of a node that owns the VIP or may acquire it.
