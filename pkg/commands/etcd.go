@@ -25,7 +25,7 @@ func newEtcdCommand(f *factory.Factory) *cobra.Command {
 	var without []string
 	cmd := &cobra.Command{
 		Use:   "etcd",
-		Short: "Show etcd members, quorum and fault tolerance",
+		Short: "Show etcd members and quorum, and save or verify backups",
 		Long: `Query every control plane node for the etcd member list and member status, and
 report whether etcd has quorum and how many members can fail. Talos elects the
 VIP owner in etcd, so the VIP cannot fail over without quorum.

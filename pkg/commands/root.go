@@ -50,6 +50,9 @@ without a cluster, use "vipctl lab" on any Linux machine.`,
   # Check the control plane for problems
   vipctl doctor
 
+  # Back up etcd
+  vipctl etcd backup
+
   # Reboot the VIP owner and measure the failover time
   vipctl failover-test --mode graceful
 

@@ -33,9 +33,10 @@ func newRecoverCommand(f *factory.Factory) *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "recover [RUN]",
-		Short: "Restore the cluster after an interrupted drill or failover",
+		Short: "Clean up after an interrupted drill or failover",
 		Long: `recover powers on a node or starts a kubelet that an interrupted command left
-off, and waits for the cluster to recover.
+off, and waits for the cluster to recover. It does not restore etcd. For that,
+see "vipctl etcd backup --help".
 
 RUN is a run ID or a run directory, which may come from another host. The
 default is the most recent unfinished run. If there is none, recover queries the
