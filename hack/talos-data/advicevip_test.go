@@ -143,7 +143,13 @@ func (n testNetwork) testLint(t *testing.T, vipctl string, minor int, base confi
 
 func (n testNetwork) expectVIP(t *testing.T, minor int, c config.Provider) {
 	t.Helper()
-	var got []string
+	if got, want := vipsAndLinks(minor, c), []string{testVIP, n.link()}; !slices.Equal(got, want) {
+		t.Errorf("VIPs = %q; want %q", got, want)
+	}
+}
+
+// vipsAndLinks returns each VIP of a configuration, followed by its link.
+func vipsAndLinks(minor int, c config.Provider) (got []string) {
 	if minor >= 12 {
 		for _, v := range c.NetworkVirtualIPConfigs() {
 			got = append(got, v.VIP().String(), v.Link())
@@ -159,9 +165,7 @@ func (n testNetwork) expectVIP(t *testing.T, minor int, c config.Provider) {
 			}
 		}
 	}
-	if want := []string{testVIP, n.link()}; !slices.Equal(got, want) {
-		t.Errorf("VIPs = %q; want %q", got, want)
-	}
+	return got
 }
 
 // addressing models Talos's network controllers, which are not part of its library. The addresses and routes of a link's entries

@@ -43,7 +43,7 @@ func TestDocumentedCommands(t *testing.T) {
 	unused, done := slices.Clone(skippedCommands), map[string]bool{}
 	for _, block := range commandLines(t) {
 		for _, p := range block {
-			if p.output != "" && strings.HasPrefix(p.where, "docs/") {
+			if p.isTranscript && strings.HasPrefix(p.where, "docs/") {
 				continue
 			}
 			i := slices.IndexFunc(skippedCommands, func(e struct{ line, why string }) bool { return strings.HasPrefix(p.line, e.line) })

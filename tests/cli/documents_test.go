@@ -52,7 +52,10 @@ var skippedCommands = []struct{ line, why string }{
 }
 
 // documentedCommand is a command line in the documentation, with its documented output.
-type documentedCommand struct{ where, line, output string }
+type documentedCommand struct {
+	where, line, output string
+	isTranscript        bool
+}
 
 var (
 	fence  = regexp.MustCompile("(?ms)^ *```([a-z]*)\n(.*?)^ *```$")
@@ -85,24 +88,24 @@ func commandLines(t *testing.T) (blocks [][]documentedCommand) {
 			var block []documentedCommand
 			switch language, code := m[1], dedent(m[2]); {
 			case language == "sh":
-				block = []documentedCommand{{name, code, ""}}
+				block = []documentedCommand{{where: name, line: code}}
 			case language == "yaml":
 				for _, run := range regexp.MustCompile(`(?m)^[ -]*run: (.*)$`).FindAllStringSubmatch(code, -1) {
-					block = append(block, documentedCommand{name, run[1], ""})
+					block = append(block, documentedCommand{where: name, line: run[1]})
 				}
 			case language == "" && strings.HasPrefix(code, "$ "):
 				block = parseTranscript(name, code)
 			case language == "":
 				for line := range strings.Lines(code) {
 					line, _, _ = strings.Cut(line, " #")
-					block = append(block, documentedCommand{name, strings.TrimSpace(line), ""})
+					block = append(block, documentedCommand{where: name, line: strings.TrimSpace(line)})
 				}
 			}
 			blocks = append(blocks, block)
 		}
 		for _, m := range inline.FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
 			if line := strings.Join(strings.Fields(m[1]), " "); strings.HasPrefix(line, "vipctl ") && !isCommandName(line) {
-				blocks = append(blocks, []documentedCommand{{name, line, ""}})
+				blocks = append(blocks, []documentedCommand{{where: name, line: line}})
 			}
 		}
 	}
@@ -117,9 +120,10 @@ func dedent(code string) string {
 
 // parseTranscript returns the commands that follow "$ " in a code block, each with its output.
 func parseTranscript(page, code string) (list []documentedCommand) {
+	code = regexp.MustCompile(`\\\n *`).ReplaceAllString(code, "") // continuation lines
 	for _, example := range regexp.MustCompile(`(?m)^\$ `).Split(code, -1)[1:] {
 		line, output, _ := strings.Cut(example, "\n")
-		list = append(list, documentedCommand{page, line, output})
+		list = append(list, documentedCommand{where: page, line: line, output: output, isTranscript: true})
 	}
 	return list
 }
@@ -141,7 +145,7 @@ func TestCommandsExist(t *testing.T) {
 	}
 	var help func(cmd *cobra.Command)
 	help = func(cmd *cobra.Command) {
-		checkInvocations(t, documentedCommand{cmd.CommandPath() + " --help", cmd.Example, ""})
+		checkInvocations(t, documentedCommand{where: cmd.CommandPath() + " --help", line: cmd.Example})
 		for _, c := range cmd.Commands() {
 			help(c)
 		}
@@ -171,6 +175,25 @@ func checkInvocations(t *testing.T, p documentedCommand) {
 		}
 	}
 }
+
+// TestProceduresAreTranscripts checks that TestGuides runs every command of the guides to the most dangerous tasks.
+func TestProceduresAreTranscripts(t *testing.T) {
+	unsupportedByLab := []string{
+		"talosctl -n 10.5.0.2 upgrade-k8s --to VERSION\n",                     // the lab has no Kubernetes manifests
+		"talosctl -n 10.5.0.2 apply-config --insecure --file 10.5.0.2.yaml\n", // a wiped lab node keeps its configuration
+	}
+	for _, page := range procedureGuides {
+		for _, m := range fence.FindAllStringSubmatch(readRepoFile(t, "docs/"+page), -1) {
+			isFile, code := slices.Contains([]string{"yaml", "bash", "crontab"}, m[1]), dedent(m[2])
+			if !isFile && !strings.HasPrefix(code, "$ ") && !slices.Contains(unsupportedByLab, code) {
+				t.Errorf("%s: no test runs %q", page, code)
+			}
+		}
+	}
+}
+
+// procedureGuides require the real talosctl and kubectl.
+var procedureGuides = []string{"backups.md", "nodes.md", "recovery.md", "vip.md"}
 
 // TestLinksAreValid checks that relative links point to existing files and headings. Only the syntax of web
 // URLs is checked.
@@ -231,7 +254,8 @@ func TestReferencedPagesExist(t *testing.T) {
 func TestReleasedLinksResolve(t *testing.T) {
 	for page, headings := range map[string][]string{
 		"alerts": nil, "architecture": nil, "checks": nil, "lint": nil, "measurements": nil, "monitor": nil, "power": nil,
-		"reference": nil, "releases": nil, "roll": nil,
+		"reference": nil, "releases": nil, "roll": nil, "vip": nil,
+		"recovery": {"restore-from-a-snapshot"},
 		"drills":   {"blockers"},
 		"failover": {"install-the-agent", "reset-stale-connections", "close-connections-to-a-dead-node"},
 		"security": {"redaction"},
