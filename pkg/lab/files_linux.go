@@ -136,9 +136,6 @@ func newConfigFile(s Spec, passwordFile string) configFile {
 		c.LeaseTTL = s.LeaseTTL.String()
 	}
 	for _, p := range s.nodeLayouts() {
-		if p.Worker { // workers never own a VIP
-			continue
-		}
 		c.Nodes[p.Name] = configNode{Power: configPower{
 			Driver: "redfish", URL: "http://" + p.BMC.String(), Username: bmcUser, PasswordFile: passwordFile,
 		}}

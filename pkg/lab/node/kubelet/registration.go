@@ -257,12 +257,26 @@ func (c *kubeClient) monitorNodes(ctx context.Context) {
 			if renewed == nil || (known.at.Equal(renewed) && time.Since(known.seen) <= nodeMonitorGracePeriod) {
 				continue
 			}
-			if known.at.Equal(renewed) && applyObject(ctx, c, nodesPath, lease.Name, func(n *corev1.Node) {
-				setReadyCondition(n, corev1.ConditionUnknown, "NodeStatusUnknown", "Kubelet stopped posting node status.")
-			}) != nil {
+			if known.at.Equal(renewed) && c.markNodeUnknown(ctx, lease.Name) != nil {
 				continue // retried in the next iteration
 			}
 			last[lease.Name] = renewal{*renewed, time.Now()}
 		}
 	}
+}
+
+// markNodeUnknown reports that a kubelet has stopped. It ignores a deleted Node, whose lease remains because the lab has no
+// garbage collector.
+func (c *kubeClient) markNodeUnknown(ctx context.Context, name string) error {
+	var node corev1.Node
+	path := nodesPath + "/" + name
+	err := c.do(ctx, http.MethodGet, path, nil, &node)
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	setReadyCondition(&node, corev1.ConditionUnknown, "NodeStatusUnknown", "Kubelet stopped posting node status.")
+	return c.do(ctx, http.MethodPut, path+"/status", &node, nil)
 }
