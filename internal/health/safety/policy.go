@@ -122,10 +122,11 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 	if !n.BootTime.Known() {
 		blockers = append(blockers, uncertainBlocker(BlockerUptime, "cannot read the boot time of %s: %s", n.Name, n.BootTime.Why()))
 	}
+	check := p.checkDisruption
 	if r.Action == Reconfigure {
-		return append(blockers, p.checkReconfiguration(r)...)
+		check = p.checkReconfiguration
 	}
-	for _, b := range p.checkDisruption(r) {
+	for _, b := range check(r) {
 		blockers = append(blockers, b.WithFix(cmp.Or(b.fix, p.runDoctor())))
 	}
 	return blockers

@@ -180,3 +180,11 @@ func TestPrivateVIPDoesNotExcuseFailureOfOtherVIP(t *testing.T) {
 		t.Errorf("both blockers have the faults %q; want different faults", first)
 	}
 }
+
+func TestRefusedReconfigurationHasANextStep(t *testing.T) {
+	policy := policyOf(3, snap.SetConfiguredVIPs(2), snap.SetConfiguredVIPs(3))
+	blockers := policy.Blockers(Request{Action: Reconfigure, Procedure: Roll, Node: "cp-1", VIPs: firstVIP})
+	if len(blockers) != 1 || blockers[0].Fix() == "" {
+		t.Errorf("blockers = %+v; want one with a fix", blockers)
+	}
+}
