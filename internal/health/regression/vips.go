@@ -88,7 +88,7 @@ func (c Comparison) checkLostVIPs(found *diagnosis.Report) {
 		} else {
 			s.Harm = diagnosis.PossiblyIntended
 			s.Fix = []string{
-				"This is expected if you are replacing or removing the VIP. Its last node requires --accept " + vips.ConfiguredID + ".",
+				"This is expected if you are replacing or removing the VIP. To confirm that in advance, add --accept " + vips.ConfiguredID + ".",
 				"Otherwise, add the VIP again:", diagnosis.EditConfig,
 			}
 		}

@@ -26,6 +26,11 @@ func TestDoctorRecognizesTheStatesOfTheGuides(t *testing.T) {
 			problems: "fail etcd-bootstrapped [cp-1 cp-2 cp-3]",
 		},
 		{
+			name:     "a new node has the old endpoint",
+			snapshot: snap.Healthy(3, snap.EditNode(3, func(n *cluster.Node) { n.Endpoint = cluster.Got("https://192.0.2.1:6443") })),
+			problems: "warn vip-used []",
+		},
+		{
 			name:     "kube-vip has the endpoint",
 			snapshot: snap.Healthy(3, snap.NoVIPs, snap.ForEachNode(func(i int) snap.Change { return snap.SetConfiguredVIPs(i) })),
 			problems: "fail vip-configured-alike []",

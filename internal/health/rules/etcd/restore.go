@@ -79,7 +79,7 @@ func restoreSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
 	return []remedy.Step{
 		remedy.Instruction(diagnosis.UseOriginalSecrets),
 		remedy.Instruction("If the cluster ran before, restore it on one node. FILE is the copy that vipctl's backup selected, " +
-			"or else your latest snapshot:"),
+			"or else the snapshot whose data you want:"),
 		d.Talosctl(n, "bootstrap", "--recover-from=FILE"),
 		remedy.Instruction("A database file that you copied without vipctl also requires --recover-skip-hash-check."),
 		remedy.Instruction(diagnosis.RestartWatchers),

@@ -79,13 +79,13 @@ var (
 		Check: VersionsID, Severity: diagnosis.Warn, Blocks: diagnosis.OnlyUpgrade,
 		Supersedes:  []*diagnosis.Type{&mixedVersions, &releaseHasBugs},
 		Summary:     "{nodes} still {runs|run} Talos {version}",
-		Evidence:    "{nodes} {has|have} rebooted since {upgraded} was upgraded to {newVersion}. Likely cause: the upgrade was rolled back or skipped.",
+		Evidence:    "{nodes} {has|have} booted since {upgraded} was upgraded to {newVersion}. Likely cause: the upgrade was rolled back or skipped.",
 		Impact:      "The upgrade is incomplete, and can fail again if it is repeated unchanged.",
 		BlockReason: "{nodes} still {runs|run} Talos {version} and must be upgraded first",
 		Fix: []string{
 			"Compare the system extensions of the nodes:",
 			"$ talosctl -n {cluster} get extensions",
-			"Upgrade {nodes} again, with the extensions that the other nodes have. First check that the upgrade is safe:",
+			"Upgrade {nodes} with the extensions that the other nodes have. First check that the upgrade is safe:",
 			"$ vipctl can-i upgrade",
 		},
 	}
