@@ -247,6 +247,26 @@ func TestContinuedRollKeepsItsBaseline(t *testing.T) {
 	}
 }
 
+func TestContinuedRollAddsTheSuccessorsOfANewVIP(t *testing.T) {
+	for name, isRepaired := range map[string]bool{"the other host has released the address": true, "the conflict remains": false} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			hasConflict := true
+			r := c.newPatchRoll(addsVIP(newVIP, func(s *cluster.Snapshot, v *cluster.VIP) {
+				if hasConflict {
+					isOnForeignHost(s, v)
+				}
+			}))
+			c.run(t.Context(), r)
+			hasConflict, r = !isRepaired, c.continuedRoll(t)
+			r.Env.VIPs = append(r.Env.VIPs, newVIP)
+			result, err := c.run(t.Context(), r)
+			if want := map[bool]string{true: allNodes, false: "cp-2"}[isRepaired]; strings.Join(c.acted, " ") != want || (err == nil) != isRepaired {
+				t.Errorf("result = %s, %v after %q; want the nodes %s", result, err, c.acted, want)
+			}
+		})
+	}
+}
+
 func TestRollRemovesAVIPWithConsent(t *testing.T) {
 	simulate(t, "the endpoint", func(t *testing.T, c *simulation) {
 		r := c.newPatchRoll(removesVIP, vips.ConfiguredID)

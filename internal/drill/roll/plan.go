@@ -91,6 +91,9 @@ func (r *Roll) brokenNodes() []string {
 
 // requestedNodes resolves the names in Left.
 func (r *Roll) requestedNodes(assessment *checks.Assessment) (requested []string, err error) {
+	if r.All { // Left is only the result of an earlier query
+		return nil, nil
+	}
 	for _, name := range r.Left {
 		matches, err := assessment.ResolveNodeOrMember(name)
 		if err != nil {

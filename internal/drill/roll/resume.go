@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -55,7 +57,7 @@ func (r *Roll) awaitInterrupted(ctx context.Context, j *journal) error {
 			j.show("warning: skipping " + t.target + ", which is no longer in the cluster")
 			return nil
 		}
-		if t.isUndisrupted(n) && !r.hasRemovedVIP(n) {
+		if t.isUndisrupted(n) && !r.isUnrepeatable(n) {
 			return nil
 		}
 		if t.waitingFor = t.evaluateInterrupted(n); t.waitingFor == nil {
@@ -84,7 +86,7 @@ func (r *Roll) awaitInterrupted(ctx context.Context, j *journal) error {
 func (r *Roll) completeInterrupted(t *turn, n *cluster.Node, j *journal) {
 	hasUpgraded := t.isUpgrade() && t.runsOnlyTalosctl() && hasImageChanged(t.node, n)
 	isComplete := !r.NoReboot && (r.Current != nil || hasUpgraded)
-	if !isComplete && !r.hasRemovedVIP(n) {
+	if !isComplete && !r.isUnrepeatable(n) {
 		return
 	}
 	j.show(strings.Join(slices.Concat([]string{t.target + " is done."}, t.describeUnverified(n), t.describeSideEffects(n)), " "))
@@ -93,10 +95,19 @@ func (r *Roll) completeInterrupted(t *turn, n *cluster.Node, j *journal) {
 	r.Done, r.Attempt, r.Current = append(r.Done, t.target), nil, nil
 }
 
-// hasRemovedVIP reports whether the command has removed a VIP from the interrupted node, and the user has accepted that.
-// A patch that deletes a setting fails if it is repeated.
-func (r *Roll) hasRemovedVIP(n *cluster.Node) bool {
-	return r.NoReboot && r.Current != nil && len(r.latest.findVIPsRemovedFrom(r.Current, n)) > 0
+// isUnrepeatable reports whether the command has made a change to the interrupted node's VIPs that the roll cannot repeat. A
+// patch that deletes a VIP fails the second time. The first node of a new VIP has no successor until the roll has continued.
+func (r *Roll) isUnrepeatable(n *cluster.Node) bool {
+	if !r.NoReboot || r.Current == nil {
+		return false
+	}
+	lacksSuccessor := func(addr netip.Addr) bool {
+		hasVIP := func(n *cluster.Node) bool { return slices.Contains(n.VIPs.Value, addr) }
+		isNew := r.Current.VIPs.Known() && !hasVIP(r.Current)
+		return isNew && r.latest.nodeCount() > 1 && r.latest.nodes.Count(hasVIP) == 1
+	}
+	isBlocked := slices.ContainsFunc(n.VIPs.Value, lacksSuccessor) && !slices.Contains(r.Accept, checks.BlockerSuccessor)
+	return isBlocked || len(r.latest.findVIPsRemovedFrom(r.Current, n)) > 0
 }
 
 // evaluateInterrupted is like evaluate, but ignores the other nodes. They may have changed since, and Plan checks them.

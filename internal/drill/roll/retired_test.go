@@ -30,6 +30,17 @@ func TestRollOmitsARetiredNode(t *testing.T) {
 			}
 		})
 	}
+	simulate(t, "retired between two plans", func(t *testing.T, c *simulation) {
+		c.size = 4
+		r := c.newRoll("")
+		if _, _, err := r.Plan(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.during(0, forever, snap.Retired(4))
+		if _, _, err := r.Plan(t.Context()); err != nil || len(r.Left) != 3 {
+			t.Errorf("error = %v, nodes = %q; want the other three nodes", err, r.Left)
+		}
+	})
 	simulate(t, "named", func(t *testing.T, c *simulation) {
 		c.size = 4
 		c.during(0, forever, snap.Retired(4))
