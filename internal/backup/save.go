@@ -34,7 +34,11 @@ func transferDatabase(ctx context.Context, node *talos.NodeClient, file *partial
 // saveAnyData saves a snapshot if the node's etcd serves one, and otherwise the database file.
 func (b *Backup) saveAnyData(ctx context.Context, s *cluster.Snapshot, n *cluster.Node) (restore.Copy, error) {
 	if status := n.LatestEtcd(); !status.Known() && status.Reason != cluster.Unauthorized {
-		return b.save(ctx, s, n, transferDatabase)
+		database, err := b.save(ctx, s, n, transferDatabase)
+		if database.State == restore.Denied {
+			database.Error = "etcd is not responding, and reading its database file is " + database.Error
+		}
+		return database, err
 	}
 	snapshot, err := b.save(ctx, s, n, transferSnapshot)
 	if err != nil || snapshot.State != restore.Failed {

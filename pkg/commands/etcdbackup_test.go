@@ -344,3 +344,21 @@ func TestEtcdBackupPromisesNoFileModeOnWindows(t *testing.T) {
 		t.Errorf("want the permissions of each platform:\n%s", h.Out)
 	}
 }
+
+func TestEtcdBackupReportsTheOutageBehindADeniedRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, nodes := setUpBackup(t)
+		for _, n := range nodes {
+			n.SetResponseHook(func(ctx context.Context, call string) error {
+				if strings.HasPrefix(call, "Etcd") {
+					return status.Error(codes.Unknown, "connection refused")
+				}
+				return deny(ctx, call)
+			})
+		}
+		code := h.Run("etcd", "backup", t.TempDir(), "--nodes", "10.5.0.2,10.5.0.3,10.5.0.4")
+		if code != cli.ExitFailed || !strings.Contains(h.Err.String(), "not responding") {
+			t.Errorf("exit code %d; want an error that reports the outage\n%s", code, h.Err)
+		}
+	})
+}
