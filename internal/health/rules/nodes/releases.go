@@ -77,9 +77,10 @@ var (
 	}
 	upgradeRolledBack = diagnosis.Type{
 		Check: VersionsID, Severity: diagnosis.Warn, Blocks: diagnosis.OnlyUpgrade,
-		Supersedes:  []*diagnosis.Type{&mixedVersions, &releaseHasBugs},
-		Summary:     "{nodes} still {runs|run} Talos {version}",
-		Evidence:    "{nodes} {has|have} booted since {upgraded} was upgraded to {newVersion}. Likely cause: the upgrade was rolled back or skipped.",
+		Supersedes: []*diagnosis.Type{&mixedVersions, &releaseHasBugs},
+		Summary:    "{nodes} still {runs|run} Talos {version}",
+		Evidence: "{nodes} {has|have} booted since {upgraded} was upgraded to {newVersion}. " +
+			"Likely cause: a rollback, a skipped upgrade, or a new installation from an older image.",
 		Impact:      "The upgrade is incomplete, and can fail again if it is repeated unchanged.",
 		BlockReason: "{nodes} still {runs|run} Talos {version} and must be upgraded first",
 		Fix: []string{

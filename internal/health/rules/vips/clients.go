@@ -168,8 +168,8 @@ func checkClusterEndpoint(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			target = "several addresses"
 		}
 		s := found.Add(&bypassesVIP).With("client", "the cluster endpoint").With("target", target).With("endpoint", endpoint.Name)
-		if nodes := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return n.Endpoint.Known() && n.Endpoint.Value != endpoint.Name }); len(nodes) > 0 {
-			s.With("others", nodes).Evidence = "The address is {endpoint}, except on {others}."
+		if groups := d.Nodes.FormatGroupedBy(func(n *cluster.Node) string { return n.Endpoint.Value }); len(groups) > 1 {
+			s.With("endpoint", groups)
 		}
 		if s.Steps = pointEndpointAtVIP(d, found, s); node == "" { // the host may be a load balancer
 			s.Severity, s.IsExemption, s.Steps = diagnosis.Note, true, nil
