@@ -127,7 +127,7 @@ func (p *procedure) follow(t *testing.T) {
 func followStep(lab *e2etest.Lab, setUp string, step documentedCommand) {
 	t := lab.T
 	t.Helper()
-	runsOnce := step.output == "" || disruptiveCommand.MatchString(step.line)
+	runsOnce := step.output == "" || (disruptiveCommand.MatchString(step.line) && !strings.Contains(step.line, "--dry-run"))
 	e2etest.Eventually(t, step.line+" prints the documented output", func() (string, bool) {
 		r := lab.Shell(setUp + unattended.Replace(step.line))
 		missing := step.missingLines(r.Stdout + r.Stderr)
