@@ -152,6 +152,32 @@ func TestOnlyMovesFromAFailingOwnerCount(t *testing.T) {
 	}
 }
 
+// The agent on a partitioned owner learns of the move when it reconnects, while its own kube-apiserver is still unready.
+func TestMoveDuringAPartitionOfThisNode(t *testing.T) {
+	for name, tt := range map[string]struct {
+		before       ProbeHistory
+		hasReadSince bool
+		want         int
+	}{
+		"ready until the partition":    {before: succeeding},
+		"unready before the partition": {before: failing, want: 1},
+		"moved after the partition":    {before: succeeding, hasReadSince: true, want: 1},
+	} {
+		s, ctl := newHealthyObservation(), Controller{}
+		s.Nodes[0].Ready = tt.before
+		ctl.Decide(s)
+		ctl.RecordFailedRead()
+		if tt.hasReadSince {
+			ctl.Decide(s)
+		}
+		s.Nodes[0].Ready, s.Queue = failing, newQueue("cp-2/b1 cp-3/c1")
+		ctl.Decide(s)
+		if got := len(ctl.historyOf("cp-1").moves.times); got != tt.want {
+			t.Errorf("%s: %d moves count; want %d", name, got, tt.want)
+		}
+	}
+}
+
 // To an agent, a node is failing for as long as its probe is pending after another node has responded.
 func TestMoveCountsUnlessTheOwnerWasDown(t *testing.T) {
 	for _, tt := range []struct {
