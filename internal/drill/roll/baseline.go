@@ -62,12 +62,17 @@ func (r *Roll) mayRemove(addr netip.Addr) bool {
 	return slices.Contains(slices.Concat(r.Accept, r.Overrides.IDs), vips.ConfiguredID) || slices.ContainsFunc(r.baseline.Symptoms(), isMistake)
 }
 
-// HasRemoved reports whether the roll has removed a VIP from every node, with the user's consent.
+// HasRemoved reports whether the roll has removed a VIP from every node, with the user's consent. The result is false while the
+// cluster endpoint points at that VIP, because its removal is then an outage.
 func (r *Roll) HasRemoved(addr netip.Addr) bool {
-	mayHaveVIP := func(n *cluster.Node) bool {
-		return !r.latest.isRetired(n.Name) && (!n.VIPs.Known() || slices.Contains(n.VIPs.Value, addr) || analysis.HasAddress(n, addr))
+	if r.latest == nil || !slices.Contains(r.latest.removedVIPs, addr) {
+		return false
 	}
-	return r.latest != nil && slices.Contains(r.latest.removedVIPs, addr) && !r.latest.nodes.Any(mayHaveVIP)
+	mayHaveVIP := func(n *cluster.Node) bool {
+		isKnown := n.VIPs.Known() && n.Addresses.Known()
+		return !r.latest.isRetired(n.Name) && (!isKnown || slices.Contains(n.VIPs.Value, addr) || analysis.HasAddress(n, addr))
+	}
+	return !r.latest.nodes.Any(mayHaveVIP) && !slices.ContainsFunc(r.latest.problems, regression.Problem.IsEndpointRemoved)
 }
 
 // reconstructBaseline returns the baseline for a roll of an earlier release, which saved only the interrupted node.

@@ -263,6 +263,9 @@ func TestContinuedRollAddsTheSuccessorsOfANewVIP(t *testing.T) {
 			if want := map[bool]string{true: allNodes, false: "cp-2"}[isRepaired]; strings.Join(c.acted, " ") != want || (err == nil) != isRepaired {
 				t.Errorf("result = %s, %v after %q; want the nodes %s", result, err, c.acted, want)
 			}
+			if progress := strings.Join(c.progress, "\n"); strings.Contains(progress, "was not repeated") != isRepaired {
+				t.Errorf("the roll must state whether it skipped the command:\n%s", progress)
+			}
 		})
 	}
 }
@@ -272,6 +275,9 @@ func TestRollRemovesAVIPWithConsent(t *testing.T) {
 		r := c.newPatchRoll(removesVIP, vips.ConfiguredID)
 		c.run(t.Context(), r)
 		c.expectReaction(t, r, configChange{harm: diagnosis.PossiblyIntended, wantUndo: "add the VIP again"})
+		if r.HasRemoved(snap.TestVIP) {
+			t.Error("the removal of the cluster endpoint must count as downtime")
+		}
 	})
 	simulate(t, "one of two VIPs on an interface", func(t *testing.T, c *simulation) {
 		c.during(0, forever, together(snap.AddElectionView(9, "cp-1", "cp-2", "cp-3"), snap.TwoVIPs, snap.SetClusterEndpoint("https://192.0.2.51:6443")))
@@ -326,6 +332,10 @@ func TestRollChangesTheAddressOfAVIP(t *testing.T) {
 		c.expectReaction(t, r, configChange{harm: diagnosis.Harmless})
 		if !r.HasRemoved(snap.TestVIP) || r.HasRemoved(newVIP) {
 			t.Error("the roll must report only the old VIP as removed")
+		}
+		r.latest.nodes.Node("cp-1").Addresses = snap.Missing[[]cluster.Address](cluster.Failed)
+		if r.HasRemoved(snap.TestVIP) {
+			t.Error("a node with unknown addresses may still have the VIP")
 		}
 	})
 	simulate(t, "without consent", func(t *testing.T, c *simulation) {

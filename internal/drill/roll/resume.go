@@ -90,6 +90,9 @@ func (r *Roll) completeInterrupted(t *turn, n *cluster.Node, j *journal) {
 		return
 	}
 	j.show(strings.Join(slices.Concat([]string{t.target + " is done."}, t.describeUnverified(n), t.describeSideEffects(n)), " "))
+	if !isComplete {
+		j.show("warning: the command was not repeated on " + t.target + ". If you have edited the patch, roll that node again afterward.")
+	}
 	r.recordVersions(t.node, n)
 	r.Left = text.Without(r.Left, t.target)
 	r.Done, r.Attempt, r.Current = append(r.Done, t.target), nil, nil
@@ -102,9 +105,10 @@ func (r *Roll) isUnrepeatable(n *cluster.Node) bool {
 		return false
 	}
 	lacksSuccessor := func(addr netip.Addr) bool {
-		hasVIP := func(n *cluster.Node) bool { return slices.Contains(n.VIPs.Value, addr) }
-		isNew := r.Current.VIPs.Known() && !hasVIP(r.Current)
-		return isNew && r.latest.nodeCount() > 1 && r.latest.nodes.Count(hasVIP) == 1
+		mayHaveVIP := func(n *cluster.Node) bool {
+			return !r.latest.isRetired(n.Name) && (!n.VIPs.Known() || slices.Contains(n.VIPs.Value, addr))
+		}
+		return !mayHaveVIP(r.Current) && r.latest.nodeCount() > 1 && r.latest.nodes.Count(mayHaveVIP) == 1
 	}
 	isBlocked := slices.ContainsFunc(n.VIPs.Value, lacksSuccessor) && !slices.Contains(r.Accept, checks.BlockerSuccessor)
 	return isBlocked || len(r.latest.findVIPsRemovedFrom(r.Current, n)) > 0

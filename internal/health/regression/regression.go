@@ -33,6 +33,9 @@ type Problem struct {
 // IsSameAs reports whether two problems differ only in their nodes and evidence.
 func (p Problem) IsSameAs(other Problem) bool { return isSameFault(p.Symptom, other.Symptom) }
 
+// IsEndpointRemoved reports whether the problem is that the cluster endpoint points at a removed VIP.
+func (p Problem) IsEndpointRemoved() bool { return p.Is(&endpointRemoved) }
+
 func isSameFault(a, b *diagnosis.Symptom) bool {
 	return a.Check == b.Check && a.VIP == b.VIP && slices.Equal(a.Faults(), b.Faults())
 }
