@@ -3,6 +3,7 @@ package rules_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -24,6 +25,11 @@ func TestDoctorRecognizesTheStatesOfTheGuides(t *testing.T) {
 			name:     "a healthy cluster was prepared for a restore",
 			snapshot: restoreOfHealthyCluster(func(*cluster.Node) {}),
 			problems: "fail etcd-bootstrapped [cp-1 cp-2 cp-3]",
+		},
+		{
+			name:     "etcd was reduced to one member for a restore",
+			snapshot: snap.Healthy(3, snap.NonMember(2, cluster.ServiceFinished), snap.NonMember(3, cluster.ServiceFinished)),
+			problems: "fail etcd-members-agree [cp-2 cp-3]",
 		},
 		{
 			name:     "a new node has the old endpoint",
@@ -48,5 +54,16 @@ func TestNoRestoreWhileAStoppedMemberMayHaveData(t *testing.T) {
 		if output, _ := doctorOutput(restoreOfHealthyCluster(edit)); strings.Contains(output, "--recover-from") {
 			t.Errorf("%s: doctor suggests a restore:\n%s", name, output)
 		}
+	}
+}
+
+func TestNoRestoreOnANodeThatMayHaveData(t *testing.T) {
+	s := restoreOfHealthyCluster(func(*cluster.Node) {})
+	s.Nodes[0].EtcdDatabase = snap.Missing[bool](cluster.Failed)
+	for i := range s.Nodes[0].Services.Value {
+		s.Nodes[0].Services.Value[i].Since = time.Time{}
+	}
+	if output, _ := doctorOutput(s); strings.Contains(output, "--recover-from") {
+		t.Errorf("doctor suggests a restore:\n%s", output)
 	}
 }

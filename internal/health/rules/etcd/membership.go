@@ -135,6 +135,9 @@ func diagnoseNonMember(d *diagnosis.Diagnosis, found *diagnosis.Report, o analys
 				s.With("count", len(d.Etcd.Members)).Evidence += " The remaining {count} members are healthy."
 				s.AddFix("If {nodes} {was|were} replaced, delete the {machine|machines}. etcd needs no further member.")
 			}
+			if len(d.Etcd.Members) == 1 {
+				s.AddFix("If you are restoring a backup, complete the restore before you reboot {nodes}.")
+			}
 			s.AddReboot(shouldRejoin, "Reboot the node, which adds a member to etcd:")
 		}
 	default:

@@ -127,11 +127,14 @@ func reportAwaitingData(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	if len(waiting) == 0 || len(waiting)+len(lost)+len(left) < len(d.Snapshot.Nodes) || d.Nodes.Any(d.Etcd.Liveness.MayRunEtcd) {
 		return
 	}
+	target := d.Nodes.Node(waiting[0])
+	if len(left) > 0 && !d.Nodes.LacksData(target) { // the last member may only be restarting
+		return
+	}
 	s := found.Add(&awaitingData, slices.Concat(waiting, left)...)
 	if lost = text.Without(lost, d.Nodes.NamesMatching(analysis.IsInMaintenanceMode)...); len(lost) > 0 {
 		s.With("lost", lost).AddFix("If {lost} can come back with the etcd data, wait for that. A bootstrap would create a second cluster.")
 	}
-	target := d.Nodes.Node(waiting[0])
 	if len(left) == 0 {
 		s.Steps = bootstrapSteps(d, target)
 		return
