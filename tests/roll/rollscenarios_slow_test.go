@@ -122,14 +122,14 @@ var degradedClusterRolls = []rollScenario{
 	{
 		name:   "stops if etcd is still down",
 		faults: []string{"etcd-kill $A --hold"},
-		args:   "$A $OWNER --node-timeout 15s --no-reboot -- true {}", acceptsSuggestion: true,
+		args:   "$A $OWNER --node-timeout 30s --no-reboot -- true {}", acceptsSuggestion: true,
 		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantError: "still",
 		check: checkNoRecoveryClaim,
 	},
 	{
 		name:   "reports that etcd is still down on the last node",
 		faults: []string{"etcd-kill $A --hold"},
-		args:   "$A --node-timeout 15s --no-reboot -- true {}", acceptsSuggestion: true,
+		args:   "$A --node-timeout 30s --no-reboot -- true {}", acceptsSuggestion: true,
 		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantError: "still",
 		check: checkNoRecoveryClaim,
 	},
@@ -285,6 +285,9 @@ func checkNoRecoveryClaim(l *rollLab, r rollResult) {
 	table := l.shell("vipctl runs show " + r.RunID)
 	if table.Stdout == "" || strings.Contains(r.Stderr+table.Stdout, "Cluster recovered") {
 		l.T.Errorf("want a report that claims no recovery\n%s", table)
+	}
+	if strings.Contains(r.Stdout, "cluster whole") {
+		l.T.Errorf("want a timeline without a recovery\n%s", r.Stdout)
 	}
 }
 

@@ -91,13 +91,17 @@ func (s *step) measure() {
 	}
 }
 
-// withoutFalseRecovery removes the target's recovery from the timeline of a failed turn, if the target never left. Its probes
-// can fail because of the other nodes.
+// withoutFalseRecovery corrects the timeline of a failed turn. The cluster has not recovered while a component of the target
+// is down. The target has not returned if it never left, although its probes can fail because of the other nodes.
 func (t *turn) withoutFalseRecovery(timeline []chaos.Moment) []chaos.Moment {
-	if t.result == chaos.ResultPass || t.node == nil || !t.isUndisrupted(t.latest.find(t.node)) {
+	if t.result == chaos.ResultPass || t.node == nil {
 		return timeline
 	}
-	return slices.DeleteFunc(timeline, func(m chaos.Moment) bool { return m.What == chaos.TargetAnswers })
+	n := t.latest.find(t.node)
+	isDown := n == nil || t.latest.downComponent(n) != ""
+	return slices.DeleteFunc(timeline, func(m chaos.Moment) bool {
+		return (m.What == chaos.ClusterWhole && isDown) || (m.What == chaos.TargetAnswers && t.isUndisrupted(n))
+	})
 }
 
 // describeIncidents lists what has happened to the rest of the cluster, unless the failure of the turn already does.
