@@ -87,7 +87,7 @@ const maxCrashDowntime = 5 * time.Second
 // maxRestartDowntime is the longest acceptable downtime after a kube-apiserver has stopped.
 const maxRestartDowntime = 2 * time.Second
 
-// maxTwoNICRelapse is the limit that docs/failover.md states for a second outage with two interfaces.
+// maxTwoNICRelapse limits the second outage with two interfaces, which docs/measurements.md describes.
 const maxTwoNICRelapse = 1500 * time.Millisecond
 
 var restartOnce = map[string]string{"once": "true"}
