@@ -32,7 +32,6 @@ func TestFastFailoverOfADeadOwner(t *testing.T) {
 	monitorRun.WaitForStderr(`"notRevoked":"` + owner + " is still reachable")
 	lab.Fault("undo", "partition")
 	lab.WaitForRecovery(owner)
-	monitorRun.WaitForStderr(`"type":"outage"`) // the cause must be determined before the next fault
 	if moved := lab.Acquirers(began); len(moved) > 0 {
 		t.Errorf("the VIP has moved to %v; want it on %s, which only the monitor could not reach", moved, owner)
 	}

@@ -122,14 +122,14 @@ var degradedClusterRolls = []rollScenario{
 	{
 		name:   "stops if etcd is still down",
 		faults: []string{"etcd-kill $A --hold"},
-		args:   "$A $OWNER --node-timeout 30s --no-reboot -- true {}", acceptsSuggestion: true,
+		args:   "$A $OWNER --node-timeout 15s --no-reboot -- true {}", acceptsSuggestion: true,
 		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantError: "still",
 		check: checkNoRecoveryClaim,
 	},
 	{
 		name:   "reports that etcd is still down on the last node",
 		faults: []string{"etcd-kill $A --hold"},
-		args:   "$A --node-timeout 30s --no-reboot -- true {}", acceptsSuggestion: true,
+		args:   "$A --node-timeout 15s --no-reboot -- true {}", acceptsSuggestion: true,
 		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantError: "still",
 		check: checkNoRecoveryClaim,
 	},

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
@@ -21,8 +19,7 @@ func TestForcedReboot(t *testing.T) {
 		p := switchOn(t, config, secrets)
 		p.saw(truth.AddressAdded, "10.5.0.50/32", 1)
 		eventually(t, "AddressStatus of the VIP", p.holdsVIP)
-		err := p.client.Reboot(t.Context(), func(r *machineapi.RebootRequest) { r.Mode = machineapi.RebootRequest_FORCE })
-		if err != nil && status.Code(err) != codes.Unavailable { // the API can stop before it has responded
+		if err := p.client.Reboot(t.Context(), func(r *machineapi.RebootRequest) { r.Mode = machineapi.RebootRequest_FORCE }); err != nil {
 			t.Fatal(err)
 		}
 		if got := p.exitCode(); got != node.ExitReboot {
