@@ -52,6 +52,7 @@ func newQueue(hosts string) (queue []cluster.Candidate) {
 func (a *Agent) markUnresponsive(h *host, since time.Duration) {
 	now := a.clock.Now()
 	h.lastProbe, h.pendingSince, h.lastSuccess = now, now-since, now-since-tick
+	h.pendingProbes = 1 + int(since/tick)
 }
 
 func TestDecideWhichNodeLosesItsLease(t *testing.T) {

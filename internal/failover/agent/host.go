@@ -21,6 +21,9 @@ const (
 	connectTimeout = 900 * time.Millisecond
 	// rejoinTimeout is how long a reconnected node may take to detect that it has lost a VIP.
 	rejoinTimeout = 15 * time.Second
+	// minPendingProbes is how many probes a host must miss before it can count as down. Time alone is no evidence, because
+	// the agent itself may have been paused before it could process a response.
+	minPendingProbes = 4
 )
 
 // host holds the TCP probe state of a node or a VIP. All times are probe start times.
@@ -29,6 +32,7 @@ type host struct {
 	// lastProbe is the latest probe, lastSuccess is the latest successful probe, and pendingSince is the
 	// first probe after that success.
 	lastProbe, lastSuccess, pendingSince time.Duration
+	pendingProbes                        int           // the number of probes since pendingSince
 	reconnectedAt                        time.Duration // when the host last responded again after being down
 	// lastAccepted is the latest probe that the host accepted. refusedSince and lastRefused are the first and
 	// the last probe of the latest series of refusals. Each is 0 if there has been no such probe.
@@ -111,8 +115,9 @@ func (a *Agent) isWaitingForFormerOwner(now time.Duration) bool {
 func (a *Agent) startProbe(ctx context.Context, h *host) {
 	began, at := a.clock.Now(), h.addr
 	if h.lastProbe = began; !h.isUnresponsive() {
-		h.pendingSince = began
+		h.pendingSince, h.pendingProbes = began, 0
 	}
+	h.pendingProbes++
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 		defer cancel()
@@ -176,7 +181,10 @@ func (a *Agent) probeHistory(h *host) failover.ProbeHistory {
 	}
 	p := failover.ProbeHistory{LastSuccess: h.lastSuccess}
 	if h.isUnresponsive() && h.pendingSince < lastPeerResponse {
-		p.FailingSince, p.LastFailure = h.pendingSince, lastPeerResponse
+		p.FailingSince, p.LastFailure = h.pendingSince, h.pendingSince
+		if h.pendingProbes >= minPendingProbes {
+			p.LastFailure = lastPeerResponse
+		}
 	}
 	return p
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // disableProbes keeps the agent from connecting to any host.
@@ -120,5 +121,30 @@ func TestPrunesVIPWithoutCandidates(t *testing.T) {
 	}
 	if a.pruneVIPs(nil); len(a.vips) != 0 {
 		t.Error("a VIP without candidates was not pruned")
+	}
+}
+
+// The agent is paused while a probe of cp-1 is pending. When it resumes, it processes the response of cp-3 first.
+func TestPauseOfTheAgentIsNotAFailureOfAHost(t *testing.T) {
+	a := newLeaderAgent(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	a.mu.Lock() // keeps the probes pending
+	defer a.mu.Unlock()
+	owner := &a.nodes[1].host
+	isDownAfter := func(elapsed time.Duration) bool {
+		a.clock.Start = a.clock.Start.Add(-elapsed)
+		a.startProbe(ctx, owner)
+		a.nodes[3].recordProbe(a.clock.Now(), outage.OK)
+		return a.probeHistory(owner).FailingFor() >= failureThreshold
+	}
+	for range 2 {
+		if isDownAfter(tick) || isDownAfter(time.Second) || isDownAfter(tick) {
+			t.Error("the host counts as down before it could respond")
+		}
+		if !isDownAfter(tick) {
+			t.Error("the host does not count as down, although the probes after the pause have failed too")
+		}
+		owner.recordProbe(a.clock.Now(), outage.OK)
 	}
 }
