@@ -181,7 +181,7 @@ type Controller struct {
 	eviction   eviction                // the latest decision against an unreachable owner
 	// wasOwnerFailing is true if the owner was not ready at the last read. An overloaded node recovers as soon as the VIP leaves.
 	wasOwnerFailing bool
-	hasReadFailed   bool // a read of the election has failed since observedAt
+	wasPartitioned  bool // this machine has been partitioned since observedAt
 }
 
 // eviction is a decision to revoke the lease of an unreachable owner. The revocation itself may fail.
@@ -210,8 +210,8 @@ func (ctl *Controller) RecordLostOwner(host string, at time.Duration) {
 	p.unreachableAt, p.reconnectedAt = at, 0
 }
 
-// RecordFailedRead records that the election could not be read, as is the case on a partitioned node.
-func (ctl *Controller) RecordFailedRead() { ctl.hasReadFailed = true }
+// RecordPartition records that this machine can reach neither etcd nor any other node.
+func (ctl *Controller) RecordPartition() { ctl.wasPartitioned = true }
 
 // NeedsAddressQuery reports whether host must be queried for its addresses, because host lost the VIP while it was
 // unreachable and may still have the VIP assigned.
@@ -244,7 +244,7 @@ func (ctl *Controller) Decide(s Observation) Decision {
 		return Decision{Lease: old.Lease, Host: old.Hostname, Fault: LeftoverLease, Reason: old.Hostname + " held a stale etcd lease from before its last boot"}
 	}
 	ctl.trackOwner(s)
-	ctl.hasReadFailed = false
+	ctl.wasPartitioned = false
 	for _, c := range s.Queue {
 		ctl.historyOf(c.Hostname).moves.update(s, c)
 	}
@@ -308,7 +308,7 @@ func (ctl *Controller) recordMoveFrom(s Observation, last *Node, missedUpdates b
 	wasDown := !missedUpdates && (wasEvicted || ctl.isFailing(last.TCP))
 	// An agent can move the VIP before a monitor has probed the owner's readiness.
 	wasRefusing := s.Listening.LastFailure > 0 && s.Now-s.Listening.LastFailure < time.Second
-	isUnready := last.Ready.FailingSince > 0 && !ctl.hasReadFailed // a partition of this machine also fails the probes
+	isUnready := last.Ready.FailingSince > 0 && !ctl.wasPartitioned // a partition of this machine also fails the probes
 	wasNotServing := isUnready || wasRefusing || ctl.wasOwnerFailing
 	if wasNotServing && !wasDown {
 		ctl.historyOf(last.Name).moves.record(s.Now)

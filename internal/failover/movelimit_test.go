@@ -166,7 +166,7 @@ func TestMoveDuringAPartitionOfThisNode(t *testing.T) {
 		s, ctl := newHealthyObservation(), Controller{}
 		s.Nodes[0].Ready = tt.before
 		ctl.Decide(s)
-		ctl.RecordFailedRead()
+		ctl.RecordPartition()
 		if tt.hasReadSince {
 			ctl.Decide(s)
 		}

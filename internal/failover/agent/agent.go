@@ -211,10 +211,6 @@ func (a *Agent) reconcile(ctx context.Context) {
 	if err == nil {
 		a.pruneVIPs(queues)
 		err = a.checkPrerequisites()
-	} else {
-		for _, v := range a.vips {
-			v.controller.RecordFailedRead()
-		}
 	}
 	a.updateReadiness(err, unreadyThreshold)
 	a.mu.Unlock()

@@ -78,3 +78,28 @@ func TestNewOwnerKeepsItsLastFailure(t *testing.T) {
 		t.Errorf("the last failure of the new owner is at %v; want %v", observation.Ready.LastFailure, failedAt)
 	}
 }
+
+// The VIP leaves cp-1 while the agent cannot read etcd, and returns later. The kube-apiserver on cp-1 then hangs.
+func TestOnlyAPartitionExemptsAMoveFromTheLimit(t *testing.T) {
+	for _, isPartitioned := range []bool{false, true} {
+		a := newLeaderAgent(t)
+		owner, standby := a.nodes[1], a.nodes[3]
+		a.hasEtcd = false
+		if isPartitioned {
+			a.markUnresponsive(&owner.host, time.Second)
+			a.markUnresponsive(&standby.host, time.Second)
+		}
+		disableProbes(a)
+		a.probeWithoutSending()
+
+		now := a.clock.Now()
+		owner.lastSuccess, standby.lastSuccess = now, now
+		owner.observed.Ready = failover.ProbeHistory{FailingSince: now - time.Minute, LastFailure: now}
+		a.decideAction(address, newQueue("cp-3 cp-1"))
+		a.decideAction(address, newQueue("cp-1 cp-3"))
+		owner.vipProbedAt = a.clock.Now()
+		if got := a.decideAction(address, newQueue("cp-1 cp-3")); (got.Fault == failover.NotServing) != isPartitioned {
+			t.Errorf("partitioned = %t: decision = %+v; want a revocation only after a partition", isPartitioned, got)
+		}
+	}
+}

@@ -98,6 +98,7 @@ func (a *Agent) probeHosts(ctx context.Context, now time.Duration) {
 			a.startProbe(ctx, &n.host)
 		}
 	}
+	a.recordPartition(isIsolated)
 	a.resetAfterPartition(now, isIsolated)
 }
 

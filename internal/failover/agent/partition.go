@@ -8,6 +8,16 @@ import (
 // peerPort is the port on which etcd members connect to each other.
 const peerPort = 2380
 
+// recordPartition tells the controller of each VIP if this node can reach neither etcd nor any other node.
+func (a *Agent) recordPartition(isIsolated bool) {
+	if !isIsolated || a.hasEtcd {
+		return
+	}
+	for _, v := range a.vips {
+		v.controller.RecordPartition()
+	}
+}
+
 // resetAfterPartition closes the local etcd member's peer connections when a network partition ends. During a
 // partition, TCP retransmissions back off exponentially, which would delay etcd's recovery. With new
 // connections, Talos detects immediately that it has lost the VIP. Closing the connections requires
