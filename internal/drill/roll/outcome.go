@@ -91,16 +91,15 @@ func (s *step) measure() {
 	}
 }
 
-// withoutFalseRecovery corrects the timeline of a failed turn. The cluster has not recovered while a component of the target
-// is down. The target has not returned if it never left, although its probes can fail because of the other nodes.
+// withoutFalseRecovery corrects the timeline of a failed turn. The cluster has recovered only if a query has shown
+// that. The target has not returned if it never left, although its probes can fail because of the other nodes.
 func (t *turn) withoutFalseRecovery(timeline []chaos.Moment) []chaos.Moment {
 	if t.result == chaos.ResultPass || t.node == nil {
 		return timeline
 	}
 	n := t.latest.find(t.node)
-	isDown := n == nil || t.latest.downComponent(n) != ""
 	return slices.DeleteFunc(timeline, func(m chaos.Moment) bool {
-		return (m.What == chaos.ClusterWhole && isDown) || (m.What == chaos.TargetAnswers && t.isUndisrupted(n))
+		return (m.What == chaos.ClusterWhole && !t.hasRecovered) || (m.What == chaos.TargetAnswers && t.isUndisrupted(n))
 	})
 }
 

@@ -338,3 +338,22 @@ func TestPollCompactsTheSamples(t *testing.T) {
 		}
 	})
 }
+
+func TestTimelineReportsOnlyAnObservedRecovery(t *testing.T) {
+	for name, commandTime := range map[string]time.Duration{"the command fails": time.Second, "the command times out": forever} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.command, c.commandTime = func(*simulation, int) error { return errInjected }, commandTime
+			r := c.newRoll(patch)
+			r.Env.World.Observe = func(context.Context, chaos.State, string) chaos.Observation {
+				return chaos.Observation{Moments: func() []chaos.Moment { return nil }, Wait: func() {}, Unwatched: func() map[string]string { return nil }}
+			}
+			time.Sleep(time.Second) // an action at the time 0 has no timeline
+			c.run(t.Context(), r)
+			timeline := c.outcomes[0].Moments
+			hasRecovery := slices.ContainsFunc(timeline, func(m chaos.Moment) bool { return m.What == chaos.ClusterWhole })
+			if want := commandTime < nodeTimeout; hasRecovery != want {
+				t.Errorf("timeline = %v; want a recovery: %t", timeline, want)
+			}
+		})
+	}
+}

@@ -68,6 +68,7 @@ type turn struct {
 
 	exitedAt            time.Time // when the command exited
 	isCommandIncomplete bool      // the command has failed, or one of its calls was refused
+	hasRecovered        bool      // the latest query began after the exit, and shows every component of the target running
 	isInterrupted       bool      // the user has pressed Ctrl-C; see awaitReboot
 
 	// failure is the first reason why the target cannot pass. A turn with a failure still waits for the cluster to settle.
@@ -236,7 +237,10 @@ func (t *turn) observe(queryErr error, fx *effects) {
 	t.watchOtherNodes(queryErr, fx)
 	t.decideCalls(queryErr, fx)
 
+	t.hasRecovered = false
 	if queryErr == nil && !t.isRunning() {
+		n := t.latest.find(t.node)
+		t.hasRecovered = n != nil && t.latest.downComponent(n) == ""
 		t.advanceHandovers(fx)
 		t.startHandovers(fx)
 	}
