@@ -69,7 +69,7 @@ func (r *Roll) HasRemoved(addr netip.Addr) bool {
 		return false
 	}
 	mayHaveVIP := func(n *cluster.Node) bool {
-		isKnown := n.VIPs.Known() && n.Addresses.Known()
+		isKnown := n.VIPs.Known() && n.Addresses.Known() && n.Endpoint.Known()
 		return !r.latest.isRetired(n.Name) && (!isKnown || slices.Contains(n.VIPs.Value, addr) || analysis.HasAddress(n, addr))
 	}
 	return !r.latest.nodes.Any(mayHaveVIP) && !slices.ContainsFunc(r.latest.problems, regression.Problem.IsEndpointRemoved)

@@ -333,7 +333,13 @@ func TestRollChangesTheAddressOfAVIP(t *testing.T) {
 		if !r.HasRemoved(snap.TestVIP) || r.HasRemoved(newVIP) {
 			t.Error("the roll must report only the old VIP as removed")
 		}
-		r.latest.nodes.Node("cp-1").Addresses = snap.Missing[[]cluster.Address](cluster.Failed)
+		n := r.latest.nodes.Node("cp-1")
+		endpoint := n.Endpoint
+		n.Endpoint = snap.Missing[string](cluster.Failed)
+		if r.HasRemoved(snap.TestVIP) {
+			t.Error("a node with an unknown endpoint may still use the VIP")
+		}
+		n.Endpoint, n.Addresses = endpoint, snap.Missing[[]cluster.Address](cluster.Failed)
 		if r.HasRemoved(snap.TestVIP) {
 			t.Error("a node with unknown addresses may still have the VIP")
 		}
