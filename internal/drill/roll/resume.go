@@ -91,7 +91,7 @@ func (r *Roll) completeInterrupted(t *turn, n *cluster.Node, j *journal) {
 	}
 	j.show(strings.Join(slices.Concat([]string{t.target + " is done."}, t.describeUnverified(n), t.describeSideEffects(n)), " "))
 	if !isComplete {
-		j.show("warning: the command was not repeated on " + t.target + ". If you have edited the patch, roll that node again afterward.")
+		j.show("warning: the command was not repeated on " + t.target + ". If you have edited the patch, apply your edits to that node afterward.")
 	}
 	r.recordVersions(t.node, n)
 	r.Left = text.Without(r.Left, t.target)
