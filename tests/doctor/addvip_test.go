@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,22 +26,32 @@ func init() {
 	e2etest.Programs["kubectl"] = runSetCluster
 }
 
-// runWithClient runs a shell command, and prints how long a client of the kubeconfig has lost the API, and its number of requests.
+// runWithClient runs a shell command, and prints the downtime for a client of the kubeconfig, its number of requests, and the output.
+// The requests overlap, because a connection that is open when the VIP moves hangs although the new owner serves.
 func runWithClient() int {
 	command := exec.CommandContext(context.Background(), "sh", "-c", os.Args[1])
-	command.Stdout, command.Stderr = os.Stderr, os.Stderr
+	var output strings.Builder
+	command.Stdout, command.Stderr = &output, &output
 	done := make(chan error)
 	go func() { done <- command.Run() }()
-	var lost time.Duration
+	var (
+		lost    atomic.Int64
+		pending sync.WaitGroup
+	)
 	for requests := 1; ; requests++ {
 		started := time.Now()
-		isLost := isAPIDown()
-		if time.Sleep(20 * time.Millisecond); isLost {
-			lost += time.Since(started)
-		}
+		time.Sleep(20 * time.Millisecond)
+		interval := time.Since(started)
+		pending.Go(func() {
+			if isAPIDown() {
+				lost.Add(int64(interval))
+			}
+		})
 		select {
 		case <-done:
-			fmt.Println(lost.Seconds(), requests)
+			pending.Wait()
+			fmt.Println(time.Duration(lost.Load()).Seconds(), requests)
+			fmt.Print(output.String())
 			return command.ProcessState.ExitCode()
 		default:
 		}
@@ -52,7 +64,7 @@ func isAPIDown() bool {
 	if err != nil {
 		return true
 	}
-	config.Timeout = 5 * time.Second
+	config.Timeout = 900 * time.Millisecond // a SYN that is retransmitted after 1s would hide an outage
 	client, _ := rest.HTTPClientFor(config) // the lab's credentials are valid
 	request, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, config.Host+"/readyz", nil)
 	request.Close = true
@@ -93,7 +105,7 @@ func TestClientKeepsTheAPIWhileDoctorAddsAVIP(t *testing.T) {
 		if _, err := fmt.Sscan(output, &lost, &requests); err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("lost the API for %.3fs in %.0f requests during: %s", lost, requests, script)
+		t.Logf("lost the API for %.3fs in %.0f requests during: %s\n%s", lost, requests, script, output)
 		total += lost
 	}
 	if total >= 1 {
