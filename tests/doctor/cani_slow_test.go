@@ -18,7 +18,7 @@ import (
 var undetectableFaults = []string{"port-security", "lose-garp"}
 
 // undetectableBootFaults lists the faults that keep a node from returning, and why they cannot be detected before its reboot.
-// Each is a limit in docs/drills.md.
+// Each is a limit in docs/safety.md.
 var undetectableBootFaults = map[string]string{
 	"etcd-firewall": "the firewall spares the established connections between etcd members",
 }

@@ -29,6 +29,7 @@ type faultCase struct {
 	checkID       string // the check ID of the first problem, or "" if the fault is undetectable
 	reason        string // why the fault is undetectable, or why the suggested commands do not fix it
 	truncateAfter string // where to cut off the documented message, if the rest varies between runs
+	mayReport     string // the start of a correct diagnosis whose evidence is present only in some runs
 }
 
 var faultCases = []faultCase{
@@ -113,7 +114,12 @@ var faultCases = []faultCase{
 	{fault: "slow-disk NODE --pause 50ms", reason: "etcd tolerates pauses of this length."},
 	{fault: "rename NODE", reason: "The node rejoins the VIP election under its new hostname."},
 	{fault: "apiserver-firewall NODE", reason: "Only connections between nodes are affected."},
-	{fault: "etcd-firewall", reason: "Established connections keep etcd working until a member restarts."},
+	{
+		fault: "etcd-firewall",
+		reason: "Established connections keep etcd working until a member restarts. " +
+			"Doctor reports the blocked port only while etcd is retrying connections.",
+		mayReport: "new connections to port 2380 on ",
+	},
 	{fault: "ghost NODE", reason: "`vipctl owner --election` shows the stale key."},
 	{fault: "kubelet-slow NODE", reason: "The fault only takes effect when the kubelet is restarted."},
 	{fault: "upgrade-rollback NODE", reason: "The fault only takes effect during an upgrade."},
@@ -264,8 +270,11 @@ func testRemedy(o operator, x faultCase) string {
 		o.paste("talosctl -n " + l.Address(in.Replace("NODE")) + " " + x.trigger)
 	}
 	if x.checkID == "" {
+		isInjectedFault := func(p checks.Problem) bool { return x.mayReport != "" && strings.HasPrefix(p.What, x.mayReport) }
 		for range 3 {
-			if r, doc := l.RunDoctor(); !l.IsHealthy(doc) {
+			r, doc := l.RunDoctor()
+			doc.Problems = slices.DeleteFunc(doc.Problems, isInjectedFault)
+			if !l.IsHealthy(doc) {
 				l.T.Errorf("%s; want no problem\n%s", doc.Problems[0].What, r)
 			}
 		}
