@@ -24,6 +24,8 @@ type CollectOptions struct {
 	Facts talos.Facts
 	// NodesOnly skips the kube-apiservers, the network segment and the VIP election.
 	NodesOnly bool
+	// MembersOnly does not wait for the endpoints outside the etcd cluster. The result can miss a split brain.
+	MembersOnly bool
 	// Queue reads the VIP election from etcd, which requires the os:admin role.
 	Queue bool
 	// QueueIfAdmin is like Queue, but applies only if the talosconfig has the os:admin role. The election
@@ -89,7 +91,7 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 }
 
 func (o *Observer) collectorOptions() collect.Options {
-	opts := collect.Options{Facts: o.Facts, VIPs: o.knownVIPs, Sources: o.sources()}
+	opts := collect.Options{Facts: o.Facts, VIPs: o.knownVIPs, Sources: o.sources(), MembersOnly: o.MembersOnly}
 	if o.StopEarly {
 		opts.Enough = func(s *cluster.Snapshot) bool { return checks.IsConclusive(s) && checks.Assess(s).AreVIPsHealthy() }
 		opts.Sparing = true

@@ -16,12 +16,12 @@ const synRetryWait = timeout.SYNRetry
 const retransmitThreshold = 3
 
 // abandonLostNodes stops waiting for nodes that are evidently down. A node is abandoned if its direct call
-// has failed or is still pending after synRetryWait, and all other nodes have lost their connections to its
+// has failed or has no connection after synRetryWait, and all other nodes have lost their connections to its
 // etcd member. If only some nodes have lost their connections, a forwarded call must also be late. A node
 // that is merely slow, busy or distant still acknowledges the packets of its peers.
 func (c *collector) abandonLostNodes(ctx context.Context) {
 	for _, n := range c.nodes {
-		hasNoResponse := n.direct.failed() || (n.direct.pending() && n.direct.synRetried)
+		hasNoResponse := n.direct.failed() || n.direct.appearsDown()
 		if !hasNoResponse || n.responded() {
 			continue
 		}

@@ -17,6 +17,7 @@ type call struct {
 	late    bool // a tenth of the timeout has elapsed
 	overdue bool // a third of the timeout has elapsed
 
+	accepted   bool // the target itself, not a node or proxy in between, has accepted the connection
 	synRetried bool // synRetryWait has elapsed
 	abandoned  bool // the collector has stopped waiting for the call; see abandonLostNodes
 
@@ -31,6 +32,9 @@ func (c *call) pending() bool {
 func (c *call) failed() bool {
 	return c != nil && !c.responded() && (c.abandoned || c.reading.Step == talos.Complete)
 }
+
+// appearsDown reports whether the target of a pending call has had time to accept the connection, and has not.
+func (c *call) appearsDown() bool { return c.pending() && c.synRetried && !c.accepted }
 
 // unreachableFact returns the reason why the call has no response.
 func (c *call) unreachableFact() cluster.Fact[bool] {

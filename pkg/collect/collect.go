@@ -47,6 +47,9 @@ type Options struct {
 	// Again is the delay before a second sample of each etcd member's status. Zero disables the second
 	// sample.
 	Again time.Duration
+	// MembersOnly does not wait for the endpoints that the first etcd member list omits. The snapshot can then
+	// miss a second cluster that owns the same VIP, so it must not be used for a verdict.
+	MembersOnly bool
 }
 
 // Collect discovers the control plane nodes and VIPs, and queries the selected facts. Unreachable nodes are
@@ -76,6 +79,9 @@ func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts 
 	for {
 		c.identifyNodes()
 		c.abandonLostNodes(timeoutCtx)
+		if slices.ContainsFunc(c.calls, c.delaysCollection) {
+			c.requestDeferredFacts() // the timeout may leave no time for them afterward
+		}
 		c.retryEndpoints(timeoutCtx)
 		c.queryNodes(requestCtx)
 		c.querySources(sourceCtx)
@@ -118,37 +124,39 @@ func (c *collector) canStopWaitingForNodes() bool {
 		return false
 	}
 
-	// Both values are derived from the same data as the snapshot.
-	listed := slices.ContainsFunc(c.nodes, func(n *node) bool { return len(n.facts().Members.Value) > 0 })
 	missing := slices.ContainsFunc(c.nodes, func(n *node) bool { return !n.responded() })
 
-	// All nodes are queried for the etcd member list in parallel, and one list is enough to discover the
-	// nodes. Wait for the slow queries of the other nodes only if a node is missing, or if the selected facts
-	// are compared across nodes: the details, and the agents.
+	// All nodes are queried for the etcd member list in parallel, and one list is enough to discover the nodes
+	// of a cluster. Wait for the slow queries of its other nodes only if a node is missing, or if the selected
+	// facts are compared across nodes: the details, and the agents.
 	comparesNodes := c.opts.Facts.HasDetails() || c.opts.Facts == talos.Forecast
-	awaitSlowQueries := !listed || missing || comparesNodes
+	awaitSlowQueries := missing || comparesNodes
 	for _, n := range c.nodes {
 		switch n.state() {
 		case done, unreachable:
 		case described: // only the queries to etcd, containerd and the time servers are pending
-			if awaitSlowQueries {
+			if awaitSlowQueries || !c.isInMemberList(n) {
 				return false
 			}
 		default:
 			return false
 		}
 	}
-
-	// A pending endpoint may be an undiscovered node. Once an etcd member list is known, the endpoint is either
-	// another address of a member, or a node outside that etcd cluster. Wait for it for at most a third of the
-	// timeout, and only if a member is missing or the selected facts are compared across nodes.
-	expectsMoreNodes := missing || comparesNodes
-	for _, call := range c.calls {
-		mayFindNode := call.pending() && !call.node.responded()
-		isWorthWaiting := !listed || (expectsMoreNodes && !call.overdue)
-		if mayFindNode && isWorthWaiting {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(c.calls, c.mayFindNode)
 }
+
+// mayFindNode reports whether a call can still reach a node that has not responded. An etcd member list does not
+// rule that out, because a node that was bootstrapped separately has its own cluster and acquires the VIP too. The
+// list only shortens the wait for an address that accepts no connection.
+func (c *collector) mayFindNode(call *call) bool {
+	if !call.pending() || call.node.responded() {
+		return false
+	}
+	if !c.hasEtcdMemberList() {
+		return true
+	}
+	return !c.opts.MembersOnly && !call.appearsDown()
+}
+
+// delaysCollection reports whether a call is late, and the collection keeps waiting for it.
+func (c *collector) delaysCollection(call *call) bool { return call.synRetried && c.mayFindNode(call) }

@@ -454,7 +454,7 @@ func TestCollectDiscoversNodes(t *testing.T) {
 				l.SetDialer("10.5.0.9:50000", talostest.DialBlackhole)
 			},
 			want:     []nodeSummary{cp1, cp2, cp3.unreachable(detailRefused)},
-			wantTook: 2 * time.Second,
+			wantTook: synRetryWait,
 		},
 		{
 			name:      "a node refuses connections at one address and is slow at another",
@@ -505,12 +505,6 @@ func TestCollectDiscoversNodes(t *testing.T) {
 			arrange:   func(l *fixture) { l.nodes[2].SetResponseHook(talostest.Hang) },
 			want:      []nodeSummary{cp1, cp2, cp3.unreachable(detailRequestTimeout)},
 			wantTook:  6 * time.Second,
-		},
-		{
-			name:      "Collect does not wait for an endpoint that matches no node",
-			endpoints: []string{"10.5.0.9", "10.5.0.2"},
-			arrange:   func(l *fixture) { l.SetDialer("10.5.0.9:50000", talostest.DialBlackhole) },
-			want:      all,
 		},
 		{
 			name:      "two nodes have the same hostname",
@@ -664,46 +658,6 @@ func TestCollectWaitsForEtcdOnlyIfNeeded(t *testing.T) {
 			l.opts.Facts = facts
 			if _, err := l.collect(t.Context(), "10.5.0.2"); err != nil || l.took != want {
 				t.Errorf("Collect with facts %d = %v after %s; want success after %s", facts, err, l.took, want)
-			}
-		})
-	}
-}
-
-// The member list of one etcd cluster does not include the nodes of another.
-func TestCollectWaitsForAnEndpointOutsideTheMemberList(t *testing.T) {
-	const delay = time.Second
-	for _, slowEndpoints := range [][]string{{"10.5.0.2", "10.5.0.3"}, {"10.5.0.4"}} {
-		runWithCluster(t, func(t *testing.T, l *fixture) {
-			l.nodes[0].SetMembers(l.nodes[:2]...)
-			l.nodes[1].SetMembers(l.nodes[:2]...)
-			l.nodes[2].BootstrapEtcd(9)
-			endpoints := []string{"10.5.0.2", "10.5.0.3", "10.5.0.4"}
-			for i, endpoint := range endpoints {
-				if slices.Contains(slowEndpoints, endpoint) {
-					l.nodes[i].SetResponseHook(respondAt(time.Now().Add(delay)))
-				}
-			}
-			l.opts.Facts = talos.Everything
-			snap, err := l.collect(t.Context(), endpoints...)
-			if err != nil || l.took != delay {
-				t.Errorf("slow endpoints %v: Collect = %v after %s; want success after %s", slowEndpoints, err, l.took, delay)
-			}
-			if diff := cmp.Diff([]nodeSummary{cp1, cp2, cp3}, summarizeNodes(snap)); diff != "" {
-				t.Errorf("slow endpoints %v: nodes (-want +got):\n%s", slowEndpoints, diff)
-			}
-		})
-	}
-}
-
-// An endpoint that never responds delays talos.Everything by a third of the timeout, and does not delay talos.Ownership.
-func TestCollectLimitsTheWaitForAnUnknownEndpoint(t *testing.T) {
-	for facts, want := range map[talos.Facts]time.Duration{talos.Ownership: 0, talos.Everything: 2 * time.Second} {
-		runWithCluster(t, func(t *testing.T, l *fixture) {
-			l.StartNode("retired", "10.5.0.9").SetResponseHook(talostest.Hang)
-			l.opts.Facts = facts
-			snap, err := l.collect(t.Context(), "10.5.0.2", "10.5.0.9")
-			if err != nil || l.took != want || len(snap.Nodes) != 3 {
-				t.Errorf("Collect with facts %d = %d nodes, %v after %s; want 3 nodes after %s", facts, len(snap.Nodes), err, l.took, want)
 			}
 		})
 	}

@@ -1,12 +1,12 @@
 package collect
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"net/netip"
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -25,14 +25,21 @@ func (e *endpoint) mostAdvancedCall() (best *call) {
 	return best
 }
 
-// failureDetail describes why the endpoint is unreachable. It returns "" if the endpoint responded or is the
+// failureDetail describes why the endpoint has no response. It returns "" if the endpoint responded or is the
 // address of a known node.
 func (e *endpoint) failureDetail() string {
 	call := e.mostAdvancedCall()
 	if call == nil || call.node != nil || call.responded() {
 		return ""
 	}
-	return cmp.Or(call.reading.Node.Reachable.Detail, "unreachable")
+	switch {
+	case call.appearsDown():
+		return "no connection within " + text.Seconds(synRetryWait)
+	case call.pending():
+		return "not queried"
+	default:
+		return call.unreachableFact().Detail
+	}
 }
 
 // queryEndpoints queries every endpoint. If the endpoints belong to a proxy, it queries the talosconfig's
@@ -135,6 +142,9 @@ func (c *collector) startCall(ctx context.Context, call *call) *call {
 	c.setAfter(c.cfg.Timeout/maxAttempts, &call.late)
 	c.setAfter(synRetryWait, &call.synRetried)
 	c.setAfter(c.cfg.Timeout/3, &call.overdue)
+	if call.route.Node == "" {
+		ctx = talos.WithAcceptHook(ctx, func() { go c.update(func() { call.accepted = true }) })
+	}
 	go c.client.ReadInTurn(ctx, call.route, c.opts.Facts, c.resume, c.opts.Again, func(r talos.Reading) {
 		c.update(func() { call.reading = r })
 	})

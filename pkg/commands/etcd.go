@@ -62,7 +62,7 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 				if assessment == nil {
 					return nil, 0, err
 				}
-				warnAboutEndpoints(f.Streams, assessment.Snapshot)
+				factory.WarnAboutEndpoints(f.Streams, assessment.Snapshot)
 				doc := report.NewEtcd(assessment)
 				if len(without) > 0 {
 					loss, err := assessment.Without(without...)

@@ -147,7 +147,7 @@ func renderSnapshot(t *testing.T, snapshot string) map[string]string {
 	} {
 		h := newHarness(t)
 		if command.warnsAboutEndpoints {
-			warnAboutEndpoints(h.F.Streams, loaded)
+			factory.WarnAboutEndpoints(h.F.Streams, loaded)
 		}
 		if err := h.F.Style().Write(h.Out, command.format, command.doc); err != nil {
 			t.Fatalf("%s: %v", command.line, err)

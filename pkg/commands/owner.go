@@ -120,7 +120,7 @@ func (opts *ownerOptions) run(ctx context.Context, f *factory.Factory) (*report.
 	if assessment == nil {
 		return nil, 0, err
 	}
-	warnAboutEndpoints(f.Streams, assessment.Snapshot)
+	factory.WarnAboutEndpoints(f.Streams, assessment.Snapshot)
 	chosen, filterErr := filterVIPs(&f.Flags, assessment)
 	if filterErr != nil {
 		return nil, 0, filterErr
@@ -170,7 +170,7 @@ func queryOwnerHistory(ctx context.Context, f *factory.Factory) (*report.Ownersh
 	if ctx.Err() != nil {
 		return nil, 0, ctx.Err()
 	}
-	warnAboutEndpoints(f.Streams, assessment.Snapshot)
+	factory.WarnAboutEndpoints(f.Streams, assessment.Snapshot)
 	if assessment, err = filterVIPs(&f.Flags, assessment); err != nil {
 		return nil, 0, err
 	}

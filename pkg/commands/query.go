@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory"
-	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/usererr"
-	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/collect"
 	"github.com/vipctl/vipctl/pkg/report"
 )
@@ -88,24 +85,4 @@ func queryContexts[D any](ctx context.Context, f *factory.Factory, query queryFu
 	}
 	err = group.Wait()
 	return items, cli.WorstExitCode(codes...), err
-}
-
-// warnAboutEndpoints warns about Talos endpoints that are not control plane nodes or that resolve to the VIP.
-func warnAboutEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
-	warned := false
-	for _, e := range snap.Endpoints {
-		switch onVIP := slices.ContainsFunc(snap.VIPs, func(v cluster.VIP) bool { return slices.Contains(e.Addresses, v.Addr) }); {
-		case onVIP:
-			streams.Errorf("warning: Talos endpoint %s is the VIP, which is unreachable during a failover or when etcd is down", e.Name)
-		case e.Error != "":
-			streams.Errorf("warning: Talos endpoint %s is not a current control plane node: %s", e.Name, e.Error)
-		default:
-			continue
-		}
-		warned = true
-	}
-	if warned {
-		streams.Errorf("hint: the endpoints should be the control plane nodes. If they are not, run:")
-		streams.WriteLines([]string{"  $ " + remedy.For(snap).Command("talosctl config endpoint ADDRESS...")})
-	}
 }

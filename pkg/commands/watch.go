@@ -31,6 +31,7 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 		err = f.Flags.ResolveNodes(reading, first.Snapshot, false)
 	}
 	if err == nil {
+		factory.WarnAboutEndpoints(f.Streams, first.Snapshot)
 		if len(first.VIPs) == 0 {
 			f.Streams.Errorf("warning: no VIP found yet; use --vip ADDRESS to specify one")
 		}

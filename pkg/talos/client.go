@@ -77,6 +77,14 @@ func (c *Client) routeTo(n cluster.Node) (Route, error) {
 	}
 }
 
+type acceptHookKey struct{}
+
+// WithAcceptHook returns a context whose requests call hook when the first hop of their route accepts a TCP connection.
+// This distinguishes a slow host from one that is down. hook can be called more than once, from any goroutine.
+func WithAcceptHook(ctx context.Context, hook func()) context.Context {
+	return context.WithValue(ctx, acceptHookKey{}, hook)
+}
+
 // connection is an open connection to the Talos API.
 type connection struct {
 	*talosclient.Client
@@ -111,6 +119,7 @@ func (c *Client) connect(ctx context.Context, route Route) (*connection, context
 		ctx = talosclient.WithNode(ctx, route.Node)
 	}
 	dial := c.cfg.dialer()
+	acceptHook, _ := ctx.Value(acceptHookKey{}).(func())
 	endpoints := c.cfg.Endpoints
 	if route.Addr != "" {
 		endpoints = []string{route.Addr}
@@ -125,6 +134,9 @@ func (c *Client) connect(ctx context.Context, route Route) (*connection, context
 				conn.dialed.Store(addr)
 				tcp, err := dial(conn.traceDNS(ctx), addr)
 				conn.accepted.Store(err == nil)
+				if err == nil && acceptHook != nil {
+					acceptHook()
+				}
 				return lenientConn{tcp}, err
 			}),
 			// The context of each request decides when to give up, because it excludes pauses of this process.

@@ -254,7 +254,7 @@ func (f *Factory) collectForCompletion(cmd *cobra.Command) *checks.Assessment {
 	ctx, cancel := context.WithTimeout(cmd.Context(), cobrautil.CompletionTimeout)
 	defer cancel()
 	f.Flags.Timeout = min(f.Flags.Timeout, cobrautil.CompletionTimeout)
-	assessment, err := f.Collect(ctx, observer.CollectOptions{Facts: talos.Ownership, NodesOnly: true})
+	assessment, err := f.Collect(ctx, observer.CollectOptions{Facts: talos.Ownership, NodesOnly: true, MembersOnly: true})
 	if err != nil {
 		return &checks.Assessment{Snapshot: &cluster.Snapshot{}}
 	}

@@ -257,7 +257,7 @@ func (m *Move) nextOwner(ctx context.Context) string {
 		return ""
 	}
 	again := *m.Observer
-	again.Facts, again.NodesOnly, again.StopEarly = talos.Ownership, true, true
+	again.Facts, again.NodesOnly, again.MembersOnly, again.StopEarly = talos.Ownership, true, true, true
 	assessment, err := again.Collect(ctx)
 	if err != nil {
 		return ""

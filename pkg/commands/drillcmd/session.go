@@ -138,6 +138,7 @@ func (d *session) withClusterLock(ctx context.Context, do func(context.Context, 
 		d.doc.Locked = report.LockedMachine
 	}
 	stop()
+	factory.WarnAboutEndpoints(d.streams, d.initial.Snapshot)
 	err = do(ctx, d)
 	if d.samples != nil {
 		if err := d.samples.Close(); err != nil {

@@ -1,0 +1,29 @@
+package factory
+
+import (
+	"slices"
+
+	"github.com/vipctl/vipctl/internal/cli"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// WarnAboutEndpoints warns about the Talos endpoints that resolve to a VIP, and those that the snapshot does not cover.
+func WarnAboutEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
+	warned := false
+	for _, e := range snap.Endpoints {
+		switch onVIP := slices.ContainsFunc(snap.VIPs, func(v cluster.VIP) bool { return slices.Contains(e.Addresses, v.Addr) }); {
+		case onVIP:
+			streams.Errorf("warning: Talos endpoint %s is the VIP, which is unreachable during a failover or when etcd is down", e.Name)
+		case e.Error != "":
+			streams.Errorf("warning: the result does not cover Talos endpoint %s: %s", e.Name, e.Error)
+		default:
+			continue
+		}
+		warned = true
+	}
+	if warned {
+		streams.Errorf("hint: the endpoints should be the control plane nodes. If they are not, run:")
+		streams.WriteLines([]string{"  $ " + remedy.For(snap).Command("talosctl config endpoint ADDRESS...")})
+	}
+}
