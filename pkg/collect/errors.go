@@ -17,6 +17,8 @@ type NoNodeAvailableError struct {
 	Reasons []cluster.Reason
 	// Failures has the parts of each cause that names a node or endpoint.
 	Failures []Failure
+
+	possibleVIP string // see collector.possibleVIP
 }
 
 // Failure is the reason why one node or endpoint could not be queried.
@@ -63,11 +65,21 @@ func (e *NoNodeAvailableError) hint() (advice, command string) {
 		return "check that this host's clock is correct", ""
 	case slices.Contains(e.Reasons, cluster.WrongCertificate):
 		return "use --context or --talosconfig to select the credentials for this cluster. To see the current context, run", "talosctl config info"
-	case os.Getenv("HTTPS_PROXY")+os.Getenv("https_proxy") != "":
-		return "to connect without the proxy, unset HTTPS_PROXY or add the node addresses to NO_PROXY", ""
 	}
-	return "check that port 50000 on the nodes is reachable (VPN, DNS), or increase --timeout. " +
-		"Use --endpoints to try other endpoints. To see the current endpoints, run", "talosctl config info"
+	advice = "check that port 50000 on the nodes is reachable (VPN, DNS), or increase --timeout"
+	hasProxy := os.Getenv("HTTPS_PROXY")+os.Getenv("https_proxy") != ""
+	if hasProxy {
+		advice = "to connect without the proxy, unset HTTPS_PROXY or add the node addresses to NO_PROXY"
+	}
+	switch {
+	case e.possibleVIP != "":
+		return fmt.Sprintf("if %s is the VIP, it is down whenever etcd is. Pass the address of a control plane node with --endpoints. Otherwise, %s",
+			e.possibleVIP, advice), ""
+	case hasProxy:
+		return advice, ""
+	default:
+		return advice + ". Use --endpoints to try other endpoints. To see the current endpoints, run", "talosctl config info"
+	}
 }
 
 // IsSilence reports whether the error is caused by unreachable nodes. It returns false if the cause may be on
@@ -80,7 +92,7 @@ func (e *NoNodeAvailableError) IsSilence(snap *cluster.Snapshot) bool {
 
 // unreachableError returns a *NoNodeAvailableError, or nil if at least one control plane node could be queried.
 func (c *collector) unreachableError(snap *cluster.Snapshot) error {
-	e := &NoNodeAvailableError{}
+	e := &NoNodeAvailableError{possibleVIP: c.possibleVIP()}
 	add := func(target, detail string, reason cluster.Reason) {
 		e.Causes, e.Reasons = append(e.Causes, target+": "+detail), append(e.Reasons, reason)
 		e.Failures = append(e.Failures, Failure{Target: target, Detail: detail})
@@ -108,4 +120,22 @@ func (c *collector) unreachableError(snap *cluster.Snapshot) error {
 		e.Causes = []string{"no nodes specified (when connecting through a proxy, list the control plane nodes with --nodes)"}
 	}
 	return e
+}
+
+// possibleVIP returns the name of the first endpoint if all endpoints lead to the same address, and no host has that
+// address. Only a node can tell a VIP from the address of a node that is down.
+func (c *collector) possibleVIP() string {
+	if c.cfg.Forwarded || len(c.endpoints) == 0 || len(c.endpoints[0].Addresses) == 0 {
+		return ""
+	}
+	first := c.endpoints[0]
+	for _, e := range c.endpoints {
+		if !slices.Contains(e.Addresses, first.Addresses[0]) || e.mostAdvancedCall().unreachableFact().Reason != cluster.NoConnection {
+			return ""
+		}
+	}
+	if first.Addresses[0].IsLoopback() {
+		return ""
+	}
+	return first.Name
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/commands/drillcmd"
 	"github.com/vipctl/vipctl/pkg/report"
@@ -82,7 +83,12 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 		f.Streams.Errorf("hint: the talosconfig has %s. Use --all-contexts to show all of them", text.Count(len(file.Contexts()), "context", "contexts"))
 	}
 	if len(names) == 1 {
-		err = cmp.Or(err, failed[0])
+		return cmp.Or(err, failed[0], cli.Exit(code))
+	}
+	for i, name := range names {
+		if hint := usererr.HintOf(open(name).Flags.Renderer().Hint(failed[i])); hint != "" {
+			f.Streams.Errorf("hint: context %s: %s", name, factory.AnnotateSingleContextFlags(hint))
+		}
 	}
 	return cmp.Or(err, cli.Exit(code))
 }

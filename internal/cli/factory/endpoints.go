@@ -16,7 +16,7 @@ func WarnAboutEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
 		case onVIP:
 			streams.Errorf("warning: Talos endpoint %s is the VIP, which is unreachable during a failover or when etcd is down", e.Name)
 		case e.Error != "":
-			streams.Errorf("warning: the result does not cover Talos endpoint %s: %s", e.Name, e.Error)
+			streams.Errorf("warning: Talos endpoint %s was not checked, and is not a known control plane node: %s", e.Name, e.Error)
 		default:
 			continue
 		}

@@ -159,6 +159,15 @@ func TestCauseIsNamed(t *testing.T) {
 			problems: "note nodes-answer [cp-1 cp-2 cp-3]",
 		},
 		{
+			name: "the only endpoint is the VIP of a cluster without etcd",
+			snapshot: &cluster.Snapshot{
+				TakenAt:   snap.TestTime,
+				Endpoints: []cluster.Endpoint{{Name: snap.TestVIP.String(), Addresses: []netip.Addr{snap.TestVIP}}},
+				Nodes:     []cluster.Node{{Name: snap.TestVIP.String(), Addr: snap.TestVIP, Reachable: snap.Missing[bool](cluster.NoConnection)}},
+			},
+			problems: "fail nodes-answer [192.0.2.50]",
+		},
+		{
 			name:     "a firewall drops the first TLS message",
 			snapshot: snapshot(t, "../causes/firewall-drops-the-tls-hello"),
 			problems: "fail nodes-answer [10.5.0.2 10.5.0.3 10.5.0.4]",

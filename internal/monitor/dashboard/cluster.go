@@ -14,6 +14,7 @@ import (
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/monitor/watch"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/internal/util/wrap"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -233,7 +234,11 @@ func (m *model) renderRebootSafety(s watch.State, node string) string {
 func (m *model) renderProblems(s watch.State) (lines []string) {
 	switch {
 	case s.Error != nil:
-		return append([]string{m.paint.bad("Failed to query the cluster")}, m.wrap("  "+s.Error.Error(), "  ")...)
+		lines := append([]string{m.paint.bad("Failed to query the cluster")}, m.wrap("  "+s.Error.Error(), "  ")...)
+		if hint := usererr.HintOf(s.Error); hint != "" {
+			lines = append(lines, m.wrap("  hint: "+hint, "  ")...)
+		}
+		return lines
 	case s.Assessment == nil:
 		return []string{"Checking the cluster..."}
 	case s.IsOutOfDate():

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/collect"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
@@ -197,8 +198,13 @@ func Overview(states []State) *report.StatusReport {
 func (w *Watch) storePoll(l pollResult) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	isFirstPoll := w.state.Error == nil && w.state.Assessment == nil
 	w.state.Error = l.err
 	if l.err != nil {
+		noNode, isUnreachable := errors.AsType[*collect.NoNodeAvailableError](l.err)
+		if isUnreachable && isFirstPoll && w.Warn != nil { // the endpoints may be wrong
+			w.Warn("hint: cluster %s is unreachable: %s", w.Context, noNode.Hint())
+		}
 		return
 	}
 	if w.Warn != nil && w.state.Assessment == nil && len(l.VIPs) == 0 {

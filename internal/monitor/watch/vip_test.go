@@ -17,6 +17,7 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/collect"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
@@ -140,6 +141,17 @@ func TestFastFailoverUnavailableWithExpiredTalosconfig(t *testing.T) {
 	}
 	if isWarning(logged[1]) || !strings.Contains(logged[1], "prod") {
 		t.Errorf("second line = %q; want the recovery of prod", logged[1])
+	}
+}
+
+func TestFirstFailedPollPrintsTheHint(t *testing.T) {
+	var logged []string
+	w := New(Cluster{Context: "prod", Warn: func(format string, args ...any) { logged = append(logged, fmt.Sprintf(format, args...)) }})
+	err := &collect.NoNodeAvailableError{}
+	w.storePoll(pollResult{err: err})
+	w.storePoll(pollResult{err: err})
+	if len(logged) != 1 || !strings.HasSuffix(logged[0], err.Hint()) {
+		t.Errorf("logged %q; want the hint once", logged)
 	}
 }
 

@@ -103,6 +103,11 @@ var checkOmni = []string{
 	"$ kubectl get nodes",
 }
 
+var possibleVIPFix = []string{
+	"If {address} is the VIP, it is down whenever etcd is. Pass the address of a control plane node with --endpoints.",
+	"Otherwise, check the power and network of {nodes}, then its console.",
+}
+
 var testMTU = []string{
 	"Test whether 1500-byte packets get through:",
 	"$ ping -M do -s 1472 {address}",
@@ -245,6 +250,10 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 		s.Fix = wrongClockFix(d)
 	case cluster.NoConnection:
 		adviseOnOfflineNode(d, s, n)
+		if mayBeVIP(d, n) {
+			s.Evidence += " It is the only endpoint, so it may be the VIP instead of a node."
+			s.Impact, s.Fix = "The state of the cluster is unknown.", possibleVIPFix
+		}
 	default:
 	}
 	if reason == cluster.Silent && len(d.Snapshot.Nodes) == 1 { // no other node shows that the path works
@@ -253,6 +262,11 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	if d.Snapshot.Forwarded {
 		s.Fix = checkOmni
 	}
+}
+
+// mayBeVIP reports whether an unreachable node is known only as the address of the Talos endpoint.
+func mayBeVIP(d *diagnosis.Diagnosis, n *cluster.Node) bool {
+	return len(d.Snapshot.Nodes) == 1 && n.Name == n.Addr.String() && !n.Addr.IsLoopback() && !d.Snapshot.Forwarded
 }
 
 // adviseOnOfflineNode adds the steps for a node that may have a new address, be retired, or keep other nodes out of etcd.
