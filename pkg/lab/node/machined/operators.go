@@ -113,6 +113,7 @@ func (o *operatorManager) runWhileLinkUp(ctx context.Context, vip node.VIP) {
 	for o.waitForLinkState(ctx, link, true) {
 		run, cancel := context.WithCancel(ctx)
 		o.runs.Store(vip, cancel)
+		o.log("starting operator", vip)
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -122,12 +123,22 @@ func (o *operatorManager) runWhileLinkUp(ctx context.Context, vip node.VIP) {
 			}
 		}()
 		o.waitForLinkState(run, link, false)
+		o.log("stopping operator", vip)
 		cancel()
 		<-done
 		if !background.Sleep(ctx, 10*time.Millisecond) {
 			return
 		}
 	}
+}
+
+// log writes a message of the OperatorSpecController about an operator.
+func (o *operatorManager) log(message string, vip node.VIP) {
+	id := "vip/" + vip.Link
+	if o.m.Config.HasChange(node.Documents) {
+		id += "/" + vip.Addr.String()
+	}
+	o.m.Journal.ControllerLogger(resources.OperatorSpecOwner).Debug(message, "operator", id)
 }
 
 // waitForLinkState waits until the interface is up or down, as requested. It returns false if ctx is done
