@@ -83,6 +83,7 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 			return nil, err
 		}
 	}
+	o.explainMissingFinalizers(ctx, snap)
 	assessment := checks.Assess(snap)
 	if o.findConflictingServices(ctx, assessment) {
 		assessment = checks.Assess(snap)

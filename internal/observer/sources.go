@@ -25,8 +25,11 @@ func (o *Observer) sources() []collect.Source {
 	if o.Facts.HasDetails() {
 		sources = append(sources, arp.New(arp.Options{Linger: shortLinger}).Nodes)
 	}
-	if o.Queue || (o.QueueIfAdmin && slices.Contains(o.Talosconfig.Roles(), "os:admin")) {
+	if o.Queue || (o.QueueIfAdmin && o.isAdmin()) {
 		sources = append(sources, o.Etcd().Source)
 	}
 	return sources
 }
+
+// isAdmin reports whether the talosconfig is known to have the os:admin role.
+func (o *Observer) isAdmin() bool { return slices.Contains(o.Talosconfig.Roles(), "os:admin") }

@@ -56,7 +56,7 @@ func (a *Assessment) NeedsConfirmation() bool {
 		return (m.IsUnreliable && m.State == analysis.Healthy) || m.State == analysis.Learning
 	}
 	isIdle := func(n *cluster.Node) bool {
-		return len(n.VIPs.Value) > 0 && n.Services.Known() && analysis.HasNoCampaigns(n) && vips.WhyNotInElection(a.diagnosis, n) == ""
+		return n.Services.Known() && vips.LacksFinalizer(a.diagnosis, n) && len(n.LostFinalizers.Value) == 0
 	}
 	etcd, nodes := a.diagnosis.Etcd, a.Snapshot.Each()
 	return slices.ContainsFunc(a.VIPs, mayBeHandover) ||

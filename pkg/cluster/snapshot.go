@@ -275,6 +275,10 @@ type Node struct {
 	KubernetesReady Fact[bool] `json:"kubernetesReady"`
 	// Cordoned is whether the node is marked unschedulable in Kubernetes.
 	Cordoned Fact[bool] `json:"cordoned,omitzero"`
+	// LostFinalizers lists the campaigns that continue although Campaigns omits their interface. The VIPs of an interface
+	// share one finalizer, which Talos deletes when any of them is removed. It is collected only if Campaigns is empty
+	// for no other known reason.
+	LostFinalizers Fact[[]Campaign] `json:"lostFinalizers,omitzero"`
 	// KubernetesName is the node's name in Kubernetes: its hostname, including the domain if registerWithFQDN
 	// is set.
 	KubernetesName Fact[string] `json:"kubernetesName,omitzero"`
@@ -460,6 +464,12 @@ type EtcdConfig struct {
 	// ChangedAt is the time of the last change by the node's clock, or zero if unknown. A change takes effect
 	// when etcd next starts.
 	ChangedAt time.Time `json:"changedAt,omitzero"`
+}
+
+// Campaign is the participation of one interface of a node in the election of a VIP.
+type Campaign struct {
+	VIP  netip.Addr `json:"vip"`
+	Link string     `json:"link"`
 }
 
 // Layered is an address that a Talos configuration layer requests on an interface.

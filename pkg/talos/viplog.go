@@ -213,6 +213,9 @@ const minRebootGap = 3 * time.Second
 // API.
 const maxReleaseDelay = 10 * time.Second
 
+// operatorController is the Talos controller that runs the VIP operators.
+const operatorController = "network.OperatorSpecController"
+
 // The Talos log messages about VIPs.
 const (
 	msgAcquired      = "enabled shared IP"
@@ -254,7 +257,7 @@ func (t *vipLogParser) parseLine(line []byte) {
 		IP         netip.Addr `json:"ip"`
 		Link       string     `json:"link"`
 	}
-	if err := json.Unmarshal(append([]byte("{"), fields...), &by); err != nil || by.Controller != "network.OperatorSpecController" {
+	if err := json.Unmarshal(append([]byte("{"), fields...), &by); err != nil || by.Controller != operatorController {
 		return
 	}
 	switch message := vipMessages[known]; message {

@@ -41,7 +41,6 @@ func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 	}
 	var removed []netip.Addr
 	for _, addr := range regression.LostVIPs(r.Baseline, collected.Snapshot) {
-		regression.RestoreCampaigns(r.Baseline, collected.Snapshot, addr)
 		if r.mayRemove(addr) {
 			removed = append(removed, addr)
 		}

@@ -57,23 +57,6 @@ func lacksVIP(n *cluster.Node, addr netip.Addr) bool {
 	return n.VIPs.Known() && !slices.Contains(n.VIPs.Value, addr)
 }
 
-// RestoreCampaigns corrects a snapshot from which a VIP was removed. The VIPs of an interface share the finalizer that shows
-// their campaigns, and Talos deletes it with the first of them. For such a node, the elections in etcd are the evidence.
-func RestoreCampaigns(before, after *cluster.Snapshot, removed netip.Addr) {
-	for _, n := range after.Each() {
-		if !hasLostVIP(before, n, removed) || !analysis.HasNoCampaigns(n) {
-			continue
-		}
-		isCandidate := func(v cluster.VIP) bool {
-			isOwnKey := func(key cluster.Candidate) bool { return key.Hostname == n.Hostname.Value }
-			return !lacksVIP(n, v.Addr) && slices.ContainsFunc(analysis.NewestElection(&v).Candidates, isOwnKey)
-		}
-		if was := analysis.FindSameNode(before, n); !n.BootedSince(was) && slices.ContainsFunc(after.VIPs, isCandidate) {
-			n.Campaigns = was.Campaigns
-		}
-	}
-}
-
 // checkLostVIPs reports the loss of a VIP, which is usually due to a forgotten patch.
 func (c Comparison) checkLostVIPs(found *diagnosis.Report) {
 	for _, addr := range LostVIPs(c.Before.Snapshot, c.After.Snapshot) {

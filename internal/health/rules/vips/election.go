@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -34,7 +33,8 @@ var ElectionCheck = diagnosis.Check{
 		"The check only warns if a node is out of the election for a temporary reason, such as a boot, an etcd " +
 			"alarm, or an unhealthy etcd member or kubelet. The node rejoins automatically afterward.",
 		"*Evidence:* Talos adds a finalizer to the KubeletLifecycle resource for each interface that is in a VIP " +
-			"election (`talosctl -n NODE get kubeletlifecycle -o yaml`). *Source:* " +
+			"election (`talosctl -n NODE get kubeletlifecycle -o yaml`). If it is missing, vipctl reads the node's log, " +
+			"or else the election in etcd. *Source:* " +
 			"[siderolabs/talos#8662](https://github.com/siderolabs/talos/issues/8662).",
 	},
 }
@@ -52,10 +52,23 @@ var (
 	}
 	finalizerRemoved = diagnosis.Type{
 		Check: ElectionID, Severity: diagnosis.Warn, IsLatent: true,
-		Summary:  "cannot confirm that {nodes} {is|are} in the election for {vip}",
-		Evidence: "Even the owner lacks the finalizer of its VIP. Removing one of two VIPs from an interface deletes the finalizer that they share.",
-		Impact:   "The nodes probably still campaign, but a shutdown no longer waits until the VIP is released.",
+		Summary:  "a shutdown of {nodes} will not wait until {vip} is released",
+		Evidence: "{node} is in the election, but has no VIP finalizer. Removing one of two VIPs from an interface deletes the finalizer that they share.",
+		Impact:   "If the node owns the VIP at its next reboot, the failover can take as long as after a crash.",
 		Fix:      []string{"A reboot restores the finalizer. Reboot one node at a time, and the owner last. Start with:", "$ vipctl roll {node}"},
+	}
+	electionUnconfirmed = diagnosis.Type{
+		Check: ElectionID, Severity: diagnosis.Warn, IsLatent: true,
+		Summary: "cannot confirm that {nodes} {is|are} in the election for {vip}",
+		Evidence: "{node} has no VIP finalizer, and its VIPs may have changed since it booted. " +
+			"Removing one of two VIPs from an interface deletes the finalizer that they share.",
+		Impact: "The nodes probably still campaign, but a shutdown no longer waits until the VIP is released.",
+		Fix: []string{
+			"Check that the VIP is configured on an interface that exists and is up:",
+			listInterfaces,
+			"If it is, a reboot restores the finalizer. Reboot one node at a time, and the owner last. Start with:",
+			"$ vipctl roll {node}",
+		},
 	}
 	electionPending = diagnosis.Type{
 		Check: ElectionID, Severity: diagnosis.Warn, Breaks: diagnosis.Candidacy, Needs: diagnosis.CandidateNeeds,
@@ -70,8 +83,16 @@ var (
 // The evidence is the finalizers that the node's VIP operators hold on its KubeletLifecycle. There is one per interface,
 // not one per VIP (Talos v1.13.9 internal/app/machined/pkg/controllers/network/operator/vip.go).
 func checkCandidate(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node, addr netip.Addr) {
-	_, isOwner := n.Holds(addr)
-	if isOwner || !n.VIPs.Known() || !n.Addresses.Known() { // without its addresses, the node may be the owner
+	if !n.VIPs.Known() || !n.Addresses.Known() { // without its addresses, the node may be the owner
+		return
+	}
+	if _, isOwner := n.Holds(addr); isOwner {
+		isLastToRepair := !d.Nodes.Any(func(other *cluster.Node) bool { return other.Name != n.Name && LacksFinalizer(d, other) })
+		if LacksFinalizer(d, n) && isElected(n, addr) && isLastToRepair {
+			found.Add(&finalizerRemoved, n.Name).On(addr).Fix = []string{
+				"Move the VIP. The node gets a new finalizer when it rejoins the election:", "$ vipctl failover --vip {vip}",
+			}
+		}
 		return
 	}
 	if !analysis.HasNoCampaigns(n) {
@@ -84,15 +105,14 @@ func checkCandidate(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.
 		found.Add(&electionPending, n.Name).On(addr).With("reason", reason)
 		return
 	}
-	ownsWithoutFinalizer := func(owner *cluster.Node) bool {
-		isElected := func(a cluster.Layered) bool { return a.Prefix.Addr() == addr && a.Layer == "operator" }
-		return analysis.HasNoCampaigns(owner) && slices.ContainsFunc(owner.Layers.Value, isElected) && WhyNotInElection(d, owner) == ""
-	}
-	if d.Nodes.Any(ownsWithoutFinalizer) {
+	switch campaignsWithoutFinalizer(d, n, addr) {
+	case diagnosis.Pass:
 		found.Add(&finalizerRemoved, n.Name).On(addr)
-		return
+	case diagnosis.Unknown:
+		found.Add(&electionUnconfirmed, n.Name).On(addr)
+	default:
+		reportNotInElection(d, found, n, addr)
 	}
-	reportNotInElection(d, found, n, addr)
 }
 
 func reportNotInElection(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node, addr netip.Addr) {

@@ -30,6 +30,8 @@ type Successor struct {
 	// Why is a clause that follows the node's name and a comma, and states why the node may not
 	// serve. It is empty if Serves is Pass.
 	Why string
+	// isUnconfirmed is true if the node has no finalizer, and no other evidence shows whether it is in the election.
+	isUnconfirmed bool
 }
 
 // PredictMove predicts where a VIP goes if the given nodes go down.
@@ -49,7 +51,8 @@ func PredictMove(d *diagnosis.Diagnosis, v *analysis.VIP, down ...string) Move {
 		case !hasElectionFacts(n):
 			serves, why = diagnosis.Unknown, "whose VIP election status is unknown"
 		}
-		move.To = append(move.To, Successor{Node: n.Name, Serves: serves, Why: why})
+		isUnconfirmed := campaignsWithoutFinalizer(d, n, v.Addr) == diagnosis.Unknown
+		move.To = append(move.To, Successor{Node: n.Name, Serves: serves, Why: why, isUnconfirmed: isUnconfirmed})
 	}
 	return move
 }
@@ -64,7 +67,13 @@ func mayBeCandidate(d *diagnosis.Diagnosis, n *cluster.Node, v *analysis.VIP) bo
 	if !hasElectionFacts(n) {
 		return true
 	}
-	return len(n.Campaigns.Value) > 0 && slices.Contains(n.VIPs.Value, v.Addr) && !analysis.CampaignsOnlyForOtherVIPs(n, v.Addr)
+	if !slices.Contains(n.VIPs.Value, v.Addr) {
+		return false
+	}
+	if analysis.HasNoCampaigns(n) {
+		return campaignsWithoutFinalizer(d, n, v.Addr) != diagnosis.Fail
+	}
+	return !analysis.CampaignsOnlyForOtherVIPs(n, v.Addr)
 }
 
 // wouldServeAsOwner reports whether the node would serve clients if it owned the VIP, and if not, why.
@@ -105,6 +114,9 @@ func (m Move) Verdict() (diagnosis.Status, string) {
 				return status, fmt.Sprintf("%s may move to %s, %s", m.vip.Addr, successor.Node, successor.Why)
 			}
 		}
+	}
+	if !slices.ContainsFunc(m.To, func(s Successor) bool { return !s.isUnconfirmed }) {
+		return diagnosis.Unknown, fmt.Sprintf("cannot confirm that %s is in the election for %s", m.To[0].Node, m.vip.Addr)
 	}
 	for _, finding := range m.vip.Findings {
 		isStaleKeyAhead := finding.Kind == vip.GhostKey && m.vip.IsBlockedByStaleKey()
