@@ -85,6 +85,7 @@ type run struct {
 	fault    Fault
 	power    *TrackedSwitch // the target's power controller; nil if the mode does not need one
 	isManual bool           // the operator cuts and restores the power
+	request  cutRequest     // only in a manual drill
 	prompted []string       // the nodes that the operator was prompted to power on
 
 	observation Observation

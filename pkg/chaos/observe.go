@@ -15,7 +15,7 @@ import (
 // was disrupted and the drill ends as Refused.
 func (r *run) inject(ctx, undoCtx context.Context) (accepted bool) {
 	if r.isManual {
-		return r.awaitManualCut(ctx)
+		return r.awaitManualCut(ctx, undoCtx)
 	}
 	r.out.Phase = Injected // nothing slow may happen between this instant and the request
 	r.out.FaultAt = r.elapsed()
