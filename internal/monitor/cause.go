@@ -34,13 +34,14 @@ type Owner struct {
 	// ReleasedVIP is true if the node reported releasing the VIP. Watched is true if the monitor would have
 	// received such a report.
 	ReleasedVIP, Watched bool
-	// Reachable is true if the node's Talos API responds now. WasUnreachable is true if the API was
-	// unreachable at some point since the outage began.
+	// Reachable is true if the node's Talos API responds now, or if the node is known to have been running after the
+	// outage. WasUnreachable is true if the API was unreachable around the time of the outage.
 	Reachable, WasUnreachable bool
-	// Stage is the node's current Talos machine stage, such as rebooting.
+	// Stage is the node's Talos machine stage just after the outage, such as rebooting, or "".
 	Stage string
-	// Booted is true if the node has booted since the outage began.
-	Booted bool
+	// Booted is true if the node has booted since the outage began. If the node had been running again before its last
+	// boot, BootedLater is true instead, and an earlier boot cannot be detected.
+	Booted, BootedLater bool
 	// AllNodesDown is true if the other control plane nodes were down at the same time.
 	AllNodesDown bool
 	// SessionLost is true if the node's log shows that it released the VIP because its etcd session ended.
@@ -70,6 +71,11 @@ type Owner struct {
 	// describes the problem.
 	Found       Cause
 	FoundReason string
+}
+
+// LostVIPWhileUnreachable reports whether the VIP moved away from an unreachable node that had not released it.
+func (o Owner) LostVIPWhileUnreachable(moved bool) bool {
+	return moved && o.WasUnreachable && !o.ReleasedVIP
 }
 
 // APIServerFailed reports whether at least half of the probes of a kube-apiserver on its node's own address failed
@@ -131,6 +137,8 @@ func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:
 // determineCauseOnRunningOwner is DetermineCause for an owner that is reachable and has not rebooted.
 func determineCauseOnRunningOwner(moved bool, o Owner) (Cause, string) {
 	switch {
+	case o.LostVIPWhileUnreachable(moved) && o.BootedLater:
+		return Unknown, o.Name + " crashed or was temporarily unreachable (a later reboot hides which)"
 	case o.WasUnreachable && !o.ReachedByPeers && (!o.ReleasedVIP || o.ConfirmedDown || o.SessionLost):
 		return CutOff, o.Name + " was temporarily unreachable from this host"
 	case o.WasUnreachable && o.ReachedByPeers && !moved:

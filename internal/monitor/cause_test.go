@@ -57,6 +57,12 @@ func TestDetermineCause(t *testing.T) {
 			want:  Crashed,
 		},
 		{
+			name:  "owner was temporarily unreachable and rebooted after it had reconnected",
+			moved: true,
+			owner: Owner{Reachable: true, WasUnreachable: true, BootedLater: true},
+			want:  Unknown,
+		},
+		{
 			name:  "owner was temporarily unreachable from the monitor and from other nodes",
 			moved: true,
 			owner: Owner{Reachable: true, WasUnreachable: true, ConfirmedDown: true},

@@ -46,7 +46,16 @@ func (ex *explainer) wereAllNodesDown(x *explanation) bool {
 		return false
 	}
 	earliestBoot := ex.toWallTime(x.clusterOutage.earliestBoot)
-	reachable := slices.DeleteFunc(slices.Clone(ex.lastPoll.Snapshot.Nodes), isUnreachable)
-	stayedUp := func(n cluster.Node) bool { return n.BootTime.Value.Before(earliestBoot) }
-	return len(reachable) > 0 && !slices.ContainsFunc(reachable, stayedUp)
+	latestBoot := ex.toWallTime(x.clusterOutage.End).Add(cluster.BootJitter)
+	hasBooted := false
+	for _, n := range ex.lastPoll.Snapshot.Nodes {
+		if isUnreachable(n) || n.BootTime.Value.After(latestBoot) { // the node's state during the outage is unknown
+			continue
+		}
+		if n.BootTime.Value.Before(earliestBoot) {
+			return false
+		}
+		hasBooted = true
+	}
+	return hasBooted
 }

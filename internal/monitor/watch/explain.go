@@ -48,6 +48,8 @@ type explanation struct {
 	// comparisons.
 	created, began, ended time.Time
 	reported              bool
+	// wasOwnerQueried is true once a poll has reached the previous owner after the outage.
+	wasOwnerQueried bool
 	// observedReason describes the cause without the help of logs.
 	observedReason string
 	// settled is when the cause became final, or zero. The reason can still change.
@@ -114,18 +116,30 @@ func (ex *explainer) recordOutageCauses(began time.Time) {
 		}
 		x.clusterOutage = nil // later boots are unrelated
 		ex.applyAgentLog(x)
+		if n := ex.lastPoll.Snapshot.Node(x.OldOwner); n != nil && !isUnreachable(*n) {
+			x.wasOwnerQueried = true
+		}
 		owner := ex.previousOwnerState(x)
 		if x.onlyIfRebooted && !owner.Booted {
 			ex.recordPendingGap(x)
-			return owner.Reachable || ex.wall.Sub(x.ended) > monitor.Silent.LearnsFor()
+			return x.wasOwnerQueried || ex.wall.Sub(x.ended) > monitor.Silent.LearnsFor()
 		}
 		x.onlyIfRebooted = false
 		ex.reportCause(x, owner)
-		if x.settled.IsZero() && ex.wall.Sub(x.ended) > x.Cause.LearnsFor() {
+		if x.settled.IsZero() && ex.wall.Sub(x.ended) > x.learnsFor(owner) {
 			x.settled = ex.wall
 		}
 		return !x.settled.IsZero() && (x.Cause.IsCertain() || ex.wall.Sub(x.settled) > etcdLogDelay)
 	})
+}
+
+// learnsFor returns how long after the outage its cause may still be revised. Only a poll that reaches the owner shows
+// whether the owner rebooted while it was unreachable.
+func (x *explanation) learnsFor(owner monitor.Owner) time.Duration {
+	if owner.WasUnreachable && !x.wasOwnerQueried && !x.Cause.IsCertain() {
+		return monitor.Silent.LearnsFor()
+	}
+	return x.Cause.LearnsFor()
 }
 
 // shouldRepoll reports whether polling again could reveal the cause of an outage. An unreachable owner need not be polled:
@@ -269,55 +283,6 @@ func (ex *explainer) ownerStateDuringOutage(d *suspectedOutage, downtime monitor
 		}
 	}
 	return o
-}
-
-// previousOwnerState returns the state of the previous owner, from the last poll and its address watch.
-func (ex *explainer) previousOwnerState(x *explanation) monitor.Owner {
-	o, now := x.observed, ex.lastPoll.Snapshot.Node(x.OldOwner)
-	if v := ex.vips[x.addr]; v != nil && !x.reported && o.Found == "" && v.found.cause == monitor.ForeignHost { // the foreign host is still present
-		o.Found, o.FoundReason = v.found.cause, v.found.reason
-	}
-	bootedSince := now != nil && now.BootTime.Value.After(*x.StartedAt)
-	if now == nil || (x.before == nil && !bootedSince && !isUnreachable(*now)) {
-		return monitor.Owner{Found: o.Found, FoundReason: o.FoundReason}
-	}
-	o.Reachable, o.Stage = now.Reachable.Known(), now.Stage.Value.Stage
-	o.Booted = bootedSince
-	if x.before != nil {
-		o.Booted, o.Restarted = now.BootedSince(x.before), restartedService(x, now)
-	}
-	if !x.Moved() && now.BootTime.Value.After(x.ended) { // the node booted only after the VIP had recovered, so the boot is unrelated
-		o.Booted = false
-	}
-	if n := ex.nodes[x.OldOwner]; n != nil {
-		o.WasUnreachable = n.wasUnreachableBetween(x.began, x.ended.Add(monitor.SameCauseWindow))
-	}
-	o.SessionLost, o.Replaced = ex.releaseReasonFromLog(x)
-	return o
-}
-
-// releaseReasonFromLog reports whether, according to its log, the previous owner released the VIP because it
-// lost its etcd session or because another node won the election.
-func (ex *explainer) releaseReasonFromLog(x *explanation) (session, election bool) {
-	for _, turn := range ex.lastPoll.logs[x.OldOwner].Turns {
-		if turn.VIP == x.addr && turn.At.After(ex.toWallTime(x.downtime.Start).Add(-maxClockSkew)) {
-			session, election = session || turn.SessionLost, election || turn.Replaced
-		}
-	}
-	return session, election
-}
-
-// restartedService returns the service whose restart could have made the previous owner release the VIP, or
-// "".
-func restartedService(x *explanation, now *cluster.Node) string {
-	for _, is := range now.Services.Value {
-		wasOlder := func(was cluster.Service) bool { return was.ID == is.ID && was.Since.Before(is.Since) }
-		isRecent := is.State == cluster.ServiceRunning && is.Since.Sub(x.ended).Abs() < maxClockSkew
-		if (is.ID == "etcd" || is.ID == "kubelet") && isRecent && slices.ContainsFunc(x.before.Services.Value, wasOlder) {
-			return is.ID
-		}
-	}
-	return ""
 }
 
 // finding is a cause of an outage that a poll found.

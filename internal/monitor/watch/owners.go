@@ -3,14 +3,12 @@ package watch
 import (
 	"cmp"
 	"maps"
-	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/observer/eventloop"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/talos"
 )
 
 // ownerTracker derives the owner of each VIP from the addresses that the nodes report.
@@ -24,27 +22,6 @@ type ownerTracker struct {
 // plus the heartbeat timeout of 1.5s. For that long after a move, two nodes can appear to have the VIP.
 const unreachableDelay = 6500 * time.Millisecond
 
-// watchedNode is a node that reports its addresses whenever they change.
-type watchedNode struct {
-	name string
-	addr netip.Addr
-	// last is the node's latest report.
-	last talos.AddressChange
-	// lostAt and reconnectedAt are when the node's address watch last disconnected and reconnected, or zero.
-	lostAt, reconnectedAt time.Time
-}
-
-// wasWatchedAt reports whether the node's address watch was connected at the given time, based on its last
-// disconnection.
-func (n *watchedNode) wasWatchedAt(at time.Time) bool {
-	return at.Before(n.lostAt) || (n.last.Gap == nil && !at.Before(n.reconnectedAt))
-}
-
-// wasUnreachableBetween reports whether the node was unreachable at any point between two times.
-func (n *watchedNode) wasUnreachableBetween(from, to time.Time) bool {
-	return !n.lostAt.IsZero() && n.lostAt.Before(to) && (n.last.Gap != nil || n.reconnectedAt.After(from))
-}
-
 func isUnreachable(n cluster.Node) bool { return !n.Reachable.Known() }
 
 // handleAddressChange processes the current addresses of a node.
@@ -57,13 +34,7 @@ func (ot *ownerTracker) handleAddressChange(c eventloop.AddressChange) {
 		ot.pollNow()
 	}
 	wasReachable, isReachable := n.last.Gap == nil, c.Gap == nil
-	n.last = c.AddressChange
-	switch {
-	case wasReachable && !isReachable:
-		n.lostAt = c.At
-	case !wasReachable && isReachable:
-		n.reconnectedAt = c.At
-	}
+	n.addReport(c.AddressChange, ot.vips)
 	for addr, v := range ot.vips {
 		if isReachable {
 			ot.updateNodeOwnership(v, n, wasReachable, c.Holds(addr))

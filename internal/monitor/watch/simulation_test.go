@@ -48,6 +48,8 @@ type simulation struct {
 	moves           []agentlog.Move          // in the agents' logs
 	partition       [2]time.Duration         // start and end of a full partition, according to the etcd logs
 	kubeletRestarts map[string]time.Duration // when each node's kubelet was restarted
+	stages          map[string]string        // each node's machine stage
+	pollsFrom       time.Duration            // no poll runs before this time
 	lastReport      map[string]string        // each node's last address report
 	probes          map[target]time.Duration // when probing of each target started
 	messages        []string                 // published events, as messages
@@ -134,7 +136,7 @@ func (w *simulation) run(until time.Duration) {
 		for _, name := range w.nodes() {
 			w.report(name)
 		}
-		if !start.Add(w.now).Before(w.tracker.nextPoll) {
+		if w.now >= w.pollsFrom && !start.Add(w.now).Before(w.tracker.nextPoll) {
 			w.tracker.nextPoll = start.Add(w.now + time.Minute)
 			w.send(w.poll())
 		}
@@ -231,6 +233,9 @@ func (w *simulation) poll() pollResult {
 		}
 		n.BootTime = cluster.Got(start.Add(w.booted[name] - time.Hour))
 		n.VIPs = cluster.Got([]netip.Addr{theVIP})
+		if stage := w.stages[name]; stage != "" {
+			n.Stage = cluster.Got(cluster.Stage{Stage: stage})
+		}
 		n.Services = cluster.Got([]cluster.Service{{ID: "kubelet", State: "Running", Since: start.Add(w.kubeletRestarts[name])}})
 		own := []cluster.Address{{Prefix: netip.PrefixFrom(n.Addr, 24), Link: "eth0"}}
 		if w.owner == name {

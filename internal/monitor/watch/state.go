@@ -125,8 +125,8 @@ func (w *Watch) updateState() {
 func (t *tracker) vipStatesAndUnreachableNodes() (vips []VIP, unreachable map[string]time.Time) {
 	vips, unreachable = make([]VIP, 0, len(t.vips)), map[string]time.Time{}
 	for name, n := range t.nodes {
-		if n.last.Gap != nil && !n.lostAt.IsZero() {
-			unreachable[name] = n.lostAt
+		if state := n.latestState(); !state.isReachable && !state.since.IsZero() {
+			unreachable[name] = state.since
 		}
 	}
 	for addr, v := range t.vips {

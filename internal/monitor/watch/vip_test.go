@@ -245,6 +245,7 @@ func TestBootAfterTheRecoveryIsNotTheCause(t *testing.T) {
 	booted := s.Node("cp-1").BootTime.Value
 	tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
 	tracker.lastPoll.Assessment = checks.Assess(s)
+	tracker.syncNodes()
 	for endedAfterBoot, want := range map[time.Duration]bool{-time.Minute: false, time.Minute: true} {
 		x := &explanation{
 			Event: monitor.Event{OldOwner: "cp-1", NewOwner: "cp-1", StartedAt: new(booted.Add(-2 * time.Minute))},
