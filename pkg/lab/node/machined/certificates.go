@@ -20,6 +20,10 @@ import (
 // lifetime.
 const apidTTL = 24 * time.Hour
 
+// reissueDelay is how long the kube-apiserver keeps its old certificate after the node has gained an address. It was 0.2-1.5s
+// with Talos's own code (main branch, ad8823176) and Kubernetes v1.34.
+const reissueDelay = 800 * time.Millisecond
+
 // apidCertificate is the certificate of the node's Talos API.
 type apidCertificate struct {
 	cluster  *pki.Cluster
@@ -57,13 +61,23 @@ type servingNames struct {
 	configured []string
 }
 
-// reissueAPIServerCertificate changes the names, and writes a new certificate, which the kube-apiserver reloads.
+// hosts returns the distinct hosts in ascending order. The caller must hold mu.
+func (n *servingNames) hosts() []string {
+	hosts := slices.Clone(n.configured)
+	for _, addr := range n.addrs {
+		hosts = append(hosts, addr.String())
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// reissueAPIServerCertificate changes the names. If the hosts differ, it writes a new certificate, which the kube-apiserver reloads.
 func (m *machine) reissueAPIServerCertificate(change func(*servingNames)) error {
 	names := &m.servingNames
 	names.mu.Lock()
 	defer names.mu.Unlock()
-	addrs, configured := names.addrs, names.configured
-	if change(names); slices.Equal(addrs, names.addrs) && slices.Equal(configured, names.configured) {
+	before := names.hosts()
+	if change(names); slices.Equal(before, names.hosts()) {
 		return nil
 	}
 	_, err := m.secrets.Cluster.WriteAPIServerFiles(m.Config.Path("pki", "apiserver"), m.Config.Name, names.addrs, names.configured...)
@@ -77,12 +91,19 @@ func (m *machine) renewCertificates(addrs []netip.Addr) {
 		return // in maintenance mode
 	}
 	m.secrets.apid.setAddrs(addrs)
-	if m.Config.KubeAPIServer == "" || m.Config.Worker {
+	if m.Config.Worker {
 		return
 	}
-	if err := m.reissueAPIServerCertificate(func(n *servingNames) { n.addrs = addrs }); err != nil {
-		m.Log.Printf("failed to renew the kube-apiserver certificate: %v", err)
-	}
+	time.AfterFunc(reissueDelay, func() {
+		err := m.reissueAPIServerCertificate(func(n *servingNames) {
+			if len(addrs) >= len(n.addrs) { // the list only grows, but timers can fire in any order
+				n.addrs = addrs
+			}
+		})
+		if err != nil {
+			m.Log.Printf("failed to renew the kube-apiserver certificate: %v", err)
+		}
+	})
 }
 
 // issueInvalidCertificate issues a certificate that Talos API clients must reject. A negative ttl yields an

@@ -66,19 +66,14 @@ func (m *machine) activateConfig(cfg talosconfig.Provider) error {
 	m.State.PublishTimeServers(node.TimeServers(cfg))
 	m.kubelet.SetSpec(kubelet.Spec{Args: cfg.Machine().Kubelet().ExtraArgs(), ExtraConfig: cfg.Machine().Kubelet().ExtraConfig()})
 	m.State.PublishClusterInfo(cfg)
-	vips := m.resolveVIPs(cfg)
-	m.operators.configure(vips)
+	m.operators.configure(m.resolveVIPs(cfg))
 	if m.Config.Worker {
 		return nil
 	}
 	settings := node.APIServerSettingsOf(cfg)
 	m.endpoint.Store(&settings.Endpoint)
-	names := settings.Names
-	if m.Config.KubeAPIServer == "" { // the certificate of the emulated server does not change with the node's addresses
-		names = slices.Concat(names, node.VIPAddresses(vips))
-	}
 	return errors.Join(
-		m.reissueAPIServerCertificate(func(n *servingNames) { n.configured = names }),
+		m.reissueAPIServerCertificate(func(n *servingNames) { n.configured = settings.Names }),
 		m.configureEtcd(node.EtcdSettingsOf(cfg)),
 		m.kubelet.ConfigureAPIServer(settings),
 	)
