@@ -29,6 +29,7 @@ var Programs = map[string]func() int{
 	routerProgram:    runBehindRouter,
 	proxyProgram:     runBehindProxy,
 	leaveVLANProgram: leaveVLAN,
+	clientProgram:    runBesideClient,
 }
 
 // Main runs the tests and returns the exit code for TestMain. If the test binary was started under a name in

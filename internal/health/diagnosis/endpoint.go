@@ -20,9 +20,11 @@ const maxWorkerCommands = 5
 
 // MoveEndpointSteps returns the steps that change the cluster endpoint to a URL that already works.
 //
-// The clients move first, because the change restarts the kube-apiserver at their old address. The certificate's name and the
-// token issuer follow the endpoint. One call both pins them and moves the endpoint, so that no failed or skipped command can
-// invalidate the tokens.
+// The change restarts each kube-apiserver, so the nodes that clients use are patched after the clients have moved. The other nodes
+// are patched before, because until then they serve a VIP that they acquire with a certificate that clients reject at first.
+//
+// The certificate's name and the token issuer follow the endpoint. One call both pins them and moves the endpoint, so that no
+// failed or skipped command can invalidate the tokens.
 func (d *Diagnosis) MoveEndpointSteps(endpoint string) []remedy.Step {
 	nodes := d.Nodes.FilterByNames(d.Nodes.NamesMatching(func(n *cluster.Node) bool { return n.Endpoint.Value != endpoint }))
 	tokens, isKnown := d.sharedTokens()
@@ -32,22 +34,65 @@ func (d *Diagnosis) MoveEndpointSteps(endpoint string) []remedy.Step {
 			remedy.Instruction("doctor prints a safe patch if it has the os:admin role, and all nodes are up and share one issuer. See " + VIPGuide),
 		}
 	}
-	patchNodes := stepsForLayout(nodes, func(layoutOf layoutFunc) []remedy.Step {
-		steps := append(patchWorkerSteps(nodes[0], configpatch.Endpoint(layoutOf(nodes[0]), endpoint)),
-			remedy.Instruction("Move the control plane's endpoint. The patches keep the old name and all service account tokens valid:"))
-		return append(steps, d.rollPatches(nodes, func(n *cluster.Node) []configpatch.Patch {
+	unused, used := d.splitByClients(nodes, endpoint)
+	steps := stepsForLayout(nodes, func(layoutOf layoutFunc) (steps []remedy.Step) {
+		patchesFor := func(n *cluster.Node) []configpatch.Patch {
 			pin := configpatch.APIServerChange{Hosts: []string{hostOf(n.Endpoint.Value), hostOf(endpoint)}, From: tokens, To: tokens}
 			return append(pin.Patches(layoutOf(n)), configpatch.Endpoint(layoutOf(n), endpoint))
-		})...)
+		}
+		const guarantee = " The patches keep the old name and all service account tokens valid:"
+		last := "Move the control plane's endpoint." + guarantee
+		if len(unused) > 0 {
+			steps = append(steps, remedy.Instruction("Start with the nodes that clients do not use, which adds the VIP to their certificates."+guarantee))
+			steps, last = append(steps, d.rollPatches(unused, patchesFor)...), "Patch the rest of the control plane:"
+		}
+		return slices.Concat(steps, d.moveClientSteps(endpoint), patchWorkerSteps(nodes[0], configpatch.Endpoint(layoutOf(nodes[0]), endpoint)),
+			[]remedy.Step{remedy.Instruction(last)}, d.rollPatches(used, patchesFor))
 	})
 	save := []remedy.Step{remedy.Instruction("Add the patches to your configuration files, so that a replacement node gets the same issuer.")}
-	return slices.Concat(d.moveClientSteps(endpoint), patchNodes, save, checkAgain)
+	return slices.Concat(steps, save, checkAgain)
+}
+
+// splitByClients separates the nodes that the old cluster endpoint or the kubeconfig points at. If either already points at a VIP,
+// every node may have clients. One roll then patches them all, and hands the VIP over only after the other nodes are done.
+func (d *Diagnosis) splitByClients(nodes []*cluster.Node, endpoint string) (unused, used []*cluster.Node) {
+	addresses := d.addressesOf(d.Snapshot.Selection.KubeServer)
+	for _, n := range nodes {
+		addresses = append(addresses, d.addressesOf(n.Endpoint.Value)...)
+	}
+	if slices.Contains(addresses, analysis.AddrFromURL(endpoint)) {
+		return nil, nodes
+	}
+	for _, n := range nodes {
+		if slices.ContainsFunc(addresses, func(addr netip.Addr) bool { return analysis.HasAddress(n, addr) }) {
+			used = append(used, n)
+		} else {
+			unused = append(unused, n)
+		}
+	}
+	if len(used) == 0 {
+		return nil, nodes
+	}
+	return unused, used
+}
+
+// addressesOf returns the known addresses of a URL's host.
+func (d *Diagnosis) addressesOf(server string) []netip.Addr {
+	for _, resolved := range []*cluster.Endpoint{d.Snapshot.Kubeconfig, d.Snapshot.ClusterEndpoint} {
+		if resolved != nil && resolved.Name == server {
+			return slices.Clone(resolved.Addresses)
+		}
+	}
+	if addr := analysis.AddrFromURL(server); addr.IsValid() {
+		return []netip.Addr{addr}
+	}
+	return nil
 }
 
 // moveClientSteps edits the kubeconfig, because a new kubeconfig from Talos would still have the old endpoint.
 func (d *Diagnosis) moveClientSteps(endpoint string) []remedy.Step {
-	steps := []remedy.Step{remedy.Instruction("A new endpoint restarts each kube-apiserver. First point all clients at " + endpoint +
-		", including hard-coded addresses such as Cilium's.")}
+	steps := []remedy.Step{remedy.Instruction("Point all clients at " + endpoint +
+		", including hard-coded addresses such as Cilium's, because the patch restarts the kube-apiserver that they use.")}
 	name, server := d.Snapshot.Selection.KubeCluster, d.Snapshot.Selection.KubeServer
 	if name == "" {
 		steps = append(steps, remedy.Instruction("CLUSTER is the name of this cluster in your kubeconfig:"))
@@ -59,14 +104,10 @@ func (d *Diagnosis) moveClientSteps(endpoint string) []remedy.Step {
 
 // isDirectServer reports whether a URL is the cluster endpoint or an address of the cluster, rather than a tunnel or a proxy.
 func (d *Diagnosis) isDirectServer(server string) bool {
-	addresses := []netip.Addr{analysis.AddrFromURL(server)}
-	if resolved := d.Snapshot.Kubeconfig; resolved != nil && resolved.Name == server {
-		addresses = resolved.Addresses
-	}
 	isDirect := func(addr netip.Addr) bool {
 		return addr.IsGlobalUnicast() && d.Nodes.ClientEndpoints.IsClusterAddress(addr)
 	}
-	return server == d.Nodes.ClientEndpoints.ClusterEndpoint() || slices.ContainsFunc(addresses, isDirect)
+	return server == d.Nodes.ClientEndpoints.ClusterEndpoint() || slices.ContainsFunc(d.addressesOf(server), isDirect)
 }
 
 // patchWorkerSteps returns the steps that patch the workers that a node has discovered. vipctl does not query workers.

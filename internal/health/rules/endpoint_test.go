@@ -74,11 +74,11 @@ func expectAdvice(t *testing.T, cases map[string]adviceCase, base ...snap.Change
 func TestEndpointPatchFitsTheConfiguration(t *testing.T) {
 	documents, legacy := configpatch.DocumentLayout(), cluster.ConfigLayout{CertSANs: []string{"192.0.2.2"}}
 	expectAdvice(t, map[string]adviceCase{
-		"documents": {[]snap.Change{withLayout(documents, 1, 2, 3)}, `roll --all .*"issuerURL":"` + nodeURL, `controlPlane|grep`},
+		"documents": {[]snap.Change{withLayout(documents, 1, 2, 3)}, `roll cp-1 cp-3 .*"issuerURL":"` + nodeURL, `controlPlane|grep`},
 		"upgraded":  {[]snap.Change{withLayout(legacy, 1, 2, 3)}, `"certSANs":\["192.0.2.50"\]`, `KubeClusterConfig`},
 		"both": {
 			[]snap.Change{withLayout(legacy, 1, 2), withLayout(documents, 3)},
-			`roll cp-1 cp-2 [^\n]*controlPlane.*roll cp-3 [^\n]*KubeClusterConfig`, `--all`,
+			`roll cp-1 [^\n]*controlPlane.*roll cp-3 [^\n]*KubeClusterConfig.*roll cp-2 [^\n]*controlPlane`, `--all`,
 		},
 		"unknown":    {nil, `grep.*do If .*roll [^\n]*KubeClusterConfig.*do If .*roll [^\n]*controlPlane`, `--patch.*grep`},
 		"wrong port": {[]snap.Change{snap.SetClusterEndpoint("https://192.0.2.50:443"), knownPort}, `SANs":\["192.0.2.50"\]`, `50","192.0.2.50"`},
@@ -101,6 +101,20 @@ func TestClientsMoveBeforeTheEndpoint(t *testing.T) {
 		"worker":           {[]snap.Change{worker}, `talosctl -n 192.0.2.9 patch [^\n]*` + vipURL + `.*vipctl roll`, `WORKER|2.9 [^\n]*issuer`},
 		"no workers":       {[]snap.Change{snap.ListedByDiscovery(2), snap.ListedByDiscovery(3)}, `vipctl roll`, `WORKER`},
 		"unknown workers":  {nil, `talosctl -n WORKER patch .*vipctl roll`, `WORKER [^\n]*issuer`},
+	})
+}
+
+// A node's certificate lacks the VIP until the node is patched, or has owned the VIP for about a second.
+func TestUnusedNodesArePatchedBeforeTheClientsMove(t *testing.T) {
+	isPatched := func(i int) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) { n.Endpoint = cluster.Got(vipURL) })
+	}
+	expectAdvice(t, map[string]adviceCase{
+		"one node has clients":    {nil, `roll cp-1 cp-3 .*set-cluster.*roll cp-2 `, `--all`},
+		"two nodes have clients":  {[]snap.Change{withKubeconfigAt("192.0.2.3")}, `roll cp-1 .*set-cluster.*roll cp-2 cp-3 `, `--all`},
+		"the VIP has clients":     {[]snap.Change{withKubeconfigAt("192.0.2.50")}, `roll --all`, `roll cp-`},
+		"the first roll has run":  {[]snap.Change{isPatched(1), isPatched(3)}, `set-cluster.*roll cp-2 `, `roll .*set-cluster`},
+		"the first roll has quit": {[]snap.Change{isPatched(1)}, `roll cp-3 .*set-cluster.*roll cp-2 `, `roll cp-1`},
 	})
 }
 
