@@ -124,11 +124,11 @@ func (p *Probe) measureVIP(disconnected outage.Spans, cfg outage.Config) {
 }
 
 // excludeRequestsInFlight marks the failures of the shortest outages as suspect, because every move of the VIP breaks the
-// one or two requests in flight.
+// one or two requests in flight. A rejected certificate is not such a failure.
 func excludeRequestsInFlight(samples []outage.Sample, outages []outage.Window) {
 	for i, s := range samples {
 		isShortOutage := func(w outage.Window) bool { return w.Lost < minOutageProbes && w.Start <= s.Sent && s.Sent <= w.End }
-		if s.Result != outage.OK && slices.ContainsFunc(outages, isShortOutage) {
+		if s.Result != outage.OK && s.Result != outage.BadCertificate && slices.ContainsFunc(outages, isShortOutage) {
 			samples[i].Suspect = true
 		}
 	}

@@ -111,11 +111,16 @@ func (c *Config) requiresVerifiedServer() bool { return c.isDiscovered || c.uses
 
 // verifyServer returns an error unless the context's CA verifies the server as a kube-apiserver.
 func (c *Config) verifyServer(server tls.ConnectionState) error {
+	return c.verifyName(server, serviceName)
+}
+
+// verifyName returns an error unless the context's CA verifies the server for a DNS name or an IP address.
+func (c *Config) verifyName(server tls.ConnectionState, name string) error {
 	if c.roots == nil || len(server.PeerCertificates) == 0 {
 		return errors.New("cannot verify the server")
 	}
 	leaf := server.PeerCertificates[0]
-	options := x509.VerifyOptions{Roots: c.roots, Intermediates: x509.NewCertPool(), DNSName: serviceName}
+	options := x509.VerifyOptions{Roots: c.roots, Intermediates: x509.NewCertPool(), DNSName: name}
 	for _, intermediate := range server.PeerCertificates[1:] {
 		options.Intermediates.AddCert(intermediate)
 	}

@@ -24,6 +24,8 @@ const (
 	WrongHost   Result = "wrongHost"   // the server's certificate belongs to no known node
 	BadStatus   Result = "badStatus"   // the server is not ready, or its certificate has expired
 	Failed      Result = "failed"      // any other error
+	// BadCertificate means that a node of the cluster responded with a certificate that kubectl would reject.
+	BadCertificate Result = "badCertificate"
 )
 
 // Sample records one probe. A Suspect sample is unreliable and is ignored, for example because the prober

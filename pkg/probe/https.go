@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/readyz"
@@ -30,12 +31,12 @@ type TokenSource interface {
 //
 // Each probe opens a new connection, performs a full TLS 1.3 handshake and sends one GET request. Sessions
 // are not resumed, because only a full handshake proves that the responding server holds the certificate's
-// key. The certificate is compared with the known certificates of the nodes. Its chain and names are not
-// verified.
+// key. The certificate is compared with the known certificates of the nodes. Only Verifier checks its chain
+// and names.
 type HTTPS struct {
 	Addr netip.AddrPort
-	// Hosts identifies the node that responded. An unknown certificate yields outage.WrongHost, unless TLS
-	// verifies it. If Hosts is nil, only a certificate that TLS rejects yields outage.WrongHost.
+	// Hosts identifies the node that responded. An unknown certificate yields outage.WrongHost, unless TLS or
+	// Verifier accepts it. If Hosts is nil, only a certificate that TLS rejects yields outage.WrongHost.
 	Hosts *Hosts
 	// Node is the name of the node that Addr belongs to, or "" if Addr is a VIP. If Node is set, the server's
 	// certificate is recorded in Hosts under this name.
@@ -52,6 +53,29 @@ type HTTPS struct {
 	Authenticated bool
 	// Proxy opens the connections; nil means that they are direct.
 	Proxy Dialer
+	// Verifier turns the response of a node into outage.BadCertificate if clients would reject it. It may be nil.
+	Verifier *Verifier
+}
+
+// Verifier checks certificates as the user's client does. It rejects none until it has accepted one, because a client that
+// has never been able to use an address cannot lose it. It is safe for concurrent use.
+type Verifier struct {
+	// Verify returns an error if the client would reject the server.
+	Verify func(tls.ConnectionState) error
+
+	hasAccepted atomic.Bool
+}
+
+// check reports whether the client accepts the server, and otherwise whether that is a loss for the client.
+func (v *Verifier) check(server tls.ConnectionState) (isAccepted, isLost bool) {
+	if v == nil {
+		return false, false
+	}
+	if v.Verify(server) != nil {
+		return false, v.hasAccepted.Load()
+	}
+	v.hasAccepted.Store(true)
+	return true, false
 }
 
 // Probe performs one handshake and one request. It returns the name of the node that presented the
@@ -67,6 +91,10 @@ func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
 		p.Hosts.Store(conn.certificate, p.Node)
 	}
 	result := conn.checkReadyz(p.Token, p.Authenticated)
+	isAccepted, isLost := p.Verifier.check(conn.ConnectionState())
+	if result == outage.OK && isLost {
+		result = outage.BadCertificate
+	}
 	if p.Hosts == nil {
 		if p.TLS != nil && p.TLS.VerifyConnection != nil && !conn.isVerified {
 			return outage.WrongHost, ""
@@ -76,7 +104,7 @@ func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
 	if name, known := p.Hosts.Load(conn.certificate); known {
 		return result, name.(string)
 	}
-	if conn.isVerified { // a node of the cluster has a new certificate
+	if conn.isVerified || isAccepted { // a node has a new certificate, and waiting for its name would prolong the outage
 		return result, ""
 	}
 	if name, known := p.Hosts.await(ctx, conn.certificate); known {

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -175,6 +176,25 @@ func TestHTTPSClassifiesStatus(t *testing.T) {
 func TestHTTPSFailsForExpiredCertificate(t *testing.T) {
 	addr := startAPIServer(t, newCertificateUntil(t, time.Now().Add(-time.Minute)), status(http.StatusOK))
 	checkProbe(t, HTTPS{Addr: addr}, time.Minute, outage.BadStatus, "")
+}
+
+func TestHTTPSFailsForACertificateThatClientsNoLongerAccept(t *testing.T) {
+	accepted, rejected := newCertificate(t), newCertificate(t)
+	verifier := &Verifier{Verify: func(server tls.ConnectionState) error {
+		if !bytes.Equal(server.PeerCertificates[0].Raw, accepted.Certificate[0]) {
+			return errors.New("wrong name")
+		}
+		return nil
+	}}
+	serving := func(cert tls.Certificate) Prober {
+		return HTTPS{Addr: startAPIServer(t, cert, status(http.StatusOK)), Hosts: hostsWith(cert), Verifier: verifier}
+	}
+	checkProbe(t, serving(rejected), time.Minute, outage.OK, "cp-1") // the client has never worked
+	checkProbe(t, serving(accepted), time.Minute, outage.OK, "cp-1")
+	checkProbe(t, serving(rejected), time.Minute, outage.BadCertificate, "cp-1")
+
+	reissued := HTTPS{Addr: startAPIServer(t, accepted, status(http.StatusOK)), Hosts: &Hosts{}, Verifier: verifier}
+	checkProbe(t, reissued, time.Minute, outage.OK, "")
 }
 
 func TestHTTPSRequestsReadyzOnNewConnection(t *testing.T) {

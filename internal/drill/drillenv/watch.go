@@ -57,6 +57,10 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 			probe.Run(ctx, w.clock, pacer, prober, func(s outage.Sample) { samples.Add(s); w.onSample(name, s) })
 		})
 	}
+	var verifier *probe.Verifier
+	if verify := w.observer.Kube.VerifyAsKubectl(ctx, w.vip); verify != nil { // may wait for DNS, so no prober runs yet
+		verifier = &probe.Verifier{Verify: verify}
+	}
 	at := w.observer.Kube.At(w.vip)
 	config, _ := w.observer.Kube.ProbeTLS()
 	busy, idle := probe.NewReusedWithToken(at, config, w.observer.Kube), probe.NewReusedWithToken(at, config, w.observer.Kube)
@@ -64,7 +68,7 @@ func (w *watcher) start(ctx context.Context) chaos.Observation {
 	busy.SetProxy(proxy)
 	idle.SetProxy(proxy)
 	startProber("tcp", "", at, w.observer.PortProber(at)) // chaos.Observation requires this order
-	readyz := probe.HTTPS{Addr: at, TLS: config, Token: w.observer.Kube, Authenticated: w.isAuthenticated, Proxy: proxy}
+	readyz := probe.HTTPS{Addr: at, TLS: config, Token: w.observer.Kube, Authenticated: w.isAuthenticated, Proxy: proxy, Verifier: verifier}
 	if !slices.ContainsFunc(w.nodes, isAPIServerFiltered) { // otherwise an unknown certificate may be that node's
 		readyz.Hosts = &hosts
 	}

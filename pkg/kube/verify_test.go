@@ -1,0 +1,48 @@
+package kube
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"net/netip"
+	"testing"
+
+	"k8s.io/client-go/rest"
+)
+
+func TestVerifyAsKubectl(t *testing.T) {
+	ca := issue(t, nil, x509.Certificate{})
+	roots := x509.NewCertPool()
+	roots.AddCert(ca.Leaf)
+	withoutVIP := issue(t, ca, x509.Certificate{DNSNames: []string{"localhost", "api.example"}, IPAddresses: []net.IP{net.ParseIP("192.0.2.2")}})
+	for name, tt := range map[string]struct {
+		server, serverName, vip string
+		isInsecure              bool
+		want                    string
+	}{
+		"the VIP":                  {server: "192.0.2.50", vip: "192.0.2.50", want: "rejected"},
+		"a node's address":         {server: "192.0.2.2", vip: "192.0.2.50", want: "rejected"},
+		"a DNS name of the VIP":    {server: "localhost", vip: "127.0.0.1", want: "accepted"},
+		"the VIP with a name":      {server: "192.0.2.50", serverName: "api.example", vip: "192.0.2.50", want: "accepted"},
+		"the VIP with a new name":  {server: "192.0.2.50", serverName: "new.example", vip: "192.0.2.50", want: "rejected"},
+		"the name of another host": {server: "localhost", vip: "192.0.2.50", want: "not verified"},
+		"a node with a name":       {server: "192.0.2.2", serverName: "cp-1", vip: "192.0.2.50", want: "not verified"},
+		"a tunnel":                 {server: "127.0.0.1", vip: "192.0.2.50", want: "not verified"},
+		"no CA":                    {server: "192.0.2.50", vip: "192.0.2.50", isInsecure: true, want: "not verified"},
+	} {
+		cfg := &Config{Server: "https://" + tt.server + ":6443", full: &rest.Config{TLSClientConfig: rest.TLSClientConfig{ServerName: tt.serverName}}}
+		if !tt.isInsecure {
+			cfg.roots = roots
+		}
+		got := "not verified"
+		if verify := newClient(t, cfg).VerifyAsKubectl(t.Context(), netip.MustParseAddr(tt.vip)); verify != nil {
+			got = "accepted"
+			if verify(tls.ConnectionState{PeerCertificates: []*x509.Certificate{withoutVIP.Leaf}}) != nil {
+				got = "rejected"
+			}
+		}
+		if got != tt.want {
+			t.Errorf("%s: a certificate without the VIP is %s; want %s", name, got, tt.want)
+		}
+	}
+}
