@@ -103,7 +103,7 @@ func (e Event) displayReason() string {
 }
 
 func (e Event) formatAgentDowntime() string {
-	return text.TimeoutDuration(secondsToDuration(*e.MovedByAgentAfterSeconds))
+	return text.Estimate(secondsToDuration(*e.MovedByAgentAfterSeconds)).String()
 }
 
 // ByAgent describes how fast an agent moved the VIP. It returns "" if no agent is known to have moved it.
@@ -141,19 +141,10 @@ func (e Event) Message() string {
 		return e.withReasons(message) + `. Run "` + doctor + `" to diagnose the problem.`
 	case e.OwnerFailed() && e.Moved() && e.Reason != "":
 		return fmt.Sprintf(`Fast failover moved %s to %s after %s: %s. The Kubernetes API is available. Run "%s" to check %s.`,
-			e.VIP, e.NewOwner, e.formatDowntimeWithoutBounds(), e.Reason, doctor, e.OldOwner)
+			e.VIP, e.NewOwner, e.Length(), e.Reason, doctor, e.OldOwner)
 	default:
 		return e.Sentence()
 	}
-}
-
-// formatDowntimeWithoutBounds formats the downtime of a finished outage. Only the lower bound is known if
-// the outage started before the monitor did.
-func (e Event) formatDowntimeWithoutBounds() string {
-	if e.UpperSeconds == nil {
-		return "at least " + text.Seconds(secondsToDuration(*e.LowerSeconds))
-	}
-	return text.Seconds(secondsToDuration(*e.Seconds))
 }
 
 // Length formats the downtime with its bounds. An ongoing outage is measured up to e.At.
@@ -161,29 +152,14 @@ func (e Event) Length() string { return e.LengthBy(e.At) }
 
 // LengthBy is like Length, but measures an ongoing outage up to now.
 func (e Event) LengthBy(now time.Time) string {
-	length := BriefLength(e, now)
-	if e.Seconds == nil || e.UpperSeconds == nil || *e.LowerSeconds == 0 {
-		return length
+	if e.Seconds == nil {
+		return text.Estimate(max(0, now.Sub(*e.StartedAt))).String() + " so far"
 	}
-	lower, upper := secondsToDuration(*e.LowerSeconds), secondsToDuration(*e.UpperSeconds)
-	if text.SecondsWithoutUnit(lower) == text.SecondsWithoutUnit(upper) {
-		return length
-	}
-	return fmt.Sprintf("%s (%s)", length, text.DurationRange(lower, upper))
-}
-
-// BriefLength is like Event.LengthBy, but omits the bounds.
-func BriefLength(e Event, now time.Time) string {
-	switch {
-	case e.Seconds == nil:
-		return text.Seconds(max(0, now.Sub(*e.StartedAt))) + " so far"
-	case *e.LowerSeconds != 0:
-		return e.formatDowntimeWithoutBounds()
-	case e.UpperSeconds == nil:
+	downtime := text.NewDowntime(e.Seconds, *e.LowerSeconds, e.UpperSeconds)
+	if downtime.IsUnknown() {
 		return "an unknown time"
-	default:
-		return "under " + text.Seconds(secondsToDuration(*e.UpperSeconds))
 	}
+	return downtime.String()
 }
 
 // Answered formats the availability as a percentage, with more decimals as it approaches 100%.

@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -149,9 +148,7 @@ func (o Outcome) findDoubt() doubt {
 	case downtime.Open:
 		return doubt{"probing ended before the Kubernetes API was stable", checkClusterHint}
 	case downtime.Upper > o.limit():
-		imprecise := doubt{
-			reason: fmt.Sprintf("the downtime of %s may exceed the limit of %s", text.DurationRange(downtime.Lower, downtime.Upper), text.Seconds(o.limit())),
-		}
+		imprecise := doubt{reason: "the downtime may exceed the limit of " + text.Seconds(o.limit())}
 		if len(o.Record().Unobserved) > 0 {
 			imprecise.hint = checkHostHint
 		}

@@ -120,8 +120,8 @@ func (c *Comparison) Unclear() bool {
 func (c *Comparison) Grids(wide bool) []Grid {
 	g := newGrid("MODE", "BEFORE", "ROUNDS", "AFTER", "ROUNDS", "CHANGE", "BOUNDS BEFORE", "BOUNDS AFTER")
 	for _, m := range c.Modes {
-		g.addRow(m.Mode, cmp.Or(m.Before.Downtime, m.Before.Median).formatShort(), strconv.Itoa(m.Before.Rounds),
-			cmp.Or(m.After.Downtime, m.After.Median).formatShort(), strconv.Itoa(m.After.Rounds), string(m.Change), m.Before.String(), m.After.String())
+		g.addRow(m.Mode, cmp.Or(m.Before.Downtime, m.Before.Median).String(), strconv.Itoa(m.Before.Rounds),
+			cmp.Or(m.After.Downtime, m.After.Median).String(), strconv.Itoa(m.After.Rounds), string(m.Change), m.Before.String(), m.After.String())
 	}
 	if len(c.Modes) == 0 {
 		return []Grid{{Title: "Nothing to compare: no drill mode was measured in both runs."}}
@@ -137,7 +137,7 @@ func (c *Comparison) Grids(wide bool) []Grid {
 }
 
 func (t Typical) String() string {
-	return formatBounds(t.LowerSeconds, t.UpperSeconds)
+	return text.NewDowntime(nil, t.LowerSeconds, &t.UpperSeconds).String()
 }
 
 func modesOf(drills []Drill) (names []string) {

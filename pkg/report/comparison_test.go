@@ -28,8 +28,8 @@ func TestRoundsWithoutFailedProbes(t *testing.T) {
 	}
 	got := []string{short.summaryLines()[0], long.summaryLines()[0]}
 	want := []string{
-		"hard, new connections: 3 rounds, each less than 0.2s",
-		"hard, new connections: 3 rounds, min <0.14s, max 19.4s, median <0.2s",
+		"hard, new connections: 3 rounds, min at most 0.14s, max at most 0.15s, median at most 0.2s",
+		"hard, new connections: 3 rounds, min at most 0.14s, max 19.4s ±0.1s, median at most 0.2s",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("summaries (-want +got):\n%s", diff)
@@ -52,9 +52,9 @@ func TestMedian(t *testing.T) {
 		summary string // the expected prefix
 		median  string
 	}{
-		{reportWithDowntimes(4.64, 7.48), "hard, new connections: 2 rounds, min 4.6s, max 7.5s", "6.1s ±0.2s"},
-		{reportWithDowntimes(9, 4.64, 7.48), "hard, new connections: 3 rounds, min 4.6s, max 9s, median 7.5s", "7.5s ±0.2s"},
-		{reportWithDowntimes(9, 4, 5, 8), "hard, new connections: 4 rounds, min 4s, max 9s, median 6.5s", "6.5s ±0.1s"},
+		{reportWithDowntimes(4.64, 7.48), "hard, new connections: 2 rounds, min 4.6s ±0.2s, max 7.5s ±0.2s", "6.1s ±0.2s"},
+		{reportWithDowntimes(9, 4.64, 7.48), "hard, new connections: 3 rounds, min 4.6s ±0.2s, max 9s ±0.1s, median 7.5s ±0.2s", "7.5s ±0.2s"},
+		{reportWithDowntimes(9, 4, 5, 8), "hard, new connections: 4 rounds, min 4s ±0.1s, max 9s ±0.1s, median 6.5s ±0.1s", "6.5s ±0.1s"},
 	} {
 		if got := strings.Join(tt.rounds.summaryLines(), "\n"); got != tt.summary {
 			t.Errorf("%q; want %q", got, tt.summary)

@@ -160,22 +160,7 @@ func (d Drill) formatDowntime() string {
 	if d.isUndisrupted() {
 		return "none"
 	}
-	if d.isFailoverHiddenByBounds() {
-		return d.Outage.formatShort() + " observed, at most " + text.Seconds(roundUpForDisplay(*d.Downtime.UpperSeconds))
-	}
-	return d.downtime().outage().String()
-}
-
-// isFailoverHiddenByBounds reports whether the failover was measured and is the longest outage that was seen, but unobserved
-// time could hold a longer one.
-func (d Drill) isFailoverHiddenByBounds() bool {
-	hasOnlyBounds := d.Downtime != nil && d.Downtime.Seconds == nil && d.Downtime.UpperSeconds != nil
-	if !hasOnlyBounds || d.NewOwner == d.OldOwner || !d.Outage.isMeasured() {
-		return false
-	}
-	explained := *d.Outage.UpperSeconds + d.ResolutionSeconds
-	isPrecise := *d.Outage.UpperSeconds-d.Outage.LowerSeconds <= outage.Apart.Seconds()
-	return isPrecise && d.Downtime.outages().Longest().Length().Seconds() <= explained
+	return d.downtime().String()
 }
 
 // isUndisrupted reports whether the VIP stayed on its owner, and the API was seen to stay up.
@@ -207,45 +192,18 @@ func withLongestDowntime(drills []Drill) Drill {
 	return slices.MaxFunc(append([]Drill{last}, drills...), func(a, b Drill) int { return cmp.Compare(longest(a), longest(b)) })
 }
 
-// String returns the duration of the outage with its margin of error, as in "12.6s ±0.3s". The margin is rounded up,
-// so that the printed range contains the measured bounds.
+// String formats the duration of the outage with its bounds, as in "12.6s ±0.3s" or "at most 0.13s".
 func (o *Outage) String() string {
-	if !o.isMeasured() || o.State == string(outage.None) {
-		return o.formatShort()
-	}
-	value := toDuration(*o.Seconds)
-	shown := value.Round(text.Precision(value))
-	margin := max(shown-toDuration(o.LowerSeconds), toDuration(*o.UpperSeconds)-shown)
-	return text.Seconds(shown) + " ±" + text.Seconds(roundUp(margin, text.Precision(max(value, margin))))
-}
-
-// describeDuration is like String, for use in a sentence.
-func (o *Outage) describeDuration() string {
-	if o.State == string(outage.None) {
-		return formatUpperBound(*o.UpperSeconds)
-	}
-	return o.String()
-}
-
-// formatUpperBound describes an outage of which only the upper bound is known.
-func formatUpperBound(upper float64) string {
-	return "less than " + text.Seconds(roundUpForDisplay(upper))
-}
-
-// formatShort returns the duration of the outage without its margin of error.
-func (o *Outage) formatShort() string {
-	switch {
-	case o == nil:
+	if o == nil {
 		return "not measured"
-	case o.State == string(outage.None) && o.UpperSeconds != nil:
-		return "<" + text.Seconds(roundUpForDisplay(*o.UpperSeconds))
-	case o.State == string(outage.Open), o.Seconds != nil && o.UpperSeconds == nil:
-		return ">" + text.Seconds(roundDownForDisplay(o.LowerSeconds))
-	case o.Seconds == nil && o.UpperSeconds != nil:
-		return formatBounds(o.LowerSeconds, *o.UpperSeconds)
-	case o.Seconds == nil:
-		return "unknown"
-	default:
-		return formatSeconds(*o.Seconds)
 	}
+	return o.bounds().String()
+}
+
+// bounds returns the duration of the outage with its bounds. It is unknown if o is nil.
+func (o *Outage) bounds() text.Downtime {
+	if o == nil {
+		return text.AtLeast(0)
+	}
+	return text.NewDowntime(o.Seconds, o.LowerSeconds, o.UpperSeconds)
 }

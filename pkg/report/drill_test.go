@@ -25,10 +25,10 @@ func TestOutageString(t *testing.T) {
 		{"bounds are rounded outwards", closed(12_634*time.Millisecond, 12_609*time.Millisecond, 12_841*time.Millisecond), "12.6s ±0.3s"},
 		{"the margin covers the rounding of the value", closed(2030*time.Millisecond, 2030*time.Millisecond, 2030*time.Millisecond), "2s ±0.1s"},
 		{"the margin covers the farther bound", closed(580*time.Millisecond, 290*time.Millisecond, 587*time.Millisecond), "0.58s ±0.29s"},
-		{"milliseconds below a second", closed(12*time.Millisecond, 0, 41_200_300), "0.012s ±0.03s"},
-		{"no upper bound", closed(2*time.Second, time.Second, outage.Unbounded), ">1s"},
-		{"none", outage.Measurement{Samples: 9, State: outage.None, Outage: outage.Window{Upper: 219_400_000}}, "<0.22s"},
-		{"open", outage.Measurement{Samples: 9, State: outage.Open, Outage: outage.Window{Lower: 150 * time.Second, Upper: outage.Unbounded}}, ">150s"},
+		{"a margin that would exceed the value", closed(12*time.Millisecond, 0, 41_200_300), "at most 0.05s"},
+		{"no upper bound", closed(2*time.Second, time.Second, outage.Unbounded), "at least 1s"},
+		{"none", outage.Measurement{Samples: 9, State: outage.None, Outage: outage.Window{Upper: 219_400_000}}, "at most 0.22s"},
+		{"open", outage.Measurement{Samples: 9, State: outage.Open, Outage: outage.Window{Lower: 150 * time.Second, Upper: outage.Unbounded}}, "at least 150s"},
 		{"inconclusive", outage.Measurement{Samples: 9, State: outage.Inconclusive}, "unknown"},
 		{"no samples", outage.Measurement{}, "not measured"},
 	} {
@@ -127,11 +127,11 @@ func TestDowntimeOfEarlierReleases(t *testing.T) {
 		{name: "a later outage", readyz: []Window{window(68, 70, 20)}, want: []string{" 7.2s ±", "for 2s at +68s"}},
 		{name: "several later outages", readyz: []Window{window(60, 61, 10), window(63, 65, 20)}, want: []string{"3 times, for 10.2s"}},
 		{name: "a request in flight", readyz: []Window{window(7.3, 7.5, 2)}, want: []string{" 7.2s ±"}},
-		{name: "the API stays down", readyz: []Window{{FromAtSeconds: 68, LowerSeconds: 15, Lost: 150}}, want: []string{" >15s"}},
+		{name: "the API stays down", readyz: []Window{{FromAtSeconds: 68, LowerSeconds: 15, Lost: 150}}, want: []string{" at least 15s"}},
 	} {
 		r := &DrillReport{Drills: []Drill{{
 			FaultAt: &Instant{}, Result: chaos.ResultPass, NewOwner: "cp-2",
-			Outage: &Outage{State: "closed", Seconds: new(7.2), UpperSeconds: new(7.3), Windows: []Window{window(0, 7.2, 360)}},
+			Outage: &Outage{State: "closed", Seconds: new(7.2), LowerSeconds: 7.1, UpperSeconds: new(7.3), Windows: []Window{window(0, 7.2, 360)}},
 			Probes: []Probe{{Name: chaos.HTTPS, Outage: &Outage{Windows: tt.readyz}}},
 		}}}
 		for _, want := range tt.want {

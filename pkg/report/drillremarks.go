@@ -164,12 +164,12 @@ func (d Drill) measuredLines() (lines []string) {
 	if d.NewOwner != d.OldOwner && d.Outage.isMeasured() {
 		explained = *d.Outage.UpperSeconds + d.ResolutionSeconds
 		if d.Downtime.Seconds == nil || *d.Downtime.UpperSeconds > explained {
-			lines = append(lines, "The failover took "+d.Outage.describeDuration()+".")
+			lines = append(lines, "The failover took "+d.Outage.String()+".")
 		}
 	}
 	if longest := d.Downtime.outages().Longest(); d.Downtime.Seconds == nil && longest.Length().Seconds() > explained {
 		lines = append(lines, fmt.Sprintf("Requests to the Kubernetes API failed for %s at %s.",
-			text.Seconds(longest.Length()), formatOffset(longest.From.Seconds())))
+			text.Estimate(longest.Length()), formatOffset(longest.From.Seconds())))
 	}
 	return lines
 }
@@ -213,7 +213,7 @@ func (d Drill) explanationLines() []string { return optionalLine("", d.explainDo
 func (d Drill) explainDowntime() string {
 	cause := d.Cause
 	if d.NewOwner != d.OldOwner && d.Outage.isMeasured() && d.downtime().LowerSeconds > *d.Outage.UpperSeconds+outage.Apart.Seconds() {
-		cause = "The failover itself took " + d.Outage.formatShort() + ", but the Kubernetes API was down for longer."
+		cause = "The failover itself took " + d.Outage.String() + ", but the Kubernetes API was down for longer."
 	}
 	if d.isFarSlowerThanExpected() {
 		return strings.TrimSpace("Downtime was far longer than expected. " + cause)
@@ -279,7 +279,7 @@ func describeStalls(drills []Drill) []string {
 		}
 		longest := longestStall(stalls)
 		if len(stalls) > 1 && !longest.isLowerBound {
-			longest.text = "up to " + longest.text
+			longest.text = "as long as " + longest.text
 		}
 		if len(modes) > 1 {
 			longest.text += " in " + mode + " mode"

@@ -25,7 +25,7 @@ func TestClosingLines(t *testing.T) {
 		{
 			name:   "watches stall",
 			change: func(o *chaos.Outcome) { o.IdleWatch = watchStall(outage.Closed, time.Duration(o.Round)*10*time.Second) },
-			want:   []string{"Open watches, such as kubectl get --watch, stalled for up to 30s.", fullReport},
+			want:   []string{"Open watches, such as kubectl get --watch, stalled for as long as 30s.", fullReport},
 		},
 		{
 			name:   "a monitor shortens a crash failover",

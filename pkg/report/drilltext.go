@@ -147,29 +147,14 @@ func (r *DrillReport) formatDowntimeStatistics(mode string) []string {
 	if n < 2 {
 		return nil
 	}
-	values := fmt.Sprintf("min %s, max %s", all[0].formatShort(), all[n-1].formatShort())
+	values := fmt.Sprintf("min %s, max %s", all[0], all[n-1])
 	if n > 2 {
-		values += ", median " + medianOutage(all).formatShort()
-	}
-	if undetected, highest := maxUpperBounds(all); *all[n-1].Seconds <= undetected {
-		values = "each " + formatUpperBound(highest)
+		values += ", median " + medianOutage(all).String()
 	}
 	if n >= outage.EnoughRounds {
 		values += fmt.Sprintf(" (95%% confidence interval of the median: %s)", r.typical(mode))
 	}
 	return []string{fmt.Sprintf("%s, new connections: %d rounds, %s", mode, n, values)}
-}
-
-// maxUpperBounds returns the highest upper bound among the outages in which no probe failed, and among all
-// outages.
-func maxUpperBounds(all []*Outage) (undetected, highest float64) {
-	for _, o := range all {
-		highest = max(highest, *o.UpperSeconds)
-		if o.State == string(outage.None) {
-			undetected = max(undetected, *o.UpperSeconds)
-		}
-	}
-	return undetected, highest
 }
 
 // headline summarizes the whole run.
@@ -242,7 +227,7 @@ func (w Window) formatPeriod() string {
 	if w.ToAtSeconds == nil {
 		return "from " + formatOffset(w.FromAtSeconds) + " until probing ended"
 	}
-	return "for " + formatSeconds(*w.ToAtSeconds-w.FromAtSeconds) + " at " + formatOffset(w.FromAtSeconds)
+	return "for " + text.NewDowntime(new(*w.ToAtSeconds-w.FromAtSeconds), w.LowerSeconds, w.UpperSeconds).String() + " at " + formatOffset(w.FromAtSeconds)
 }
 
 // formatOffset formats a time relative to the fault, as in "+68s".
@@ -375,9 +360,6 @@ func (d Drill) detailGrids(title string) []Grid {
 		{"Basis:", d.Predicted.Basis},
 		{"Probe resolution:", formatSeconds(d.ResolutionSeconds) + " (shorter outages may go undetected)"},
 	}}
-	if downtime := d.downtime(); downtime != nil && downtime.UpperSeconds != nil {
-		about.addRow("Measured:", formatBounds(downtime.LowerSeconds, *downtime.UpperSeconds))
-	}
 	if d.Outage != nil && d.Outage.Flapping {
 		about.addRow("Flapping:", fmt.Sprintf("%d periods of failed probes", len(d.Outage.Windows)-len(d.Outage.Interruptions)))
 	}
@@ -439,41 +421,20 @@ func (o *Outage) formatInterruptions() (list string) {
 	return list
 }
 
-// formatBounds formats a range, rounded outward.
-func formatBounds(lower, upper float64) string {
-	return text.DurationRange(roundDownForDisplay(lower), roundUpForDisplay(upper))
-}
-
-// roundDownForDisplay rounds a number of seconds down to the displayed precision.
-func roundDownForDisplay(s float64) time.Duration {
-	return toDuration(s).Truncate(text.Precision(toDuration(s)))
-}
-
-// roundUpForDisplay rounds a number of seconds up to the displayed precision.
-func roundUpForDisplay(s float64) time.Duration {
-	return roundUp(toDuration(s), text.Precision(toDuration(s)))
-}
-
-func roundUp(d, unit time.Duration) time.Duration { return (d + unit - 1).Truncate(unit) }
-
 // formatSeconds formats a number of seconds.
 func formatSeconds(s float64) string { return text.Seconds(toDuration(s)) }
 
-// Span formats a prediction: "40-60s", "under 1s" or "0s".
+// Span formats a prediction: "40-60s", "at most 1s" or "0s".
 func Span(p vip.Prediction) string { return formatPrediction(checks.NewPrediction(p)) }
 
 // formatPrediction formats a prediction, rounded outward to tenths of a second.
 func formatPrediction(p checks.Prediction) string {
 	const tenth = 100 * time.Millisecond
-	lower, upper := toDuration(p.LowerSeconds).Truncate(tenth), roundUp(toDuration(p.UpperSeconds), tenth)
-	switch {
-	case p.Basis == "":
+	if p.Basis == "" {
 		return "unknown"
-	case p.UpperSeconds == 0:
-		return "0s"
-	case p.LowerSeconds == 0:
-		return "under " + text.Seconds(upper)
-	default:
-		return text.DurationRange(lower, upper)
 	}
+	return text.Downtime{
+		Lower: toDuration(p.LowerSeconds).Truncate(tenth),
+		Upper: (toDuration(p.UpperSeconds) + tenth - 1).Truncate(tenth),
+	}.String()
 }

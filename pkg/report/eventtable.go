@@ -91,7 +91,7 @@ func (t *EventTable) trackOwner(e *OwnershipEvent) string {
 	if last.endedAt.IsZero() {
 		return "Failed over from " + last.owner
 	}
-	return fmt.Sprintf("Failed over from %s after %s", last.owner, text.Seconds(e.At.Sub(last.endedAt)))
+	return fmt.Sprintf("Failed over from %s after %s", last.owner, text.Estimate(e.At.Sub(last.endedAt)))
 }
 
 // Line renders the event on its own, with a full timestamp and without a trailing newline.

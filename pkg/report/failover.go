@@ -2,6 +2,8 @@ package report
 
 import (
 	"fmt"
+
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // FailoverReport lists the VIPs that were moved.
@@ -41,11 +43,8 @@ func (r *FailoverReport) Grids(bool) (all []Grid) {
 		switch {
 		case m.NotObservable != "":
 			failed = "Downtime and reachability were not checked: " + m.NotObservable + "."
-		case m.UpperSeconds == nil:
-		case *m.LowerSeconds == 0:
-			failed = "The move took " + formatUpperBound(*m.UpperSeconds) + "."
-		default:
-			failed = "The move took " + formatBounds(*m.LowerSeconds, *m.UpperSeconds) + "."
+		case m.UpperSeconds != nil:
+			failed = "The move took " + text.NewDowntime(nil, *m.LowerSeconds, m.UpperSeconds).String() + "."
 		}
 		all = append(all, Grid{Title: fmt.Sprintf("%s moved from %s to %s. %s", m.VIP, m.From, m.To, failed)})
 	}

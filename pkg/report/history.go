@@ -186,21 +186,17 @@ func formatMoveNode(node string, candidates []string) string {
 func formatMoveDowntime(m vip.Move) string {
 	switch {
 	case m.GoneSeconds != nil && *m.GoneSeconds >= vip.Handover.Seconds():
-		return formatTenthsOfSecond(*m.GoneSeconds)
+		return text.Estimate(toDuration(*m.GoneSeconds).Round(100 * time.Millisecond)).String()
 	case m.GoneAtMostSeconds != nil:
-		return "up to " + formatSeconds(math.Ceil(*m.GoneAtMostSeconds*10)/10) // an upper bound is never rounded down
+		return text.AtMost(toDuration(math.Ceil(*m.GoneAtMostSeconds*10) / 10)).String()
 	case m.GoneSeconds != nil || (m.OverlapSeconds != nil && *m.OverlapSeconds < vip.Handover.Seconds()):
-		return "under " + text.Seconds(vip.Handover)
+		return text.AtMost(vip.Handover).String()
 	case m.OverlapSeconds != nil:
 		return "none"
 	default:
 		return ""
 	}
 }
-
-// formatTenthsOfSecond formats a duration in tenths of a second, which is as precise as the clocks of two nodes
-// allow.
-func formatTenthsOfSecond(s float64) string { return formatSeconds(math.Round(s*10) / 10) }
 
 // formatLocalTime formats a time in the local time zone, "" for nil.
 func formatLocalTime(t *time.Time) string {

@@ -36,7 +36,6 @@ var pageFuncs = template.FuncMap{
 	"prediction":       formatPrediction,
 	"downtime":         downtimeOf,
 	"isState":          func(is string) bool { return is == "up" || is == "down" || is == "unobserved" },
-	"short":            (*Outage).formatShort,
 	"timelines":        newDrawings,
 	"rounds":           newRoundsDrawing,
 	"top":              func(lane int) int { return lane*laneHeight + 5 },
@@ -164,7 +163,7 @@ func newRoundsDrawing(r *DrillReport) *roundsDrawing {
 
 // X returns the x coordinate at which a bar of the given duration ends.
 func (d *roundsDrawing) X(seconds float64) float64 {
-	return laneLabelWidth + math.Round(seconds/d.Longest*(drawingWidth-laneLabelWidth-90)*10)/10
+	return laneLabelWidth + math.Round(seconds/d.Longest*(drawingWidth-laneLabelWidth-120)*10)/10
 }
 
 // LabelX returns the x coordinate of a drill's label, which follows its bars and its limit.

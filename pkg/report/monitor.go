@@ -118,12 +118,12 @@ func (m *MonitorReport) summaryRow(v WatchedVIP) []string {
 	if e, ok := v.record.Longest(); ok {
 		longest = e.LengthBy(m.To)
 	}
-	downtime := formatSeconds(v.GoneSeconds)
+	downtime := text.Estimate(toDuration(v.GoneSeconds))
 	hasNoUpperBound := func(e monitor.Event) bool { return e.Seconds != nil && e.UpperSeconds == nil }
 	if slices.ContainsFunc(v.Outages, hasNoUpperBound) {
-		downtime = "at least " + downtime
+		downtime = text.AtLeast(downtime.Value)
 	}
-	return []string{v.Context, v.VIP, v.record.Answered(), strconv.Itoa(v.record.Moves()), downtime, longest}
+	return []string{v.Context, v.VIP, v.record.Answered(), strconv.Itoa(v.record.Moves()), downtime.String(), longest}
 }
 
 // outageGrid lists the outages of one VIP. The VIP is in the title, because another column would

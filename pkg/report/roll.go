@@ -139,7 +139,7 @@ func describeTotalDowntime(vip string, upper float64) string {
 	case math.IsInf(upper, 1):
 		return "The downtime of " + vip + " is unknown."
 	case upper > 0:
-		return vip + " was down for " + formatUpperBound(upper) + " in total."
+		return vip + " was down for " + text.AtMost(toDuration(upper)).String() + " in total."
 	default:
 		return "No probe of " + vip + " failed."
 	}

@@ -160,7 +160,7 @@ func TestRollReportsNoOutageOfARemovedVIP(t *testing.T) {
 	last := &r.Drills[0]
 	last.NewOwner, last.IsVIPRemoved, last.Downtime = "", true, &Downtime{LowerSeconds: 23}
 	for _, out := range []string{r.Back(), render(t, Style{}, Table, r)} {
-		if !strings.Contains(out, "removed") || strings.Contains(out, ">23") || strings.Contains(out, "?") {
+		if !strings.Contains(out, "removed") || strings.Contains(out, "at least 23") || strings.Contains(out, "?") {
 			t.Errorf("the removal is shown as an outage:\n%s", out)
 		}
 	}

@@ -105,12 +105,7 @@ func (l *RunList) Grids(wide bool) []Grid {
 			}
 			downtime, expected := "", ""
 			if d.Outage != nil {
-				downtime, expected = downtimeOf(d).formatShort(), formatPrediction(d.Predicted)
-			}
-			if d.isUndisrupted() {
-				downtime = "none"
-			} else if d.isFailoverHiddenByBounds() {
-				downtime = d.formatDowntime()
+				downtime, expected = d.formatDowntime(), formatPrediction(d.Predicted)
 			}
 			g.addRow(r.RunID, began, r.Context, d.Mode, d.OldOwner, d.NewOwner, downtime, expected, result)
 		}

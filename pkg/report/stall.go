@@ -54,7 +54,7 @@ type stall struct {
 }
 
 func stallOfAtLeast(seconds float64) stall {
-	return stall{seconds: seconds, isLowerBound: true, text: "at least " + text.Seconds(roundDownForDisplay(seconds))}
+	return stall{seconds: seconds, isLowerBound: true, text: text.AtLeast(toDuration(seconds)).String()}
 }
 
 // idleWatchStall returns the stall of the idle watch, and reports whether the stall is known.
@@ -63,7 +63,7 @@ func (d Drill) idleWatchStall() (stall, bool) {
 	case w.hasState(outage.Open):
 		return stallOfAtLeast(w.LowerSeconds), true
 	case w != nil && w.Seconds != nil:
-		return stall{seconds: *w.Seconds, text: formatSeconds(*w.Seconds)}, true
+		return stall{seconds: *w.Seconds, text: text.Estimate(toDuration(*w.Seconds)).String()}, true
 	default:
 		return stall{}, false
 	}
@@ -81,9 +81,9 @@ func (d Drill) busyConnectionStall() (stall, bool) {
 	case o.Seconds == nil || o.UpperSeconds == nil:
 		return stallOfAtLeast(o.LowerSeconds), true
 	case o.State == string(outage.None):
-		return stall{text: formatUpperBound(*o.UpperSeconds)}, true
+		return stall{text: o.String()}, true
 	default:
-		return stall{seconds: *o.Seconds, text: formatSeconds(*o.Seconds)}, true
+		return stall{seconds: *o.Seconds, text: o.String()}, true
 	}
 }
 

@@ -81,7 +81,7 @@ func (p documentedCommand) missingLines(output string) []string {
 	return slices.DeleteFunc(normalizeLines(p.output), func(want string) bool { return strings.Contains(printed, reduceNumbers(want)) })
 }
 
-var numbers = regexp.MustCompile(`\b(under )?N( (under )?N| [KM]iB)*\b`)
+var numbers = regexp.MustCompile(`\b(at most )?N( (at most )?N| [KM]iB)*\b`)
 
-// reduceNumbers removes the difference between the forms of a size or duration, such as "under 1s" and "0.4s ±0.2s".
+// reduceNumbers removes the difference between the forms of a size or duration, such as "at most 1s" and "0.4s ±0.2s".
 func reduceNumbers(normalized string) string { return numbers.ReplaceAllString(normalized, "N") }

@@ -112,7 +112,7 @@ func (m *model) renderVIP(v watch.VIP, events []monitor.Event, now time.Time) []
 	if n := len(record.Outages); n > 0 && record.Outages[n-1].Seconds != nil {
 		last := record.Outages[n-1]
 		m.drillDowntimes[last.ID] = cmp.Or(m.DrillDowntime(v.Address, *last.StartedAt), m.drillDowntimes[last.ID])
-		long := cmp.Or(m.drillDowntimes[last.ID], monitor.BriefLength(last, now)) // the event list shows the bounds
+		long := cmp.Or(m.drillDowntimes[last.ID], last.LengthBy(now))
 		summary := fmt.Sprintf("Last outage at %s lasted %s", last.StartedAt.Local().Format(time.TimeOnly), long)
 		if last.Reason != "" {
 			summary += ": " + last.Reason

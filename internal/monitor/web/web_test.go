@@ -184,7 +184,7 @@ func TestPage(t *testing.T) {
 			name:   "past outage",
 			states: []watch.State{healthy},
 			events: []monitor.Event{watched, newCrashEvent("prod", 26*time.Hour, 52.4)},
-			want:   []string{"52.4s (52.2-52.7s)", "cp-1 → cp-2", "cp-1 crashed or lost power", "99.993%"},
+			want:   []string{"52.4s ±0.3s", "cp-1 → cp-2", "cp-1 crashed or lost power", "99.993%"},
 		},
 		{
 			name:   "outage ended by fast failover",
