@@ -88,13 +88,10 @@ func (r *Roll) formatVersions(node string) string {
 	return ""
 }
 
-// Back reports the result for the most recent node: when it was back, and the downtime of the VIPs.
+// Back reports that the most recent node is done, and the downtime of the VIPs.
 func (r *DrillReport) Back() string {
 	last := r.Drills[len(r.Drills)-1]
 	node, owner := last.Target+" is done.", last.NewOwner
-	if back := last.formatRecoveryTime(); back != "" {
-		node = last.Target + " was back after " + back + "."
-	}
 	if r.VIP == "" {
 		return node
 	}
@@ -160,14 +157,14 @@ func (o *Outage) maxDowntime() float64 {
 
 // rollResultGrid returns a table with a row for each node. Nodes that pass a dry run have no row.
 func (r *DrillReport) rollResultGrid() Grid {
-	g := newGrid("NODE", "TALOS", "BACK AFTER", "VIP OWNER", "DOWNTIME", "RESULT")
+	g := newGrid("NODE", "TALOS", "DURATION", "VIP OWNER", "DOWNTIME", "RESULT")
 	for _, d := range r.Drills {
 		result := d.formatResult(r.DryRun)
 		if d.faultInjected() {
 			g.addRow(
 				d.Target,
 				cmp.Or(r.Roll.formatVersions(d.Target), "-"),
-				cmp.Or(d.formatRecoveryTime(), "-"),
+				cmp.Or(d.formatStepDuration(), "-"),
 				d.formatNewOwner(),
 				d.formatDowntime(),
 				result,
@@ -177,7 +174,7 @@ func (r *DrillReport) rollResultGrid() Grid {
 		}
 	}
 	if r.VIP == "" {
-		return g.withoutColumns("BACK AFTER", "VIP OWNER")
+		return g.withoutColumns("DURATION", "VIP OWNER")
 	}
 	return g
 }
@@ -189,15 +186,15 @@ func (d Drill) formatNewOwner() string {
 	return cmp.Or(d.NewOwner, "?")
 }
 
-// formatRecoveryTime formats the time from the fault until the node was reachable again. It returns "" if
-// that was not observed.
-func (d Drill) formatRecoveryTime() (back string) {
+// formatStepDuration formats the time from the start of a step until the cluster had recovered, whether or not the node
+// rebooted. It returns "" if the cluster did not recover.
+func (d Drill) formatStepDuration() string {
 	for _, p := range d.Phases {
-		if p.Name == chaos.TargetAnswers {
-			back = text.Seconds(toDuration(p.AtSeconds).Round(time.Second))
+		if p.Name == chaos.ClusterWhole {
+			return text.Seconds(toDuration(p.AtSeconds).Round(time.Second))
 		}
 	}
-	return back
+	return ""
 }
 
 // rollProgress reports how many nodes are done.

@@ -28,7 +28,7 @@ func sampleRoll() *DrillReport {
 			Outage:  outage.Window{Lost: 3, Value: 70 * time.Millisecond, Upper: 90 * time.Millisecond},
 		},
 	})
-	moved.Moments = append(moved.Moments, chaos.Moment{What: chaos.TargetAnswers, Node: "cp-1", At: 77400 * time.Millisecond})
+	moved.Moments = append(moved.Moments, chaos.Moment{What: chaos.ClusterWhole, At: 77400 * time.Millisecond})
 	stayed.Target, stayed.Owner, stayed.NewOwner = "cp-2", "cp-2", "cp-2"
 	stayed.Probes = []chaos.Probe{
 		{
