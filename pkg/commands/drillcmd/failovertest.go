@@ -76,6 +76,9 @@ requires a terminal and no --yes. See docs/safety.md for the other safeguards.`,
   # Compare a reboot with a power cut
   vipctl failover-test --mode graceful,hard
 
+  # Repeat a mode: reboot twice, and then cut power once
+  vipctl failover-test --mode graceful,graceful,hard
+
   # Cut power three times, and fail if any downtime exceeds 65s
   vipctl failover-test --mode hard --rounds 3 --max-outage 65s`,
 		Args: cobrautil.NoArgs,
@@ -102,7 +105,8 @@ requires a terminal and no --yes. See docs/safety.md for the other safeguards.`,
 func (o *failoverOptions) registerFlags(cmd *cobra.Command, f *factory.Factory) {
 	fs, limits := cmd.Flags(), &o.Session.Limits
 	fs.StringSliceVarP(&o.ModeNames, "mode", "m", nil,
-		"modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", ")+" (default: graceful, but required with --yes)")
+		"modes to run, in the order given: "+strings.Join(chaos.ModeNames(), ", ")+
+			". A mode can be repeated (default: graceful, but required with --yes)")
 	fs.IntVar(&o.Rounds, "rounds", 1, "number of times to run each mode")
 	fs.DurationVar(&limits.Interval, "interval", 20*time.Millisecond, "interval between probes")
 	fs.DurationVar(&limits.Timeout, "probe-timeout", timeout.Connect, "timeout for each TCP probe")

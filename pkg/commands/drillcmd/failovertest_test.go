@@ -262,3 +262,13 @@ func TestStatusForError(t *testing.T) {
 		}
 	}
 }
+
+func TestModeCanBeRepeated(t *testing.T) {
+	const repeated = "--mode graceful,graceful,hard"
+	if o := parseFailover(t, repeated); len(o.Modes) != 3 {
+		t.Errorf("%s selects %d modes; want 3", repeated, len(o.Modes))
+	}
+	if help, _, _ := newHarness(t).RunLine("failover-test --help"); !strings.Contains(help, repeated) {
+		t.Errorf("the help lacks %q:\n%s", repeated, help)
+	}
+}
