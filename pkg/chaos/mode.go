@@ -13,6 +13,9 @@ import (
 // Mode describes a type of fault.
 type Mode struct {
 	Name string
+	// FaultName names the fault for readers who do not know the modes. It completes the phrase "after a ...", and
+	// defaults to Name.
+	FaultName string
 	// Does describes the fault by completing the sentence "This will ...". It must refer to the node as "the
 	// VIP owner" or "the etcd leader". The short forms "the owner" and "the leader" are also recognized.
 	Does string
@@ -39,20 +42,24 @@ type Mode struct {
 // flags and of the configuration file, and the drill plan are all derived from this list.
 var Modes = []Mode{
 	{
-		Name: "forfeit", Does: "transfer etcd leadership away from the etcd leader (the VIP must not move)",
+		Name: "forfeit", FaultName: "leader change",
+		Does:     "transfer etcd leadership away from the etcd leader (the VIP must not move)",
 		Doing:    "Transferring etcd leadership away from the etcd leader",
 		OnLeader: true, New: newForfeitFault, Predict: predictNoDowntime,
 	},
 	{
-		Name: "soft", Does: "restart the kubelet on the VIP owner", Doing: "Restarting the kubelet on the VIP owner",
+		Name: "soft", FaultName: "kubelet restart",
+		Does: "restart the kubelet on the VIP owner", Doing: "Restarting the kubelet on the VIP owner",
 		New: newKubeletRestartFault, Predict: predictHandover,
 	},
 	{
-		Name: "graceful", Does: "reboot the VIP owner", Doing: "Rebooting the VIP owner",
+		Name: "graceful", FaultName: "reboot",
+		Does: "reboot the VIP owner", Doing: "Rebooting the VIP owner",
 		Reboots: true, New: rebootFaultFactory("default"), Predict: predictHandover,
 	},
 	{
-		Name: "powercycle", Does: "reboot the VIP owner through its firmware, without kexec", Doing: "Rebooting the VIP owner without kexec",
+		Name: "powercycle", FaultName: "cold reboot",
+		Does: "reboot the VIP owner through its firmware, without kexec", Doing: "Rebooting the VIP owner without kexec",
 		Reboots: true, New: rebootFaultFactory("powercycle"), Predict: predictHandover,
 	},
 	{
@@ -60,11 +67,13 @@ var Modes = []Mode{
 		Reboots: true, NeedsPower: true, New: newShutdownFault, Predict: predictHandover,
 	},
 	{
-		Name: "force", Does: "reboot the VIP owner without stopping its workloads (Talos 1.12+)", Doing: "Force-rebooting the VIP owner",
+		Name: "force", FaultName: "forced reboot",
+		Does: "reboot the VIP owner without stopping its workloads (Talos 1.12+)", Doing: "Force-rebooting the VIP owner",
 		Reboots: true, New: newForceRebootFault, Predict: func(t vip.Timing, _ vip.Leadership) vip.Prediction { return t.Force() },
 	},
 	{
-		Name: "hard", Does: "cut power to the VIP owner and then power it on again", Doing: "Cutting power to the VIP owner",
+		Name: "hard", FaultName: "power cut",
+		Does: "cut power to the VIP owner and then power it on again", Doing: "Cutting power to the VIP owner",
 		Reboots: true, NeedsPower: true, CutsPower: true, New: newPowerCutFault, Predict: vip.Timing.Crash,
 	},
 }

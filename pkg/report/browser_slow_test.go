@@ -29,7 +29,8 @@ func TestPageInABrowser(t *testing.T) {
 	}
 	read := browsertest.PlainText(shown)
 	for i, d := range doc.Drills {
-		for _, want := range []string{fmt.Sprintf("Drill %d", i+1), d.describeFailover(), d.Outage.String(), formatPrediction(d.Predicted), doc.RunID} {
+		move := d.OldOwner + " -> " + d.NewOwner
+		for _, want := range []string{fmt.Sprintf("Drill %d", i+1), doc.headline(), move, d.Outage.String(), formatPrediction(d.Predicted), doc.RunID} {
 			if !strings.Contains(read, want) {
 				t.Errorf("the page does not show %q:\n%s", want, read)
 			}

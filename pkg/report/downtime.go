@@ -169,10 +169,40 @@ func (d Drill) isUndisrupted() bool {
 	return d.NewOwner == d.OldOwner && downtime != nil && downtime.Seconds != nil && len(downtime.Down) == 0
 }
 
+// isSlowerThanExpected reports whether even the lower bound of the downtime exceeds the prediction.
+func (d Drill) isSlowerThanExpected() bool {
+	downtime := d.downtime()
+	return downtime != nil && d.Predicted.Basis != "" && downtime.LowerSeconds > d.Predicted.UpperSeconds
+}
+
 // isFarSlowerThanExpected reports whether the downtime exceeded the prediction by a quarter, plus a second.
 func (d Drill) isFarSlowerThanExpected() bool {
+	return d.isSlowerThanExpected() && d.downtime().LowerSeconds > d.farSlowerSeconds()
+}
+
+func (d Drill) farSlowerSeconds() float64 { return 1.25*d.Predicted.UpperSeconds + 1 }
+
+// mayBeSlowerThanExpected reports whether the bounds exceed the prediction by more than an ordinary margin of error.
+func (d Drill) mayBeSlowerThanExpected() bool {
 	downtime := d.downtime()
-	return downtime != nil && d.Predicted.Basis != "" && downtime.LowerSeconds > 1.25*d.Predicted.UpperSeconds+1
+	if downtime == nil || downtime.UpperSeconds == nil {
+		return true
+	}
+	if downtime.Seconds == nil {
+		return *downtime.UpperSeconds > d.Predicted.UpperSeconds
+	}
+	return *downtime.UpperSeconds > d.farSlowerSeconds()
+}
+
+// exceedsPredictionWithinMargin reports whether the measured downtime exceeds the prediction, but its lower bound does not.
+func (d Drill) exceedsPredictionWithinMargin() bool {
+	return d.downtime().worstSeconds() > d.Predicted.UpperSeconds && !d.isSlowerThanExpected()
+}
+
+// hasFurtherOutages reports whether other outages add at least a second to the longest.
+func (d Drill) hasFurtherOutages() bool {
+	spans := d.downtime().outages()
+	return spans.Total()-spans.Longest().Length() >= outage.Apart
 }
 
 // withLongestDowntime returns the drill with the longest downtime. An open outage may be the longest. drills must not

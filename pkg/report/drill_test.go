@@ -89,6 +89,7 @@ func TestSingleDrill(t *testing.T) {
 		r, o := NewDrillReport("192.0.2.50", "", "", false, Anchor{}), sampleOutcome()
 		tt.change(&o)
 		r.Add(o)
+		r.Result = o.Result
 		if row := r.resultGrid().Rows[0]; row[len(row)-1] != tt.verdict {
 			t.Errorf("%s: row = %q; want the result %s", tt.name, row, tt.verdict)
 		}
@@ -122,7 +123,7 @@ func TestDowntimeOfEarlierReleases(t *testing.T) {
 		want   []string
 	}{
 		{name: "the API returns with the VIP", readyz: []Window{window(0, 7.2, 70)}, want: []string{" 7.2s ±"}},
-		{name: "the API returns later", readyz: []Window{window(0, 31.9, 300)}, want: []string{" 31.9s ±", "failover itself took 7.2s"}},
+		{name: "the API returns later", readyz: []Window{window(0, 31.9, 300)}, want: []string{" 31.9s ±", "failover took 7.2s", "other 24.7s"}},
 		{name: "the API hangs just after the move", readyz: []Window{window(7.5, 34.1, 200)}, want: []string{" 34.1s ±"}},
 		{name: "a later outage", readyz: []Window{window(68, 70, 20)}, want: []string{" 7.2s ±", "for 2s at +68s"}},
 		{name: "several later outages", readyz: []Window{window(60, 61, 10), window(63, 65, 20)}, want: []string{"3 times, for 10.2s"}},
@@ -150,10 +151,10 @@ func TestUnchangedOwnerIsNoFailover(t *testing.T) {
 			{ToAtSeconds: new(30.0), LowerSeconds: 29.9, UpperSeconds: new(30.1), Lost: 300},
 		}}}},
 	}
-	if got := d.explainDowntime(); got != "" {
-		t.Errorf("explainDowntime = %q; want no remark on a failover", got)
+	if got := d.describeDowntimeBeyondFailover(); got != "" {
+		t.Errorf("describeDowntimeBeyondFailover = %q; want no remark on a failover", got)
 	}
-	if d.NewOwner = "cp-2"; d.explainDowntime() == "" {
-		t.Error("explainDowntime has no remark after a failover")
+	if d.NewOwner = "cp-2"; d.describeDowntimeBeyondFailover() == "" {
+		t.Error("describeDowntimeBeyondFailover has no remark after a failover")
 	}
 }

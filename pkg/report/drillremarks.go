@@ -14,28 +14,21 @@ import (
 )
 
 // maxClosingLines is the number of lines below the table of a drill or roll, except with -o wide. Caveats do not count,
-// and neither do other VIPs and stalled watches, without which the downtime would mislead.
+// because the downtime would mislead without them.
 const maxClosingLines = 3
 
 // closingLines returns the lines below the result table. The last line points to the full report, unless failures
 // need all the lines.
 func (r *DrillReport) closingLines() []string {
-	return slices.Concat(r.remarks(Drill.measuredLines), r.conclusionLines())
-}
-
-func (r *DrillReport) conclusionLines() []string {
 	lines := slices.Concat(r.remarks(Drill.actionLines), r.errorLines(), r.remarks(Drill.otherFailureLines))
-	caveats := slices.Concat(r.remarks(Drill.caveatLines), describeStalls(r.Drills))
-	if r.Roll == nil {
-		caveats = slices.Concat(r.remarks(Drill.otherVIPLines), caveats)
-	}
+	caveats := r.caveatLines()
 	if resume := r.resumeLines(); resume != nil {
 		return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, resume)
 	}
 	if len(lines) >= maxClosingLines {
 		return slices.Concat(lines[:maxClosingLines], caveats)
 	}
-	lines = slices.Concat(lines, r.dryRunLines(), r.remarks(Drill.explanationLines), r.remarks(Drill.additionalOutageLines), r.rollLines())
+	lines = slices.Concat(lines, r.dryRunLines(), r.conclusionLines(), r.rollLines())
 	if r.RunID == "" || r.DryRun {
 		return slices.Concat(lines[:min(len(lines), maxClosingLines)], caveats)
 	}
@@ -43,11 +36,48 @@ func (r *DrillReport) conclusionLines() []string {
 	return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, []string{fullReport})
 }
 
-// wideClosingLines returns all remarks and statistics.
+// conclusionLines tells the operator whether the downtime is normal, and what to do.
+func (r *DrillReport) conclusionLines() []string {
+	if r.finding() == findingNotTested {
+		return nil
+	}
+	if r.Roll != nil {
+		return slices.Concat(r.remarks(Drill.explanationLines), r.remarks(Drill.briefOutageLines))
+	}
+	answer := r.conclude().briefAnswer
+	for _, explanation := range r.remarksOn([]Drill{mostSevere(r.Drills)}, Drill.explanationLines) {
+		answer = strings.TrimSpace(answer + " " + explanation)
+	}
+	if r.finding() >= findingIncomplete { // a failure message has taken one of the lines
+		return joinSentences(answer, r.briefAdvice())
+	}
+	return append(joinSentences(answer, r.explainPass()), joinSentences(r.briefAdvice())...)
+}
+
+// briefAdvice returns the advice for the terminal, or "" if a hint already names the next step.
+func (r *DrillReport) briefAdvice() string {
+	if r.Hint != "" || r.remarks(Drill.hintLines) != nil {
+		return ""
+	}
+	c := r.conclude()
+	return cmp.Or(c.briefAdvice, c.advice)
+}
+
+// caveatLines returns what the downtimes in the result table would hide.
+func (r *DrillReport) caveatLines() []string {
+	lines := slices.Concat(r.keyRemarks(Drill.outageLines), r.remarks(func(d Drill) []string { return d.Caveats }))
+	if r.Roll == nil { // see rollLines
+		lines = append(lines, describeOtherVIPs(r.Drills)...)
+	}
+	return slices.Concat(lines, describeUnobserved(r.Drills), describeStalls(r.Drills))
+}
+
+// wideClosingLines returns all remarks.
 func (r *DrillReport) wideClosingLines() []string {
 	return slices.Concat(
-		r.remarks(Drill.failureAndNoteLines), r.rollLines(), r.summaryLines(), r.dryRunLines(), r.errorLines(),
-		r.resumeLines(), optionalLine("Event log and probe samples: ", r.Directory),
+		r.remarks(Drill.failureAndNoteLines), r.rollLines(), describeStalls(r.Drills),
+		joinSentences(r.conclude().briefAnswer, r.explainPass()), joinSentences(r.briefAdvice()), r.idleWatchHint(),
+		r.dryRunLines(), r.errorLines(), r.resumeLines(), optionalLine("Event log and probe samples: ", r.Directory),
 	)
 }
 
@@ -59,10 +89,34 @@ func optionalLine(label, value string) []string {
 	return []string{label + value}
 }
 
-// remarks returns the distinct lines of all drills, each labeled with the drills that it applies to. The last drill
-// comes first, because a failure that requires action ends the run.
+// remarks returns the distinct lines of all drills.
 func (r *DrillReport) remarks(linesOf func(Drill) []string) []string {
+	return r.remarksOn(r.Drills, linesOf)
+}
+
+// keyRemarks returns the distinct lines of the key drills, so that their number does not grow with the rounds.
+func (r *DrillReport) keyRemarks(linesOf func(Drill) []string) []string {
+	return r.remarksOn(r.keyDrills(), linesOf)
+}
+
+// keyDrills returns the drill that determines each row of the result table.
+func (r *DrillReport) keyDrills() (drills []Drill) {
+	if r.Roll != nil {
+		return r.Drills
+	}
+	for _, mode := range modesOf(r.Drills) {
+		drills = append(drills, mostSevere(withMode(r.Drills, mode)))
+	}
+	return drills
+}
+
+// remarksOn returns the distinct lines of some drills, each labeled with all drills of the run that it applies to. The
+// last drill comes first, because a failure that requires action ends the run.
+func (r *DrillReport) remarksOn(drills []Drill, linesOf func(Drill) []string) []string {
 	var lines []string
+	for _, d := range slices.Backward(drills) {
+		lines = text.AppendUnique(lines, linesOf(d)...)
+	}
 	subjects := map[string][]string{}
 	for i, d := range slices.Backward(r.Drills) {
 		subject := strconv.Itoa(i + 1)
@@ -70,7 +124,6 @@ func (r *DrillReport) remarks(linesOf func(Drill) []string) []string {
 			subject = d.Target
 		}
 		for _, line := range linesOf(d) {
-			lines = text.AppendUnique(lines, line)
 			subjects[line] = slices.Insert(subjects[line], 0, subject)
 		}
 	}
@@ -150,91 +203,145 @@ func (d Drill) notes() []string {
 	if d.MovedByAgent != nil && d.Cause != "" && d.Length != chaos.Longer {
 		explanation = []string{d.Cause} // has the details of the agent's move
 	}
-	return slices.Concat(d.measuredLines(), d.hintLines(), d.caveatLines(), explanation, d.additionalOutageLines(), d.otherVIPLines())
+	one := []Drill{d}
+	return slices.Concat(d.hintLines(), explanation, d.leaseLines(), d.outageLines(), d.briefOutageLines(),
+		d.Caveats, describeUnobserved(one), describeOtherVIPs(one))
 }
 
-func (d Drill) otherVIPLines() []string { return describeOtherVIPs([]Drill{d}) }
+// outageLines returns what the downtime of a drill hides about its outages.
+func (d Drill) outageLines() []string {
+	lines := optionalLine("", d.describeDowntimeBeyondFailover())
+	if !d.hasFurtherOutages() {
+		return lines
+	}
+	if spans := d.downtime().outages(); len(spans) >= 3 {
+		return append(lines, describeSpans("The Kubernetes API was down", spans)...)
+	}
+	return append(lines, d.describeOtherOutages()...)
+}
 
-// measuredLines reports what the probes measured, if unobserved time has widened the bounds of the downtime.
-func (d Drill) measuredLines() (lines []string) {
-	if d.Downtime == nil || len(d.Downtime.Unobserved) == 0 {
+// briefOutageLines reports the other outages if they are too short for outageLines.
+func (d Drill) briefOutageLines() []string {
+	if d.hasFurtherOutages() {
 		return nil
 	}
-	explained := 0.0
-	if d.NewOwner != d.OldOwner && d.Outage.isMeasured() {
-		explained = *d.Outage.UpperSeconds + d.ResolutionSeconds
-		if d.Downtime.Seconds == nil || *d.Downtime.UpperSeconds > explained {
-			lines = append(lines, "The failover took "+d.Outage.String()+".")
+	return d.describeOtherOutages()
+}
+
+// describeOtherOutages reports the outages other than the longest and the failover.
+func (d Drill) describeOtherOutages() []string {
+	spans := d.downtime().outages()
+	longest := spans.Longest()
+	hasFailoverSentence := d.describeDowntimeBeyondFailover() != ""
+	return describeSpans("The Kubernetes API was also down", slices.DeleteFunc(spans, func(s outage.Span) bool {
+		return s == longest || (hasFailoverSentence && d.includesFailover(s))
+	}))
+}
+
+// describeDowntimeBeyondFailover returns one sentence if the downtime is more than the time that the VIP took to move.
+func (d Drill) describeDowntimeBeyondFailover() string {
+	downtime := d.downtime()
+	if downtime == nil {
+		return ""
+	}
+	longest, hasOnlyBounds := downtime.outages().Longest(), downtime.Seconds == nil
+	failed := fmt.Sprintf("to the Kubernetes API failed for %s at %s.", text.Estimate(longest.Length()), formatOffset(longest.From.Seconds()))
+	if d.NewOwner == d.OldOwner || !d.Outage.isMeasured() {
+		if hasOnlyBounds && downtime.UpperSeconds != nil && longest.Length() > 0 {
+			return "Requests " + failed
+		}
+		return ""
+	}
+	failover := "The failover took " + d.Outage.String()
+	isLonger := longest.Length().Seconds() > *d.Outage.UpperSeconds+d.ResolutionSeconds
+	switch {
+	case !isLonger && hasOnlyBounds:
+		return failover + ", but the probes may have missed a longer outage."
+	case !isLonger:
+		return ""
+	case hasOnlyBounds:
+		return failover + ", and requests " + failed
+	case !d.includesFailover(longest):
+		return failover + ", and the longest outage began separately at " + formatOffset(longest.From.Seconds()) + "."
+	default:
+		rest := text.Estimate(toDuration(*downtime.Seconds - *d.Outage.Seconds))
+		return fmt.Sprintf("%s, and %s for the other %s.", failover, d.causeAfterFailover(), rest)
+	}
+}
+
+// causeAfterFailover states why clients could not use the Kubernetes API although the VIP was reachable.
+func (d Drill) causeAfterFailover() string { return "requests to kube-apiserver failed" }
+
+// includesFailover reports whether the VIP moved during an outage, give or take a second.
+func (d Drill) includesFailover(s outage.Span) bool {
+	isDuring := func(seconds float64) bool {
+		return s.From-outage.Apart <= toDuration(seconds) && toDuration(seconds) <= s.To+outage.Apart
+	}
+	if len(d.Outage.Windows) > len(d.Outage.Interruptions) {
+		return isDuring(d.Outage.Windows[0].FromAtSeconds)
+	}
+	i := slices.IndexFunc(d.Phases, func(p Phase) bool { return p.Name == chaos.AddressAdded })
+	if i < 0 {
+		return isDuring(0)
+	}
+	return isDuring(d.Phases[i].AtSeconds)
+}
+
+// describeUnobserved reports the times in which the VIP was not observed for a second or more, unless Doubt does.
+func describeUnobserved(drills []Drill) []string {
+	var spans outage.Spans
+	for _, d := range drills {
+		if d.Downtime != nil && !strings.Contains(d.Doubt, "not observed") {
+			spans = append(spans, toSpans(d.Downtime.Unobserved)...)
 		}
 	}
-	if longest := d.Downtime.outages().Longest(); d.Downtime.Seconds == nil && longest.Length().Seconds() > explained {
-		lines = append(lines, fmt.Sprintf("Requests to the Kubernetes API failed for %s at %s.",
-			text.Estimate(longest.Length()), formatOffset(longest.From.Seconds())))
-	}
-	return lines
-}
-
-// caveatLines returns what the downtime alone would hide.
-func (d Drill) caveatLines() []string {
-	return slices.Concat(d.repeatedOutageLines(), d.Caveats, d.unobservedLines())
-}
-
-// repeatedOutageLines reports the count and the total of three or more outages, if they add at least a second to the longest.
-func (d Drill) repeatedOutageLines() []string {
-	spans := d.downtime().outages()
-	if len(spans) < 3 || spans.Total()-spans.Longest().Length() < outage.Apart {
-		return nil
-	}
-	return describeSpans("The Kubernetes API was down", spans)
-}
-
-// additionalOutageLines reports the outages other than the one that the downtime measures.
-func (d Drill) additionalOutageLines() []string {
-	downtime := d.downtime()
-	if downtime == nil || downtime.Seconds == nil || d.repeatedOutageLines() != nil {
-		return nil
-	}
-	spans := downtime.outages()
-	return describeSpans("The Kubernetes API was also down", spans.Without(outage.Spans{spans.Longest()}))
-}
-
-// unobservedLines reports the time in which the VIP was not observed for a second or more, unless Doubt does.
-func (d Drill) unobservedLines() []string {
-	if d.Downtime == nil || strings.Contains(d.Doubt, "not observed") {
-		return nil
-	}
-	spans := slices.DeleteFunc(toSpans(d.Downtime.Unobserved), func(s outage.Span) bool { return s.Length() < outage.Apart })
-	return describeSpans("The VIP was not observed", spans)
+	spans = slices.DeleteFunc(spans, func(s outage.Span) bool { return s.Length() < outage.Apart })
+	return describeSpans("The machine that ran vipctl paused its probes or was offline", spans)
 }
 
 func (d Drill) explanationLines() []string { return optionalLine("", d.explainDowntime()) }
 
-// explainDowntime returns "" if the downtime needs no explanation.
+// explainDowntime explains a downtime that is longer or shorter than Talos alone would cause, or returns "".
 func (d Drill) explainDowntime() string {
-	cause := d.Cause
-	if d.NewOwner != d.OldOwner && d.Outage.isMeasured() && d.downtime().LowerSeconds > *d.Outage.UpperSeconds+outage.Apart.Seconds() {
-		cause = "The failover itself took " + d.Outage.String() + ", but the Kubernetes API was down for longer."
-	}
 	if d.isFarSlowerThanExpected() {
-		return strings.TrimSpace("Downtime was far longer than expected. " + cause)
+		return strings.TrimSpace("Downtime was far longer than expected. " + d.Cause)
 	}
-	if d.Length == chaos.Longer {
-		return strings.TrimSpace("Downtime was longer than expected. " + cause)
+	if d.isSlowerThanExpected() {
+		return strings.TrimSpace("Downtime was longer than expected. " + d.Cause)
 	}
 	if d.MovedByAgent != nil {
 		return "The vipctl agent moved the VIP before the owner's etcd lease expired."
 	}
 	wasReleased := slices.ContainsFunc(d.Phases, func(p Phase) bool { return p.Name == chaos.AddressGone && p.Node == d.OldOwner })
-	hasMoved := d.NewOwner != "" && d.NewOwner != d.OldOwner
-	if d.Length == chaos.Shorter && hasMoved && !wasReleased { // a monitor leaves no evidence in the cluster
+	if d.Length == chaos.Shorter && d.hasMoved() && !wasReleased { // a monitor leaves no evidence in the cluster
 		return "Downtime was shorter than expected, as with fast failover or a shorter lease."
 	}
-	mode, _ := chaos.ModeNamed(d.Mode)
-	isCrashFailover := mode.CutsPower && hasMoved && d.Result != chaos.ResultSplitBrain
-	if cause == "" && isCrashFailover && d.hasWaitedForLease() {
-		return `After a crash, Talos moves the VIP only when the owner's etcd lease expires. The agent cuts that to about 1s: see "vipctl agent --help".`
+	return d.Cause
+}
+
+// leaseLines explains the ordinary downtime after a crash.
+func (d Drill) leaseLines() []string {
+	if !d.wouldBenefitFromAgents() {
+		return nil
 	}
-	return cause
+	return []string{leaseExplanation}
+}
+
+const leaseExplanation = "After a crash or power cut, Talos moves the VIP only when the failed node's etcd lease expires."
+
+func (d Drill) hasMoved() bool { return d.NewOwner != "" && d.NewOwner != d.OldOwner }
+
+func (d Drill) isCrash() bool {
+	mode, _ := chaos.ModeNamed(d.Mode)
+	return mode.CutsPower && d.hasMoved()
+}
+
+// wouldBenefitFromAgents reports whether the owner's lease alone explains the downtime after a crash.
+func (d Drill) wouldBenefitFromAgents() bool {
+	if !d.isCrash() || d.Result == chaos.ResultSplitBrain {
+		return false
+	}
+	return d.explainDowntime() == "" && d.hasWaitedForLease()
 }
 
 // hasWaitedForLease reports whether a failover after a crash took as long as was expected without an agent.
@@ -245,55 +352,38 @@ func (d Drill) hasWaitedForLease() bool {
 
 // describeSpans returns one sentence about the spans, or nothing if there are none.
 func describeSpans(statement string, spans outage.Spans) []string {
+	total := text.Estimate(spans.Total())
 	switch len(spans) {
 	case 0:
 		return nil
 	case 1:
-		return []string{fmt.Sprintf("%s for %s at %s.", statement, text.Seconds(spans.Total()), formatOffset(spans[0].From.Seconds()))}
+		return []string{fmt.Sprintf("%s for %s at %s.", statement, total, formatOffset(spans[0].From.Seconds()))}
 	default:
-		return []string{fmt.Sprintf("%s %d times, for %s in total.", statement, len(spans), text.Seconds(spans.Total()))}
+		return []string{fmt.Sprintf("%s %d times, for %s in total.", statement, len(spans), total)}
 	}
 }
 
-// describeStalls reports how long idle watches stalled in each mode, if a stall outlasted the downtime of its drill. The
-// downtime alone would suggest that no client was affected for longer.
+// describeStalls reports the longest stall of an idle watch in each mode in which a stall outlasted the downtime of its
+// drill. The downtime alone would suggest that no client was affected for longer.
 func describeStalls(drills []Drill) []string {
 	outlastsDowntime := func(d Drill) bool {
-		idle, isKnown := d.idleWatchStall()
-		return isKnown && idle.seconds > d.downtime().worstSeconds()+d.ResolutionSeconds
-	}
-	if !slices.ContainsFunc(drills, outlastsDowntime) {
-		return nil
+		return observed(d.idleWatchStall()).Seconds() > d.downtime().worstSeconds()+d.ResolutionSeconds
 	}
 	modes := modesOf(drills)
 	var figures []string
 	for _, mode := range modes {
-		var stalls []stall
-		for _, d := range drills {
-			if idle, isKnown := d.idleWatchStall(); isKnown && idle.seconds > 0 && d.Mode == mode {
-				stalls = append(stalls, idle)
-			}
-		}
-		if len(stalls) == 0 {
+		rounds := slices.DeleteFunc(withMode(drills, mode), func(d Drill) bool { return !outlastsDowntime(d) })
+		if len(rounds) == 0 {
 			continue
 		}
-		longest := longestStall(stalls)
-		if len(stalls) > 1 && !longest.isLowerBound {
-			longest.text = "as long as " + longest.text
-		}
+		figure := formatLongestStall(rounds, Drill.idleWatchStall)
 		if len(modes) > 1 {
-			longest.text += " in " + mode + " mode"
+			figure += " in " + mode + " mode"
 		}
-		figures = append(figures, longest.text)
+		figures = append(figures, figure)
 	}
-	return []string{"Open watches, such as kubectl get --watch, stalled for " + text.List(figures) + "."}
-}
-
-// longestStall returns the longest of at least one stall. Any unfinished stall may be the longest.
-func longestStall(stalls []stall) stall {
-	longest := slices.MaxFunc(stalls, compareStalls)
-	if slices.ContainsFunc(stalls, func(s stall) bool { return s.isLowerBound }) {
-		return stallOfAtLeast(longest.seconds)
+	if len(figures) == 0 {
+		return nil
 	}
-	return longest
+	return []string{"Idle watches (kubectl get -w) stalled for " + text.List(figures) + "."}
 }

@@ -15,22 +15,28 @@ import (
 
 func TestClosingLines(t *testing.T) {
 	const fullReport = "Full report: vipctl runs show 01JNABCDEF -o html > report.html"
+	const pass = "PASS means that the cluster recovered, and that the downtime met the limit of 2s in graceful mode."
+	const normal, noFix = "This is normal. ", "No fix is needed. A crash was not tested, and can cause a longer downtime."
+	crashPass := strings.Replace(pass, "graceful", "hard", 1)
 	crash := func(o *chaos.Outcome) { o.Mode, o.Predicted = mode("hard"), vip.Timing{}.Crash(vip.OwnerFollows) }
 	for _, tt := range []struct {
 		name   string
 		change func(*chaos.Outcome) // applied to each of three rounds
 		want   []string
 	}{
-		{name: "nothing to remark", change: func(*chaos.Outcome) {}, want: []string{fullReport}},
+		{name: "nothing to remark", change: func(*chaos.Outcome) {}, want: []string{normal + pass, noFix, fullReport}},
 		{
 			name:   "watches stall",
 			change: func(o *chaos.Outcome) { o.IdleWatch = watchStall(outage.Closed, time.Duration(o.Round)*10*time.Second) },
-			want:   []string{"Open watches, such as kubectl get --watch, stalled for as long as 30s.", fullReport},
+			want:   []string{normal + pass, noFix, "Idle watches (kubectl get -w) stalled for 30s.", fullReport},
 		},
 		{
 			name:   "a monitor shortens a crash failover",
 			change: crash,
-			want:   []string{"Downtime was shorter than expected, as with fast failover or a shorter lease.", fullReport},
+			want: []string{
+				normal + "Downtime was shorter than expected, as with fast failover or a shorter lease. " + crashPass,
+				"No fix is needed.", fullReport,
+			},
 		},
 		{
 			name: "the owner released the VIP before it lost power",
@@ -38,7 +44,7 @@ func TestClosingLines(t *testing.T) {
 				crash(o)
 				o.Moments = append(o.Moments, chaos.Moment{What: chaos.AddressGone, Node: o.Owner, At: o.AckAt})
 			},
-			want: []string{fullReport},
+			want: []string{normal + crashPass, "No fix is needed.", fullReport},
 		},
 		{
 			name: "two rounds miss the objective",
@@ -47,7 +53,10 @@ func TestClosingLines(t *testing.T) {
 					o.Result, o.Objective = chaos.ResultObjectiveMissed, time.Millisecond
 				}
 			},
-			want: []string{"Drills 1 and 3: objective missed: downtime exceeded the limit of 0.001s", fullReport},
+			want: []string{
+				"Drills 1 and 3: objective missed: downtime exceeded the limit of 0.001s",
+				"This is normal for Talos. Raise the limit, because Talos is not expected to meet it reliably.", fullReport,
+			},
 		},
 		{
 			name: "the recovery hint displaces everything else",
@@ -72,6 +81,7 @@ func TestClosingLines(t *testing.T) {
 				o.Round, o.Probes[0].Later = round, nil
 				tt.change(&o)
 				r.Add(o)
+				r.Result = o.Result
 			}
 			if diff := cmp.Diff(tt.want, r.closingLines()); diff != "" {
 				t.Errorf("closing lines (-want +got):\n%s", diff)

@@ -11,7 +11,6 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
-	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -57,11 +56,15 @@ func Plan(address string, now chaos.State, drills []chaos.Drill) []string {
 func (r *DrillReport) Grids(wide bool) []Grid {
 	var grids []Grid
 	results := r.resultGrid()
+	if r.Roll == nil && r.finding() != findingNotTested {
+		results.Title = "Downtime of the Kubernetes API at " + r.VIP + ":"
+	}
 	results.Footer = r.closingLines()
 	if wide && r.VIP != "" { // nothing is measured without a VIP
 		for i, d := range r.Drills {
 			grids = append(grids, d.detailGrids(r.drillHeading(i))...)
 		}
+		grids = append(grids, r.roundGrids()...)
 		results.Footer = r.wideClosingLines()
 	}
 	results.Footer = append(r.newProblemLines(), results.Footer...)
@@ -69,28 +72,6 @@ func (r *DrillReport) Grids(wide bool) []Grid {
 		results.Footer = slices.Insert(results.Footer, 0, "")
 	}
 	return append(grids, results)
-}
-
-// resultGrid returns a table with a row for each drill, or for each node of a roll.
-func (r *DrillReport) resultGrid() Grid {
-	if r.Roll != nil {
-		return r.rollResultGrid()
-	}
-	g := newGrid("DRILL", "MODE", "FAILOVER", "DOWNTIME", "EXPECTED", "RESULT")
-	for i, d := range r.Drills {
-		failover, downtime := "-", "-"
-		if d.faultInjected() {
-			failover, downtime = d.OldOwner+" -> "+cmp.Or(d.NewOwner, "?"), d.formatDowntime()
-		}
-		if d.faultInjected() && d.NewOwner == d.OldOwner {
-			failover = "none (" + d.OldOwner + ")"
-		}
-		g.addRow(strconv.Itoa(i+1), d.Mode, failover, downtime, formatPrediction(d.Predicted), d.formatResult(r.DryRun))
-	}
-	if len(r.Drills) == 1 {
-		return g.withoutColumns("DRILL")
-	}
-	return g
 }
 
 // formatResult returns the text of the RESULT column. Results that neither pass nor fail keep their own name.
@@ -126,62 +107,6 @@ func (r *DrillReport) drillHeading(i int) string {
 		unit = "Step"
 	}
 	return fmt.Sprintf("%s %d: %s", unit, i+1, r.Drills[i].describeAction())
-}
-
-// summaryLines returns the statistics of each mode that has several rounds, and the longest stall of a watch.
-func (r *DrillReport) summaryLines() (lines []string) {
-	for _, mode := range modesOf(r.Drills) {
-		lines = slices.Concat(lines,
-			r.formatDowntimeStatistics(mode),
-			r.formatStallStatistics(mode, "busy connections", Drill.busyConnectionStall),
-			r.formatStallStatistics(mode, "idle watches", Drill.idleWatchStall))
-	}
-	return slices.Concat(lines, describeStalls(r.Drills), r.idleWatchHint())
-}
-
-// formatDowntimeStatistics summarizes the downtime of new connections in the rounds of a mode. It returns nil if
-// fewer than two rounds were measured.
-func (r *DrillReport) formatDowntimeStatistics(mode string) []string {
-	all := r.sortedMeasuredOutages(mode, downtimeOf)
-	n := len(all)
-	if n < 2 {
-		return nil
-	}
-	values := fmt.Sprintf("min %s, max %s", all[0], all[n-1])
-	if n > 2 {
-		values += ", median " + medianOutage(all).String()
-	}
-	if n >= outage.EnoughRounds {
-		values += fmt.Sprintf(" (95%% confidence interval of the median: %s)", r.typical(mode))
-	}
-	return []string{fmt.Sprintf("%s, new connections: %d rounds, %s", mode, n, values)}
-}
-
-// headline summarizes the whole run.
-func (r *DrillReport) headline() string {
-	result := Drill{Result: r.Result, HasNewProblems: r.newProblemLines() != nil}.formatResult(r.DryRun)
-	switch {
-	case r.Roll != nil:
-		return result + ": " + r.rollProgress() + r.describeLongestDowntime()
-	case len(r.Drills) == 0:
-		return result + ": No failover was tested."
-	case len(r.Drills) == 1 && r.Result == r.Drills[0].Result:
-		return r.Drills[0].formatResult(r.DryRun) + ": " + r.Drills[0].describeFailover()
-	default:
-		return fmt.Sprintf("%s: %s on %s.%s", result, text.Count(len(r.Drills), "failover drill", "failover drills"), r.VIP, r.describeLongestDowntime())
-	}
-}
-
-// describeLongestDowntime returns a sentence with a leading space, or "" if no node was disrupted.
-func (r *DrillReport) describeLongestDowntime() string {
-	if !slices.ContainsFunc(r.Drills, Drill.faultInjected) {
-		return ""
-	}
-	longest := withLongestDowntime(r.Drills)
-	if r.Roll == nil && len(modesOf(r.Drills)) > 1 {
-		return " Longest downtime: " + longest.formatDowntime() + ", in " + longest.Mode + " mode."
-	}
-	return " Longest downtime: " + longest.formatDowntime() + "."
 }
 
 // describeFailover reports the downtime, and where the VIP moved.
@@ -270,10 +195,7 @@ func (d Drill) clusterGrid() Grid {
 func (d Drill) clientGrid() Grid {
 	g := newGrid("CLIENT", "DOWNTIME")
 	g.addRow("kubectl and other new connections", d.formatDowntime())
-	g.Footer = []string{
-		"A busy connection sends a request every second, like a controller.",
-		"An idle watch only receives events, like kubectl get --watch.",
-	}
+	g.Footer = clientLegend()
 	if p := d.findProbe(chaos.Reused); p != nil {
 		g.addRow("busy connections", p.Outage.String()+p.Outage.formatInterruptions())
 		wasWatched := !slices.ContainsFunc(d.Unwatched, func(u Unwatched) bool { return u.Name == chaos.WatchOpen })
@@ -376,7 +298,7 @@ func (d Drill) detailGrids(title string) []Grid {
 	for _, u := range d.Unwatched {
 		phases.addFooter(fmt.Sprintf("Could not observe %q: %s", phaseTitle(u.Name), u.Why))
 	}
-	probes := newGrid("PROBE", "TARGET", "DOWNTIME", "SAMPLES", "LOST", "LATE", "SUSPECT")
+	probes := newGrid("PROBE", "TARGET", "SAMPLES", "LOST", "LATE", "SUSPECT")
 	probes.Footer = []string{
 		"LATE: responses that arrived after the probe timeout",
 		"SUSPECT: probes that are excluded because of scheduling delays on this machine",
@@ -386,8 +308,7 @@ func (d Drill) detailGrids(title string) []Grid {
 		if p.Outage != nil {
 			lost = p.Outage.Lost
 		}
-		probes.addRow(p.Name, p.Target, p.Outage.String(), strconv.Itoa(p.Samples),
-			strconv.Itoa(lost), strconv.Itoa(p.Late), strconv.Itoa(p.Suspect))
+		probes.addRow(p.Name, p.Target, strconv.Itoa(p.Samples), strconv.Itoa(lost), strconv.Itoa(p.Late), strconv.Itoa(p.Suspect))
 	}
 	return []Grid{
 		about,

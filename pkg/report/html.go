@@ -20,27 +20,35 @@ var pageTemplate = sync.OnceValue(func() *template.Template {
 })
 
 var pageFuncs = template.FuncMap{
-	"describeFailover": Drill.describeFailover,
-	"headline":         (*DrillReport).headline,
-	"failureMessages":  Drill.failureMessages,
-	"notes":            Drill.notes,
-	"cluster":          Drill.clusterGrid,
-	"clients":          Drill.clientGrid,
-	"results":          (*DrillReport).resultGrid,
-	"summary":          (*DrillReport).summaryLines,
-	"heading":          (*DrillReport).drillHeading,
-	"phase":            phaseTitle,
-	"timestamp":        formatPreciseOffset,
-	"faultInjected":    Drill.faultInjected,
-	"lower":            strings.ToLower,
-	"prediction":       formatPrediction,
-	"downtime":         downtimeOf,
-	"isState":          func(is string) bool { return is == "up" || is == "down" || is == "unobserved" },
-	"timelines":        newDrawings,
-	"rounds":           newRoundsDrawing,
-	"top":              func(lane int) int { return lane*laneHeight + 5 },
-	"minus":            func(a, b float64) float64 { return a - b },
-	"plus":             func(a, b int) int { return a + b },
+	"summary":        (*DrillReport).summarize,
+	"roundGrids":     (*DrillReport).roundGrids,
+	"details":        (*DrillReport).detailLines,
+	"provenance":     (*DrillReport).provenance,
+	"command":        commandOf,
+	"cluster":        Drill.clusterGrid,
+	"clients":        Drill.clientGrid,
+	"heading":        (*DrillReport).drillHeading,
+	"phase":          phaseTitle,
+	"timestamp":      formatPreciseOffset,
+	"faultInjected":  Drill.faultInjected,
+	"lower":          strings.ToLower,
+	"prediction":     formatPrediction,
+	"downtime":       downtimeOf,
+	"formatDowntime": Drill.formatDowntime,
+	"isState":        func(is string) bool { return is == "up" || is == "down" || is == "unobserved" },
+	"timelines":      newDrawings,
+	"rounds":         newRoundsDrawing,
+	"top":            func(lane int) int { return lane*laneHeight + 5 },
+	"minus":          func(a, b float64) float64 { return a - b },
+	"plus":           func(a, b int) int { return a + b },
+}
+
+// commandOf returns the command in a line that starts with a prompt, and "" for any other line.
+func commandOf(line string) string {
+	if command, isCommand := strings.CutPrefix(line, prompt); isCommand {
+		return command
+	}
+	return ""
 }
 
 func encodeHTML(doc any) ([]byte, error) {
@@ -140,7 +148,9 @@ func (d *drawing) Ticks() (ticks []float64) {
 
 // roundsDrawing is a bar chart of the outages of several drills.
 type roundsDrawing struct {
-	Drills  []Drill
+	Drills []Drill
+	// Labels has the number and the mode of each drill, as in the table of drills.
+	Labels  []string
 	Longest float64
 	// HasLimit is true if a drill has a --max-outage limit.
 	HasLimit bool
@@ -148,9 +158,10 @@ type roundsDrawing struct {
 
 func newRoundsDrawing(r *DrillReport) *roundsDrawing {
 	d := &roundsDrawing{}
-	for _, drill := range r.Drills {
+	for i, drill := range r.Drills {
 		if downtime := downtimeOf(drill); downtime.isMeasured() {
 			d.Drills = append(d.Drills, drill)
+			d.Labels = append(d.Labels, fmt.Sprintf("%d. %s", i+1, drill.Mode))
 			d.HasLimit = d.HasLimit || drill.ObjectiveSeconds > 0
 			d.Longest = max(d.Longest, *downtime.UpperSeconds, drill.Predicted.UpperSeconds, drill.ObjectiveSeconds)
 		}

@@ -60,19 +60,30 @@ func TestEveryResult(t *testing.T) {
 				length := d.Outage.String()
 				want = append(want, length, formatPrediction(d.Predicted))
 			}
-			if d.Result != chaos.ResultPass {
-				want = append(want, resultLabel(d.Result))
-			}
 		}
 		for _, format := range []string{Table, Wide, Markdown, JUnit, HTML} {
 			got := render(t, Style{}, format, doc)
-			for _, part := range want {
+			for _, part := range append(failureLabels(doc, format), want...) {
 				if !strings.Contains(unescape(got), unescape(part)) {
 					t.Errorf("%s, %s does not contain %q:\n%s", name, format, part, got)
 				}
 			}
 		}
 	}
+}
+
+// failureLabels returns the label of each drill that did not pass. In HTML and Markdown, the label starts a sentence.
+func failureLabels(doc *DrillReport, format string) (labels []string) {
+	for _, d := range doc.Drills {
+		label := resultLabel(d.Result)
+		if format == HTML || format == Markdown {
+			label = upperFirst(label)
+		}
+		if d.Result != chaos.ResultPass {
+			labels = append(labels, label)
+		}
+	}
+	return labels
 }
 
 // unescape removes the escaping that a format adds to text.

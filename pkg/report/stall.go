@@ -46,80 +46,53 @@ func newWatchStall(o chaos.Outcome) *WatchStall {
 // hasState reports whether the watch was evaluated and has the given state.
 func (w *WatchStall) hasState(state outage.State) bool { return w != nil && w.State == string(state) }
 
-// stall is a stall of a busy connection or an idle watch, prepared for display.
-type stall struct {
-	seconds      float64
-	isLowerBound bool
-	text         string
-}
-
-func stallOfAtLeast(seconds float64) stall {
-	return stall{seconds: seconds, isLowerBound: true, text: text.AtLeast(toDuration(seconds)).String()}
-}
-
-// idleWatchStall returns the stall of the idle watch, and reports whether the stall is known.
-func (d Drill) idleWatchStall() (stall, bool) {
+// idleWatchStall returns the stall of the idle watch, which may be unknown.
+func (d Drill) idleWatchStall() text.Downtime {
 	switch w := d.IdleWatch; {
 	case w.hasState(outage.Open):
-		return stallOfAtLeast(w.LowerSeconds), true
+		return text.AtLeast(toDuration(w.LowerSeconds))
 	case w != nil && w.Seconds != nil:
-		return stall{seconds: *w.Seconds, text: text.Estimate(toDuration(*w.Seconds)).String()}, true
+		return text.Estimate(toDuration(*w.Seconds))
 	default:
-		return stall{}, false
+		return text.AtLeast(0)
 	}
 }
 
-// busyConnectionStall returns the stall of the busy connection, and reports whether the stall is known.
-func (d Drill) busyConnectionStall() (stall, bool) {
-	p := d.findProbe(chaos.Reused)
-	if p == nil || p.Outage == nil {
-		return stall{}, false
-	}
-	switch o := p.Outage; {
-	case o.State == string(outage.Inconclusive):
-		return stall{}, false
-	case o.Seconds == nil || o.UpperSeconds == nil:
-		return stallOfAtLeast(o.LowerSeconds), true
-	case o.State == string(outage.None):
-		return stall{text: o.String()}, true
-	default:
-		return stall{seconds: *o.Seconds, text: o.String()}, true
-	}
+// busyConnectionStall returns the stall of the busy connection, which may be unknown.
+func (d Drill) busyConnectionStall() text.Downtime {
+	return cmp.Or(d.findProbe(chaos.Reused), &Probe{}).Outage.bounds()
 }
 
 // formatIdleWatch returns the downtime of idle watches for the table of clients.
 func (d Drill) formatIdleWatch() string {
-	idle, isKnown := d.idleWatchStall()
+	idle := d.idleWatchStall()
 	switch {
 	case d.IdleWatch == nil:
 		return "not measured"
-	case !isKnown:
+	case d.IdleWatch.hasState(outage.Inconclusive):
 		return "unknown (" + d.IdleWatch.Reason + ")"
 	case d.IdleWatch.hasState(outage.None):
 		return "not interrupted"
-	case idle.isLowerBound:
-		return idle.text + " (still stalled when the drill ended)"
+	case d.IdleWatch.hasState(outage.Open):
+		return idle.String() + " (still stalled when the drill ended)"
 	default:
-		return idle.text
+		return idle.String()
 	}
 }
 
-// formatStallStatistics returns the range of the stalls of one type of client in the rounds of a mode.
-func (r *DrillReport) formatStallStatistics(mode, client string, stallOf func(Drill) (stall, bool)) []string {
-	var stalls []stall
-	for _, d := range r.Drills {
-		if s, isKnown := stallOf(d); isKnown && d.Mode == mode {
-			stalls = append(stalls, s)
+// formatLongestStall formats the longest stall of one kind of client. An unknown stall may have been the longest.
+func formatLongestStall(drills []Drill, stallOf func(Drill) text.Downtime) string {
+	var stalls []text.Downtime
+	for _, d := range drills {
+		if d.faultInjected() {
+			stalls = append(stalls, stallOf(d))
 		}
 	}
-	if len(stalls) < 2 || r.Roll != nil { // the steps of a roll disrupt different nodes
-		return nil
+	if len(stalls) == 0 || longestOf(stalls).IsUnknown() {
+		return "not measured"
 	}
-	return []string{fmt.Sprintf("%s, %s: %d rounds, the shortest stall was %s, the longest %s",
-		mode, client, len(stalls), slices.MinFunc(stalls, compareStalls).text, longestStall(stalls).text)}
+	return longestOf(stalls).String()
 }
-
-func compareStalls(a, b stall) int { return cmp.Compare(a.seconds, b.seconds) }
 
 // idleWatchHint explains how to measure the whole stall if a drill that passed ended before its idle watch
 // recovered. It returns nil otherwise.

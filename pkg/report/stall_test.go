@@ -36,7 +36,7 @@ func TestEveryFormatReportsStalls(t *testing.T) {
 		summary, detail string
 	}{
 		{watch: watchStall(outage.Closed, 30200*time.Millisecond), summary: "stalled for 30.2s.", detail: "30.2s"},
-		{watch: watchStall(outage.Open, 6290*time.Millisecond), summary: "stalled for at least 6s.", detail: "--settle 50s"},
+		{watch: watchStall(outage.Open, 6290*time.Millisecond), summary: "stalled for at least 6s.", detail: "at least 6s (still stalled"},
 		{watch: chaos.WatchStall{State: outage.Inconclusive, Reason: "refused"}, detail: "unknown (refused)"},
 	} {
 		r := runWithStalls(tt.watch)
@@ -66,16 +66,18 @@ func TestEveryFormatReportsStalls(t *testing.T) {
 func TestStallStatisticsKeepLowerBounds(t *testing.T) {
 	finished, unfinished := watchStall(outage.Closed, 30*time.Second), watchStall(outage.Open, 6220*time.Millisecond)
 	quick, unknown := watchStall(outage.Closed, 2*time.Second), chaos.WatchStall{State: outage.Inconclusive}
-	for want, r := range map[string]*DrillReport{
-		"2 rounds, the shortest stall was 2s, the longest 30s":                   runWithStalls(finished, unknown, quick),
-		"2 rounds, the shortest stall was at least 6s, the longest at least 30s": runWithStalls(finished, unfinished),
-		"3 rounds, the shortest stall was 2s, the longest at least 30s":          runWithStalls(finished, unfinished, quick),
+	for _, tt := range []struct {
+		run  *DrillReport
+		want string
+	}{
+		{runWithStalls(finished, quick), "30s"},
+		{runWithStalls(finished, unknown, quick), "at least 30s"},
+		{runWithStalls(finished, unfinished), "at least 30s"},
+		{runWithStalls(finished, unfinished, quick), "at least 30s"},
+		{runWithStalls(unknown, unknown), "not measured"},
 	} {
-		for _, format := range []string{Wide, HTML} {
-			got := render(t, Style{}, format, r)
-			if !strings.Contains(got, "graceful, idle watches: "+want) || !strings.Contains(got, "graceful, busy connections: ") {
-				t.Errorf("%s lacks the busy connections or %q:\n%s", format, want, got)
-			}
+		if row := tt.run.roundGrids()[1].Rows[0]; row[2] != "at most 2s" || row[3] != tt.want {
+			t.Errorf("row = %q; want the busy connections, and %q for idle watches", row, tt.want)
 		}
 	}
 }

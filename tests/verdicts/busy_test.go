@@ -3,6 +3,7 @@
 package verdicts
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -41,11 +42,13 @@ func TestBusyHostReportsTheFailover(t *testing.T) {
 			if doc.Result != tt.want {
 				t.Errorf("result = %s (%s); want %s", doc.Result, doc.Drills[0].Doubt, tt.want)
 			}
-			if got := render(t, report.Table, doc); !strings.Contains(got, "0.4s observed, at most ") {
-				t.Errorf("the row lacks the failover or its bound:\n%s", got)
+			downtime := doc.Drills[0].Downtime
+			if got := firstFigure(render(t, report.Table, doc), "RESULT"); got != downtime.String() || !strings.Contains(got, "-") {
+				t.Errorf("the row has %q; want both bounds of %s", got, format(downtime))
 			}
+			unobserved := regexp.MustCompile("paused its probes|not observed .*, because this host")
 			for _, format := range []string{report.Table, report.Wide, report.Markdown, report.HTML, report.JUnit} {
-				if got := render(t, format, doc); firstFigure(got, "The failover took") != "0.4s" || !strings.Contains(got, "not observed") {
+				if got := render(t, format, doc); firstFigure(got, "The failover took") != "0.4s" || !unobserved.MatchString(got) {
 					t.Errorf("%s lacks the failover or the unobserved time:\n%s", format, got)
 				}
 			}

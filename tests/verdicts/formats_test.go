@@ -36,7 +36,7 @@ func stored(t *testing.T, doc *report.DrillReport) (read *report.DrillReport) {
 	return read
 }
 
-var figurePattern = regexp.MustCompile(`[<>]?[\d.]+(-[\d.]+)?s\b`)
+var figurePattern = regexp.MustCompile(`(at most |at least )?[\d.]+(-[\d.]+)?s\b`)
 
 // firstFigure returns the first duration after the marker.
 func firstFigure(output, marker string) string {
@@ -77,7 +77,7 @@ func TestEveryFormatLeadsWithTheSameDowntime(t *testing.T) {
 			figures := map[string]string{
 				"table":     firstFigure(outputs[report.Table], "RESULT"),
 				"wide":      firstFigure(render(t, report.Wide, doc), "RESULT"),
-				"Markdown":  firstFigure(outputs[report.Markdown], "RESULT"),
+				"Markdown":  firstFigure(outputs[report.Markdown], "# "),
 				"HTML":      firstFigure(outputs[report.HTML], "<h1>"),
 				"JUnit":     firstFigure(outputs[report.JUnit], "<system-out>"),
 				"runs list": firstFigure(outputs["runs list"], "RESULT"),

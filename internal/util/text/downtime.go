@@ -59,14 +59,12 @@ const negligibleLowerBound = 100 * time.Millisecond
 // Bounds and margins are rounded outward, so the printed range contains the true duration.
 func (d Downtime) String() string {
 	switch {
-	case d.isEstimate:
-		return Seconds(d.Value)
 	case d.IsUnknown():
 		return "unknown"
 	case d.Upper == Unbounded:
 		return "at least " + Seconds(roundDown(d.Lower))
-	case d.Upper == 0:
-		return "0s"
+	case d.isEstimate, d.Upper == 0:
+		return Seconds(d.Value)
 	case d.Lower < negligibleLowerBound:
 		return "at most " + Seconds(roundUp(d.Upper, boundPrecision(d.Upper)))
 	}

@@ -1,0 +1,129 @@
+package report
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/chaos"
+)
+
+// conclusion tells the reader whether the result of a run of drills is normal, and what to do.
+type conclusion struct {
+	// failure completes the headline if the downtime alone does not explain the result.
+	failure string
+	// answer and advice are for the HTML and Markdown reports, whose readers may never have used vipctl.
+	answer, advice string
+	// briefAnswer is for the terminal. It is empty if a failure message or an explanation already gives the answer.
+	briefAnswer string
+	// briefAdvice replaces advice in the terminal, if it is set.
+	briefAdvice string
+}
+
+// conclude returns the zero value for a roll, and if no node was disrupted.
+func (r *DrillReport) conclude() conclusion {
+	if r.Roll != nil {
+		return conclusion{}
+	}
+	renderer := remedy.Renderer{Context: r.Context}
+	investigate := "To investigate, run: " + renderer.Command("vipctl doctor --since 1h")
+	switch r.finding() {
+	case findingNormal:
+		return r.concludeNormal()
+	case findingNoPrediction:
+		const answer = "There is no expected downtime to compare with."
+		return conclusion{answer: "Unknown. " + answer, briefAnswer: answer, advice: "Decide whether your clients can tolerate this downtime."}
+	case findingImprecise:
+		const answer = "The measurement cannot rule out a longer downtime than expected."
+		return conclusion{answer: "Unknown. " + answer, briefAnswer: answer, advice: "For a precise result, repeat the test from an idle machine."}
+	case findingFurtherOutages:
+		const answer = "The Kubernetes API was down more than once in one drill."
+		return conclusion{answer: "No. " + answer, briefAnswer: answer, advice: investigate}
+	case findingSlow, findingFarTooSlow:
+		return conclusion{answer: "No.", advice: investigate}
+	case findingIncomplete:
+		return conclusion{answer: "Unknown. The test ended early.", advice: "Repeat the test."}
+	case findingLimitTooStrict:
+		return r.concludeLimitTooStrict()
+	case findingInconclusive:
+		return conclusion{
+			answer: "Unknown. The test could not show whether the failover works as it should.",
+			advice: "Do not rely on this result. Repeat the test.",
+		}
+	case findingFailed:
+		return conclusion{answer: "No. The failover did not meet the requirements of the test.", advice: investigate}
+	case findingSplitBrain:
+		return conclusion{
+			failure: "Two nodes owned the VIP at once.", answer: "No. Clients can lose their connections while two nodes use one address.",
+			advice: "Check now that only one node owns the VIP: " + renderer.Command("vipctl owner"),
+		}
+	case findingNotRecovered:
+		return conclusion{
+			failure: "The cluster did not recover.", answer: "No. The cluster was still degraded when the test ended.",
+			advice: "Restore the cluster now, and disrupt no other node until then.",
+		}
+	default:
+		return conclusion{}
+	}
+}
+
+const seeAgentHelp = `see "vipctl agent --help".`
+
+func (r *DrillReport) concludeNormal() conclusion {
+	c := conclusion{answer: "Yes. This downtime is normal for Talos.", briefAnswer: "This is normal.", advice: "No fix is needed."}
+	if slices.ContainsFunc(r.Drills, Drill.exceedsPredictionWithinMargin) {
+		const reason = " The excess over the expected downtime is within the margin of error."
+		c.answer, c.briefAnswer = c.answer+reason, c.briefAnswer+reason
+	}
+	if slices.ContainsFunc(r.Drills, Drill.wouldBenefitFromAgents) {
+		c.briefAdvice = c.advice + " To cut crash downtime to about 1s, " + seeAgentHelp
+		c.advice += " If the downtime after a crash is too long for you, install the vipctl agent, which cuts it to about 1s: " + seeAgentHelp
+	} else if !slices.ContainsFunc(r.Drills, Drill.isCrash) {
+		c.advice += " A crash was not tested, and can cause a longer downtime."
+	}
+	return c
+}
+
+func (r *DrillReport) concludeLimitTooStrict() conclusion {
+	c := conclusion{
+		failure:     "A time limit was exceeded.",
+		answer:      "Yes. This downtime is normal for Talos.",
+		briefAnswer: "This is normal for Talos.",
+		advice:      "Raise the limit, because Talos is not expected to meet it reliably.",
+	}
+	if slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.hasMissedObjective() && d.wouldBenefitFromAgents() }) {
+		c.advice = "Raise the limit, or install the vipctl agent, which cuts the downtime after a crash to about 1s: " + seeAgentHelp
+	}
+	return c
+}
+
+// explainPass states what a pass claims. It returns "" if no drill passed.
+func (r *DrillReport) explainPass() string {
+	var limits []string
+	hasPassed := false
+	for _, d := range r.Drills {
+		if d.Result != chaos.ResultPass || !d.faultInjected() {
+			continue
+		}
+		hasPassed = true
+		if d.ObjectiveSeconds > 0 {
+			limits = text.AppendUnique(limits, formatSeconds(d.ObjectiveSeconds)+" in "+d.Mode+" mode")
+		}
+	}
+	switch {
+	case !hasPassed || r.Roll != nil:
+		return ""
+	case !slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.ObjectiveSeconds > 0 }):
+		return "PASS means that the cluster recovered. No time limit was set."
+	case len(limits) == 0: // only the drills that did not pass had a limit
+		return "PASS means that the cluster recovered."
+	default:
+		return "PASS means that the cluster recovered, and that the downtime met the limit of " + text.List(limits) + "."
+	}
+}
+
+// joinSentences returns one line with the sentences that are not empty, or no lines if all are empty.
+func joinSentences(sentences ...string) []string {
+	return optionalLine("", strings.Join(slices.DeleteFunc(sentences, isEmpty), " "))
+}
