@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -28,6 +29,7 @@ func (r *DrillReport) conclude() conclusion {
 	}
 	renderer := remedy.Renderer{Context: r.Context}
 	investigate := "To investigate, run: " + renderer.Command("vipctl doctor --since 1h")
+	investigate = strings.TrimSpace(r.certificateAdvice() + " " + investigate)
 	switch r.finding() {
 	case findingNormal:
 		return r.concludeNormal()
@@ -71,7 +73,8 @@ func (r *DrillReport) conclude() conclusion {
 const seeAgentHelp = `see "vipctl agent --help".`
 
 func (r *DrillReport) concludeNormal() conclusion {
-	c := conclusion{answer: "Yes. This downtime is normal for Talos.", briefAnswer: "This is normal.", advice: "No fix is needed."}
+	c := conclusion{answer: "Yes. This downtime is normal for Talos.", briefAnswer: "This is normal."}
+	c.advice = cmp.Or(r.certificateAdvice(), "No fix is needed.")
 	if slices.ContainsFunc(r.Drills, Drill.exceedsPredictionWithinMargin) {
 		const reason = " The excess over the expected downtime is within the margin of error."
 		c.answer, c.briefAnswer = c.answer+reason, c.briefAnswer+reason
@@ -94,6 +97,8 @@ func (r *DrillReport) concludeLimitTooStrict() conclusion {
 	}
 	if slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.hasMissedObjective() && d.wouldBenefitFromAgents() }) {
 		c.advice = "Raise the limit, or install the vipctl agent, which cuts the downtime after a crash to about 1s: " + seeAgentHelp
+	} else if fix := r.certificateAdvice(); fix != "" {
+		c.advice = fix + " Otherwise, raise the limit."
 	}
 	return c
 }

@@ -79,6 +79,7 @@ func (r *DrillReport) Add(o chaos.Outcome) {
 		Result: o.Result, Doubt: o.Doubt(), Hint: o.Hint(), Cause: o.Cause(), Length: o.Length(),
 		ResolutionSeconds: o.Resolution.Seconds(), ObjectiveSeconds: o.Objective.Seconds(),
 		Predicted: checks.NewPrediction(o.Predicted), Phases: []Phase{}, Probes: []Probe{},
+		HasRejectedCertificate: hasRejectedCertificate(o),
 	}
 	if o.Err != nil {
 		d.Error = o.Err.Error()
@@ -187,6 +188,8 @@ type Drill struct {
 	// Cause explains why the failover took longer than the election alone, or finished before the lease
 	// expired. It is empty otherwise.
 	Cause string `json:"cause,omitempty"`
+	// HasRejectedCertificate is true if part of the downtime is due to a certificate that kubectl would reject.
+	HasRejectedCertificate bool `json:"hasRejectedCertificate,omitempty"`
 	// MovedByAgent is the log entry of the vipctl agent that moved the VIP. It is omitted if no such entry
 	// was found.
 	MovedByAgent *AgentMove  `json:"movedByAgent,omitempty"`

@@ -210,7 +210,11 @@ func (d Drill) notes() []string {
 
 // outageLines returns what the downtime of a drill hides about its outages.
 func (d Drill) outageLines() []string {
-	lines := optionalLine("", d.describeDowntimeBeyondFailover())
+	sentence := d.describeDowntimeBeyondFailover()
+	lines := optionalLine("", sentence)
+	if d.HasRejectedCertificate && !strings.Contains(sentence, rejectedCertificateCause) {
+		lines = append(lines, "For part of the downtime, "+rejectedCertificateCause+".")
+	}
 	if !d.hasFurtherOutages() {
 		return lines
 	}
@@ -270,7 +274,12 @@ func (d Drill) describeDowntimeBeyondFailover() string {
 }
 
 // causeAfterFailover states why clients could not use the Kubernetes API although the VIP was reachable.
-func (d Drill) causeAfterFailover() string { return "requests to kube-apiserver failed" }
+func (d Drill) causeAfterFailover() string {
+	if d.HasRejectedCertificate {
+		return rejectedCertificateCause
+	}
+	return "requests to kube-apiserver failed"
+}
 
 // includesFailover reports whether the VIP moved during an outage, give or take a second.
 func (d Drill) includesFailover(s outage.Span) bool {

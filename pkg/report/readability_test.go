@@ -268,3 +268,18 @@ func TestManyRoundsEndWithOneShortTable(t *testing.T) {
 		}
 	}
 }
+
+func TestReportNamesARejectedCertificate(t *testing.T) {
+	afterMove, withoutMove := passedDrill("graceful", 0.7), passedDrill("graceful", 0.7)
+	afterMove.Outage = passedDrill("graceful", 0).Outage
+	withoutMove.NewOwner = withoutMove.OldOwner
+	for _, d := range []Drill{afterMove, withoutMove} {
+		d.HasRejectedCertificate = true
+		for _, format := range []string{Table, Markdown, HTML} {
+			got := strings.Join(strings.Fields(renderText(t, format, runOf(d))), " ")
+			if strings.Count(got, "would have rejected") != 1 || !strings.Contains(got, "certSANs") || strings.Contains(got, "No fix") {
+				t.Errorf("%s: want the cause once, and its fix:\n%s", format, got)
+			}
+		}
+	}
+}

@@ -28,6 +28,9 @@ func TestDowntimeIsThatOfAVerifyingClient(t *testing.T) {
 			if client.Lower > upper || client.Upper < lower {
 				t.Errorf("the downtime is %s to %s; the client measured %s to %s", lower, upper, client.Lower, client.Upper)
 			}
+			if drill.HasRejectedCertificate != tt.isRejected {
+				t.Errorf("hasRejectedCertificate = %t; want %t", drill.HasRejectedCertificate, tt.isRejected)
+			}
 		})
 	}
 }
