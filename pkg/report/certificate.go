@@ -10,7 +10,7 @@ import (
 // Unless the VIP is the cluster endpoint or in the SANs, Talos adds it to a node's certificate only after the node has acquired it.
 const (
 	rejectedCertificateCause  = "kubectl would have rejected the owner's certificate"
-	rejectedCertificateAdvice = "Add the address that clients use to the kube-apiserver's certSANs on every control plane node."
+	rejectedCertificateAdvice = "To avoid rejected certificates, add the address that clients use to the kube-apiserver's certSANs on every node."
 )
 
 func hasRejectedCertificate(o chaos.Outcome) bool {
