@@ -89,9 +89,10 @@ func (r *DrillReport) concludeNormal() conclusion {
 }
 
 func (r *DrillReport) concludeLimitTooStrict() conclusion {
+	missed := mostSevere(r.Drills)
 	c := conclusion{
-		failure:     "A time limit was exceeded.",
-		answer:      "Yes. This downtime is normal for Talos.",
+		failure:     "The limit in " + missed.Mode + " mode was " + formatSeconds(missed.ObjectiveSeconds) + ".",
+		answer:      "Yes. This downtime is normal for Talos, and the cluster recovered. It only exceeds the limit that was set for this test.",
 		briefAnswer: "This is normal for Talos.",
 		advice:      "Raise the limit, because Talos is not expected to meet it reliably.",
 	}

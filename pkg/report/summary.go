@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
 // summary is the top of the HTML and Markdown reports. For drills, it states how long the Kubernetes API was down, whether
@@ -22,7 +23,7 @@ type summary struct {
 type section struct {
 	Title, Lead string // optional
 	Lines       []string
-	Footnotes   []string // for the operator who ran vipctl
+	Footnotes   []string // definitions, and hints for the operator who ran vipctl
 }
 
 func (r *DrillReport) summarize() summary {
@@ -46,10 +47,18 @@ func (r *DrillReport) summarize() summary {
 	}
 	s.Table.Footer = joinSentences("The expected downtime follows from how Talos moves the VIP.", explainMargin(s.Table), r.explainPass())
 	s.Sections = []section{
-		{Title: "Is this normal?", Lead: c.answer, Lines: evidence},
+		{Title: "Is this normal?", Lead: c.answer, Lines: evidence, Footnotes: explainStalls(r.Drills)},
 		{Title: "What should we do?", Lead: c.advice, Footnotes: hints},
 	}
 	return s
+}
+
+func explainStalls(drills []Drill) []string {
+	if describeStalls(drills) == nil {
+		return nil
+	}
+	return []string{"A watch is an open connection that waits for changes. It is expected to stall until its client reconnects, " +
+		"which does not affect new requests."}
 }
 
 func explainMargin(table Grid) string {
@@ -92,6 +101,9 @@ func (r *DrillReport) headline() string {
 	if worst := mostSevere(tested); worst.Result == r.Result {
 		result = worst.formatResult(r.DryRun)
 	}
+	if worst := mostSevere(tested); worst.Result == chaos.ResultInconclusive && r.Result == worst.Result {
+		return result + ": The test could not determine reliably how long the Kubernetes API is down after a " + faultName(worst.Mode) + "."
+	}
 	return strings.TrimSpace(result + ": " + describeLongestDowntime(tested) + " " + r.conclude().failure)
 }
 
@@ -107,7 +119,7 @@ func describeLongestDowntime(drills []Drill) string {
 	case longest.IsUnknown():
 		return "The downtime of the Kubernetes API " + when + " is unknown."
 	case len(drills) > 1:
-		return fmt.Sprintf("In the worst case, the Kubernetes API was down for %s %s.", longest, when)
+		return fmt.Sprintf("In the slowest drill, the Kubernetes API was down for %s %s.", longest, when)
 	default:
 		return fmt.Sprintf("The Kubernetes API was down for %s %s.", longest, when)
 	}
@@ -127,8 +139,8 @@ func (r *DrillReport) introduction() string {
 		return fmt.Sprintf("Failover test of %s, %s.", target, started)
 	default:
 		return fmt.Sprintf("Clients such as kubectl reach the Kubernetes API at a virtual IP (VIP), %s, which Talos moves between the "+
-			"control plane nodes. Each drill disrupted one node on purpose, while the host that ran vipctl measured the downtime. "+
-			"The test %s.", target, started)
+			"control plane nodes. Pods keep running while the API is down. Each drill disrupted one node on purpose, while the host that ran "+
+			"vipctl measured the downtime. The test %s.", target, started)
 	}
 }
 
