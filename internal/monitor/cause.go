@@ -129,6 +129,8 @@ func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:
 		return ShutDown, o.Name + " was shut down or is rebooting"
 	case !o.Reachable:
 		return Silent, o.Name + " became unreachable"
+	case o.LostVIPWhileUnreachable(moved) && o.BootedLater:
+		return Unknown, o.Name + " crashed or was temporarily unreachable (a later reboot hides which)"
 	default:
 		return determineCauseOnRunningOwner(moved, o)
 	}
@@ -137,8 +139,6 @@ func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:
 // determineCauseOnRunningOwner is DetermineCause for an owner that is reachable and has not rebooted.
 func determineCauseOnRunningOwner(moved bool, o Owner) (Cause, string) {
 	switch {
-	case o.LostVIPWhileUnreachable(moved) && o.BootedLater:
-		return Unknown, o.Name + " crashed or was temporarily unreachable (a later reboot hides which)"
 	case o.WasUnreachable && !o.ReachedByPeers && (!o.ReleasedVIP || o.ConfirmedDown || o.SessionLost):
 		return CutOff, o.Name + " was temporarily unreachable from this host"
 	case o.WasUnreachable && o.ReachedByPeers && !moved:

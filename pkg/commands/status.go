@@ -85,12 +85,17 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 	if len(names) == 1 {
 		return cmp.Or(err, failed[0], cli.Exit(code))
 	}
+	printHints(f, names, open, failed)
+	return cmp.Or(err, cli.Exit(code))
+}
+
+// printHints prints the hint for each context that could not be queried, because its row has only the error.
+func printHints(f *factory.Factory, names []string, open func(string) *factory.Factory, failed []error) {
 	for i, name := range names {
 		if hint := usererr.HintOf(open(name).Flags.Renderer().Hint(failed[i])); hint != "" {
 			f.Streams.Errorf("hint: context %s: %s", name, factory.AnnotateSingleContextFlags(hint))
 		}
 	}
-	return cmp.Or(err, cli.Exit(code))
 }
 
 // queryStatus returns the status row of one cluster. If the query fails, it returns the error and a row with

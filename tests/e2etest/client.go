@@ -49,8 +49,11 @@ func runBesideClient() int {
 	command := exec.CommandContext(context.Background(), "sh", "-c", os.Args[2])
 	var stdout, stderr strings.Builder
 	command.Stdout, command.Stderr = &stdout, &stderr
-	done := make(chan error)
-	go func() { done <- command.Run() }()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = command.Run() // the report has the exit code
+	}()
 	var (
 		requests []*clientRequest
 		pending  sync.WaitGroup

@@ -53,8 +53,8 @@ func setFirstOwnerStage(stage string) change {
 }
 
 // delayPolls makes the monitor too busy to poll until the given second.
-func delayPolls(until time.Duration) change {
-	return func(w *simulation) { w.pollsFrom = until * time.Second }
+func delayPolls(until int) change {
+	return func(w *simulation) { w.pollsFrom = time.Duration(until) * time.Second }
 }
 
 // Each outage ends by second 30. The poll that explains the outage runs only after an unrelated failure.
