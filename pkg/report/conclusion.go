@@ -92,7 +92,7 @@ func (r *DrillReport) concludeLimitTooStrict() conclusion {
 	missed := mostSevere(r.Drills)
 	c := conclusion{
 		failure:     "The limit in " + missed.Mode + " mode was " + formatSeconds(missed.ObjectiveSeconds) + ".",
-		answer:      "Yes. This downtime is normal for Talos, and the cluster recovered. It only exceeds the limit that was set for this test.",
+		answer:      "Yes. This downtime is normal for Talos, and the cluster recovered. But it exceeds the limit that was set for this test.",
 		briefAnswer: "This is normal for Talos.",
 		advice:      "Raise the limit, because Talos is not expected to meet it reliably.",
 	}
@@ -123,7 +123,7 @@ func (r *DrillReport) explainPass() string {
 	case !slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.ObjectiveSeconds > 0 }):
 		return "PASS means that the cluster recovered. No time limit was set."
 	case len(limits) == 0: // only the drills that did not pass had a limit
-		return "PASS means that the cluster recovered."
+		return "PASS means that the cluster recovered, and that the downtime exceeded no limit."
 	default:
 		return "PASS means that the cluster recovered, and that the downtime met the limit of " + text.List(limits) + "."
 	}
