@@ -13,7 +13,7 @@ import (
 // VerifyAsKubectl returns a function that checks the certificate served on a VIP as kubectl would with the kubeconfig in use.
 // It returns nil if that kubeconfig verifies nothing on the VIP.
 func (c *Client) VerifyAsKubectl(ctx context.Context, vip netip.Addr) func(tls.ConnectionState) error {
-	cfg := c.config()
+	cfg := cmp.Or(c.adopted.Load(), c.cfg.current, c.cfg) // verification requires no credentials
 	if cfg.roots == nil {
 		return nil
 	}

@@ -17,10 +17,11 @@ func TestVerifyAsKubectl(t *testing.T) {
 	withoutVIP := issue(t, ca, x509.Certificate{DNSNames: []string{"localhost", "api.example"}, IPAddresses: []net.IP{net.ParseIP("192.0.2.2")}})
 	for name, tt := range map[string]struct {
 		server, serverName, vip string
-		isInsecure              bool
+		isInsecure, needsPlugin bool
 		want                    string
 	}{
 		"the VIP":                  {server: "192.0.2.50", vip: "192.0.2.50", want: "rejected"},
+		"an exec plugin":           {server: "192.0.2.50", vip: "192.0.2.50", needsPlugin: true, want: "rejected"},
 		"a node's address":         {server: "192.0.2.2", vip: "192.0.2.50", want: "rejected"},
 		"a DNS name of the VIP":    {server: "localhost", vip: "127.0.0.1", want: "accepted"},
 		"the VIP with a name":      {server: "192.0.2.50", serverName: "api.example", vip: "192.0.2.50", want: "accepted"},
@@ -33,6 +34,9 @@ func TestVerifyAsKubectl(t *testing.T) {
 		cfg := &Config{Server: "https://" + tt.server + ":6443", full: &rest.Config{TLSClientConfig: rest.TLSClientConfig{ServerName: tt.serverName}}}
 		if !tt.isInsecure {
 			cfg.roots = roots
+		}
+		if tt.needsPlugin { // a context of the default kubeconfig that the probes cannot use
+			cfg = &Config{current: cfg}
 		}
 		got := "not verified"
 		if verify := newClient(t, cfg).VerifyAsKubectl(t.Context(), netip.MustParseAddr(tt.vip)); verify != nil {
