@@ -30,7 +30,10 @@ func testEndpointPatches(t *testing.T, vipctl string) {
 		t.Run(name, func(t *testing.T) {
 			base := mergeAndValidate(t, generateConfig(t, style.minor, machine.TypeControlPlane, nodeURL), style.patch)
 			commands := doctorCommands(t, vipctl, 14, func(node object) { describeConfig(node, base) })
-			patches := patchesOf(t, commands, "--all")
+			patches := patchesOf(t, commands, "roll cp-2 cp-3 ")
+			if last := patchesOf(t, commands, "roll cp-1 "); !slices.Equal(last, patches) {
+				t.Errorf("the patches of the last node are %q; want %q", last, patches)
+			}
 			patched := mergeAndValidate(t, base, patches...)
 			worker := mergeAndValidate(t, generateConfig(t, style.minor, machine.TypeWorker, nodeURL), patchesOf(t, commands, "-n 10.5.0.6 ")...)
 			for _, c := range []config.Provider{patched, worker} {
