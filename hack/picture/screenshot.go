@@ -19,7 +19,7 @@ const browser = "chromium"
 // Sizes in pixels.
 const (
 	pageWidth     = 960
-	reportHeight  = 950 // ends below the caption of the first timeline
+	reportHeight  = 880 // ends below the caption of the first chart
 	monitorHeight = 1200
 	bottomMargin  = 16
 )
