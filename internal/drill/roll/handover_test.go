@@ -148,3 +148,36 @@ func TestInterruptDuringHandover(t *testing.T) {
 		}
 	})
 }
+
+func TestFaultDuringHandoverEndsTheRoll(t *testing.T) {
+	splitBrain := snap.AddAddress(3, "192.0.2.50/32", "eth0")
+	for name, tt := range map[string]struct {
+		fault    snap.Change
+		duration time.Duration
+		want     chaos.Result
+	}{
+		"brief split brain":   {fault: splitBrain, duration: 8 * time.Second, want: chaos.ResultSplitBrain},
+		"lasting split brain": {fault: splitBrain, duration: forever, want: chaos.ResultSplitBrain},
+		"loss of quorum": {
+			fault: together(snap.EtcdStopped(2), snap.EtcdStopped(3), snap.Leaderless(1)), duration: 8 * time.Second, want: chaos.ResultStopped,
+		},
+		"reboot of another node": {fault: newBoot(3), duration: forever, want: chaos.ResultStopped},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			e := &election{delay: 13 * time.Second}
+			r := e.newRestartingRoll(c)
+			r.Env.MoveVIP = func(ctx context.Context, s *cluster.Snapshot, m Move) error {
+				c.mu.Lock()
+				c.during(0, tt.duration, tt.fault)
+				c.mu.Unlock()
+				return e.move(ctx, s, m)
+			}
+			if result, err := c.run(t.Context(), r); result != tt.want || strings.Join(c.acted, " ") != "cp-2 cp-3 move" {
+				t.Errorf("result = %s, %v after %q; want %s before the command for cp-1", result, err, c.acted, tt.want)
+			}
+			if out := c.outcomes[2]; out.SplitBrain != (tt.want == chaos.ResultSplitBrain) {
+				t.Errorf("split brain in the outcome = %t", out.SplitBrain)
+			}
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -18,7 +19,7 @@ const electionTime = 5 * time.Second
 
 // incidents are what has happened to the cluster during a turn, even if the cluster has since recovered.
 type incidents struct {
-	hadSplitBrain bool
+	splitBrain    error // the first query that showed two owners
 	hasLostQuorum bool
 	// leaderlessSince is when the queries began to show no etcd leader. It is zero while there is a leader.
 	leaderlessSince time.Time
@@ -27,7 +28,9 @@ type incidents struct {
 
 // recordIncidents adds what the latest query shows.
 func (t *turn) recordIncidents(queryErr error) {
-	t.hadSplitBrain = t.hadSplitBrain || errors.Is(queryErr, chaos.ErrSplitBrain)
+	if t.splitBrain == nil && errors.Is(queryErr, chaos.ErrSplitBrain) {
+		t.splitBrain = queryErr
+	}
 	if queryErr != nil {
 		return
 	}
@@ -54,7 +57,15 @@ func isDown(n *cluster.Node) bool {
 	return analysis.IsUnreachable(n) || analysis.IsShuttingDown(n) || analysis.IsEtcdStopped(n)
 }
 
-func (t *turn) describeQuorumLoss() error {
-	return usererr.WithCommandHint(errors.New("etcd lost quorum while "+t.target+" was in progress"),
+// failure returns the incident that fails the turn of the target, or nil.
+func (i incidents) failure(task task, target string) error {
+	if i.hasLostQuorum && !slices.Contains(task.accept, checks.BlockerQuorum) {
+		return describeQuorumLoss(target)
+	}
+	return i.splitBrain
+}
+
+func describeQuorumLoss(target string) error {
+	return usererr.WithCommandHint(errors.New("etcd lost quorum while "+target+" was in progress"),
 		"to find out why, run", "vipctl doctor --since 1h")
 }

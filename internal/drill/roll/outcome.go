@@ -30,11 +30,13 @@ func (s *step) describeCluster() {
 func (s *step) recordResult() {
 	t := &s.turn
 	s.caveats = t.handoverCaveats
+	if hasActed := s.out.Phase != chaos.Planned; hasActed || t.hasHandedOver {
+		s.out.NewOwner, s.out.SplitBrain = t.latest.Owner, t.splitBrain != nil || t.result == chaos.ResultSplitBrain
+	}
 	if s.out.Phase == chaos.Planned {
 		s.recordRefusal()
 		return
 	}
-	s.out.NewOwner, s.out.SplitBrain = t.latest.Owner, t.hadSplitBrain || t.result == chaos.ResultSplitBrain
 	n := t.latest.find(t.node)
 	if n != nil && analysis.TalosAPIResponds(n) {
 		s.caveats = slices.Concat(s.caveats, t.describeSideEffects(n))
@@ -47,7 +49,7 @@ func (s *step) recordResult() {
 		s.caveats = slices.Concat(t.describeUnverified(n), s.caveats, t.describeRemainingProblems(n, len(s.Left) == 1))
 	}
 	s.caveats = append(s.caveats, t.describeCalls(s.Env.Calls != nil)...)
-	if t.result == chaos.ResultNotRecovered {
+	if t.result == chaos.ResultNotRecovered || len(t.handovers) > 0 {
 		s.end(chaos.NotRecovered, t.result, t.failure)
 		return
 	}
@@ -62,7 +64,7 @@ func (s *step) recordRefusal() {
 	switch result := s.turn.result; {
 	case result == chaos.ResultInterrupted:
 		s.end(chaos.Aborted, result, nil)
-	case result == chaos.ResultNotRecovered: // a handover has failed
+	case len(s.turn.handovers) > 0:
 		s.end(chaos.NotRecovered, result, s.turn.failure)
 	case result == chaos.ResultRefused && (s.out.Round > 1 || s.turn.hasHandedOver):
 		s.end(chaos.Refused, chaos.ResultStopped, s.turn.failure)
@@ -108,7 +110,7 @@ func (t *turn) describeIncidents() (caveats []string) {
 	if len(t.wentDown) > 0 && t.result != chaos.ResultPass {
 		caveats = append(caveats, text.List(slices.Sorted(slices.Values(t.wentDown)))+" went down while this node was in progress.")
 	}
-	isFailure := t.failure != nil && t.failure.Error() == t.describeQuorumLoss().Error()
+	isFailure := t.failure != nil && t.failure.Error() == describeQuorumLoss(t.target).Error()
 	if t.expectsQuorumLoss(t.before) {
 		caveats = append(caveats, "Downtime was expected, because etcd needs this node (--accept quorum).")
 	} else if t.hasLostQuorum && !isFailure {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
@@ -143,7 +142,8 @@ func newTurn(task task, target string, earlier *runstate.Attempt, now time.Time)
 // accepted, or a hazard that a second query confirms. A hazard is a failure of another node. As the first failure, it
 // terminates the command, unless the target is already going down. After checking, one Ctrl-C lets the target finish.
 //
-// A handover is a condition of the phases checking and converging. One Ctrl-C lets it finish, including its undo.
+// A handover is a condition of the phases checking and converging. One Ctrl-C lets it finish, including its undo. So does a
+// failure or an incident, which then ends the turn before the action.
 //
 // The invariants are:
 //
@@ -212,12 +212,18 @@ func (t *turn) handle(now time.Time, e event, fx *effects) {
 func (t *turn) check(queryErr error, fx *effects) {
 	if !t.isIdle() {
 		t.since = t.now // the handover does not count toward maxWait
+		t.recordIncidents(queryErr)
+		t.watchOtherNodes(queryErr, fx)
 		if queryErr == nil {
 			t.advanceHandovers(fx)
 		}
 	}
 	if t.isIdle() && t.isInterrupted {
 		t.end(&condition{err: context.Canceled})
+		return
+	}
+	if failure := cmp.Or(t.failure, t.incidents.failure(t.task, t.target)); t.isIdle() && failure != nil {
+		t.end(&condition{err: failure})
 		return
 	}
 	obstacle := cmp.Or(t.requireNoHandover(), t.findObstacle(queryErr))
@@ -297,21 +303,23 @@ func (t *turn) end(unmet *condition) {
 	if unmet != nil && t.failure == nil {
 		t.failure = unmet.cause(t.latest)
 	}
-	if t.hasLostQuorum && !slices.Contains(t.accept, checks.BlockerQuorum) {
-		t.failure = cmp.Or(t.failure, t.describeQuorumLoss())
+	incident := t.incidents.failure(t.task, t.target)
+	if t.failure == nil || (incident != nil && errors.Is(t.failure, context.Canceled)) {
+		t.failure = incident
 	}
+	isSplitBrain := t.splitBrain != nil || errors.Is(t.failure, chaos.ErrSplitBrain)
 	switch {
+	case isSplitBrain && (t.phase == checking || len(t.handovers) > 0):
+		t.result = chaos.ResultSplitBrain
 	case len(t.handovers) > 0:
 		t.result = chaos.ResultNotRecovered
 	case t.phase == checking && errors.Is(t.failure, context.Canceled):
 		t.result = chaos.ResultInterrupted
-	case t.phase == checking && errors.Is(t.failure, chaos.ErrSplitBrain):
-		t.result = chaos.ResultSplitBrain
 	case t.phase == checking:
 		t.result = chaos.ResultRefused
 	case unmet != nil && unmet.isOutage:
 		t.result = chaos.ResultNotRecovered
-	case t.hadSplitBrain || errors.Is(t.failure, chaos.ErrSplitBrain):
+	case isSplitBrain:
 		t.result = chaos.ResultSplitBrain
 	case t.failure != nil:
 		t.result = chaos.ResultStopped
