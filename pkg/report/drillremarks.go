@@ -69,13 +69,13 @@ func (r *DrillReport) caveatLines() []string {
 	if r.Roll == nil { // see rollLines
 		lines = append(lines, describeOtherVIPs(r.Drills)...)
 	}
-	return slices.Concat(lines, describeUnobserved(r.Drills), describeStalls(r.Drills))
+	return slices.Concat(r.Roll.skippedLines(), lines, describeUnobserved(r.Drills), describeStalls(r.Drills))
 }
 
 // wideClosingLines returns all remarks.
 func (r *DrillReport) wideClosingLines() []string {
 	return slices.Concat(
-		r.remarks(Drill.failureAndNoteLines), r.rollLines(), describeStalls(r.Drills),
+		r.remarks(Drill.failureAndNoteLines), r.rollLines(), r.Roll.skippedLines(), describeStalls(r.Drills),
 		joinSentences(r.conclude().briefAnswer, r.explainPass()), joinSentences(r.briefAdvice()), r.idleWatchHint(),
 		r.dryRunLines(), r.errorLines(), r.resumeLines(), optionalLine("Event log and probe samples: ", r.Directory),
 	)

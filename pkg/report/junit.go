@@ -118,6 +118,11 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 		suite.AddTestcase(t)
 	}
 	suite.Time = fmt.Sprintf("%.3f", downtime)
+	if r.Roll != nil {
+		for _, s := range r.Roll.Skipped {
+			suite.AddTestcase(junit.Testcase{Name: text.Printable(s.Node), Classname: class, Skipped: &junit.Result{Message: text.Printable(s.Reason)}})
+		}
+	}
 	if problems := r.newProblemLines(); problems != nil { // a failure would break the pipeline of a deliberate migration
 		suite.AddTestcase(junit.Testcase{
 			Name: "the cluster has no new problem", Classname: class,

@@ -19,6 +19,9 @@ import (
 type Roll struct {
 	Done []string `json:"done"`
 	Left []string `json:"left"`
+	// Skipped has the selected nodes that may lack the change, and that the roll will not process. Such a node is also
+	// in Done if an earlier run has processed it, and nothing shows that it lacks the change.
+	Skipped []SkippedNode `json:"skipped,omitempty"`
 	// Versions has an entry for each node after which the cluster recovered.
 	Versions []NodeVersions `json:"versions,omitempty"`
 	// CommandAffectsOtherNodes is true if the roll stopped because its command disrupted another node than the one in
@@ -28,6 +31,23 @@ type Roll struct {
 	ResumeCommand string `json:"resumeCommand,omitempty"`
 	// NewProblems are the problems that the cluster had at the end of the run, but not before the roll.
 	NewProblems []RollProblem `json:"newProblems,omitempty"`
+}
+
+// SkippedNode is a node for which a roll did not run or repeat its action.
+type SkippedNode struct {
+	Node   string `json:"node"`
+	Reason string `json:"reason"`
+}
+
+// skippedLines explains each node that a roll has skipped. r may be nil.
+func (r *Roll) skippedLines() (lines []string) {
+	if r == nil {
+		return nil
+	}
+	for _, s := range r.Skipped {
+		lines = append(lines, "Skipped: "+s.Reason)
+	}
+	return lines
 }
 
 // RollProblem is a problem that began during a roll.
@@ -199,7 +219,11 @@ func (d Drill) formatStepDuration() string {
 
 // rollProgress reports how many nodes are done.
 func (r *DrillReport) rollProgress() string {
-	return fmt.Sprintf("%d of %s done.", len(r.Roll.Done), text.Count(len(r.Roll.Done)+len(r.Roll.Left), "node", "nodes"))
+	nodes := slices.Concat(r.Roll.Done, r.Roll.Left)
+	for _, s := range r.Roll.Skipped {
+		nodes = text.AppendUnique(nodes, s.Node)
+	}
+	return fmt.Sprintf("%d of %s done.", len(r.Roll.Done), text.Count(len(nodes), "node", "nodes"))
 }
 
 // SetResumeCommand sets Roll.ResumeCommand for the cluster of the snapshot.

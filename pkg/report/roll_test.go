@@ -165,3 +165,20 @@ func TestRollReportsNoOutageOfARemovedVIP(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryFormatNamesASkippedNode(t *testing.T) {
+	r := sampleRoll()
+	r.Drills, r.Result, r.Roll.Left = r.Drills[:2], chaos.ResultPass, []string{}
+	r.Roll.Skipped = []SkippedNode{{Node: "cp-4", Reason: "cp-4 is no longer in the cluster."}}
+	if err := validateSchema(t, "drillreport", r); err != nil {
+		t.Error(err)
+	}
+	for _, format := range Formats(r) {
+		if out := render(t, Style{}, format, r); !strings.Contains(out, "cp-4 is no longer") {
+			t.Errorf("-o %s does not name cp-4:\n%s", format, out)
+		}
+	}
+	if got := r.rollProgress(); got != "2 of 3 nodes done." {
+		t.Errorf("progress = %q; want a total that includes the skipped node", got)
+	}
+}

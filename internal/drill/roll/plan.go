@@ -96,20 +96,29 @@ func (r *Roll) requestedNodes(assessment *checks.Assessment) (requested []string
 	}
 	for _, name := range r.Left {
 		matches, err := assessment.ResolveNodeOrMember(name)
-		if err != nil {
-			err = &usererr.UsageError{Err: err}
-		} else if r.latest.isRetired(matches[len(matches)-1]) {
-			err = usererr.WithHint(usererr.Refusef("%s has left the cluster: it is unreachable and not an etcd member", name),
-				"omit a retired node. If %s should rejoin, check its power and network", name)
-		}
+		isRetired := err == nil && r.latest.isRetired(matches[len(matches)-1])
 		switch {
-		case err == nil: // a hostname that nodes share selects the last node, regardless of its health
+		case err != nil && r.Continue:
+			r.skipUnlessInterrupted(name, reasonRemoved)
+		case err != nil:
+			return nil, &usererr.UsageError{Err: err}
+		case isRetired && r.Continue:
+			r.skipUnlessInterrupted(name, reasonRetired)
+		case isRetired:
+			return nil, usererr.WithHint(usererr.Refusef("%s has left the cluster: it is unreachable and not an etcd member", name),
+				"omit a retired node. If %s should rejoin, check its power and network", name)
+		default: // a hostname that nodes share selects the last node, regardless of its health
 			requested = append(requested, matches[len(matches)-1])
-		case !r.Continue: // with --continue, an unknown node was removed after the roll began
-			return nil, err
 		}
 	}
 	return requested, nil
+}
+
+// skipUnlessInterrupted skips a node of a continued roll. The interrupted node may only have been renamed or wiped.
+func (r *Roll) skipUnlessInterrupted(name, reason string) {
+	if r.Attempt == nil || r.Attempt.Node.Name != name || r.latest.find(r.Attempt.Node) == nil {
+		r.skip(name, reason)
+	}
 }
 
 // orderNodes sets Left to the requested nodes. The interrupted node and the broken nodes come first, and the VIP owners
@@ -142,5 +151,8 @@ func (r *Roll) orderNodes(broken []string) error {
 	r.Cluster = runstate.ClusterID(r.latest.Snapshot)
 	r.Done = append([]string{}, r.Done...) // never null in JSON
 	r.Left = append([]string{}, slices.Concat(first, healthy, unreachable)...)
+	r.IsForAllNodes = r.IsForAllNodes || r.All
+	r.unskip(r.Left...)
+	r.skipUnlistedNodes()
 	return err
 }

@@ -54,7 +54,6 @@ func (r *Roll) awaitInterrupted(ctx context.Context, j *journal) error {
 		t.latest = r.latest
 		n := t.latest.find(t.node)
 		if n == nil {
-			j.show("warning: skipping " + t.target + ", which is no longer in the cluster")
 			return nil
 		}
 		if t.isUndisrupted(n) && !r.isUnrepeatable(n) {

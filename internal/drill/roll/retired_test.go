@@ -12,7 +12,27 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
-func TestRollOmitsARetiredNode(t *testing.T) {
+func skippedNodes(r *Roll) string {
+	var names []string
+	for _, s := range r.Skipped {
+		names = append(names, s.Node)
+	}
+	return strings.Join(names, " ")
+}
+
+func TestRollOfAllNodesNamesANodeThatJoins(t *testing.T) {
+	simulate(t, "between two runs", func(t *testing.T, c *simulation) {
+		r := c.newRoll("")
+		r.WindowEnd = time.Now()
+		c.run(t.Context(), r)
+		c.size, r = 4, c.continuedRoll(t)
+		if result, err := c.run(t.Context(), r); result != chaos.ResultPass || skippedNodes(r) != "cp-4" {
+			t.Errorf("result = %s, %v, skipped nodes = %q; want a pass that names cp-4", result, err, skippedNodes(r))
+		}
+	})
+}
+
+func TestRollSkipsARetiredNode(t *testing.T) {
 	for name, edit := range map[string]func(*Roll){
 		"all nodes": func(*Roll) {},
 		"continued": func(r *Roll) { r.All, r.Continue, r.Left = false, true, []string{"cp-1", "cp-2", "cp-3", "cp-4"} },
@@ -24,6 +44,9 @@ func TestRollOmitsARetiredNode(t *testing.T) {
 			edit(r)
 			if result, err := c.run(t.Context(), r); result != chaos.ResultPass || strings.Join(c.acted, " ") != allNodes {
 				t.Errorf("result = %s, %v after %q; want a pass after %s", result, err, c.acted, allNodes)
+			}
+			if got := skippedNodes(r); got != "cp-4" {
+				t.Errorf("skipped nodes = %q; want cp-4", got)
 			}
 			if len(c.caveats)+len(r.Problems()) > 0 {
 				t.Errorf("caveats = %q, problems = %q; want none", c.caveats, describeProblems(r))

@@ -114,6 +114,7 @@ func (r *Roll) Run(ctx context.Context) error {
 			r.Attempt, r.Current = nil, nil
 			r.Restarts = append(r.Restarts, checks.Restart{Node: name, From: begun, To: time.Now()})
 			r.LongestTurn = max(r.LongestTurn, time.Since(begun).Seconds())
+			r.skipUnlistedNodes()
 		}
 		err := r.save()
 		r.Env.OnOutcome(s.out, s.caveats)

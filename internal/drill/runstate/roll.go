@@ -14,8 +14,13 @@ import (
 
 // Progress is the state of a roll, from which "vipctl roll --continue" resumes.
 type Progress struct {
-	Done     []string       `json:"done"`
-	Left     []string       `json:"left"` // the first entry is the next node to process
+	Done []string `json:"done"`
+	Left []string `json:"left"` // the first entry is the next node to process
+	// Skipped has the nodes that may lack the change, although they do not remain.
+	Skipped []SkippedNode `json:"skipped,omitempty"`
+	// IsForAllNodes is true if the roll began with --all. It is false if an earlier release saved the roll.
+	IsForAllNodes bool `json:"isForAllNodes,omitempty"`
+
 	Versions []NodeVersions `json:"versions,omitempty"`
 	Cluster  string         `json:"cluster"`           // the cluster ID
 	Command  []string       `json:"command,omitempty"` // the command that runs for each node instead of a reboot
@@ -45,6 +50,12 @@ type Attempt struct {
 	// Calls are the calls of talosctl that the roll observed in the latest attempt. Calls is empty if the command bypassed the
 	// shim, or an earlier release saved the roll.
 	Calls []talosctl.Call `json:"calls,omitempty"`
+}
+
+// SkippedNode is a node for which a roll did not run or repeat its action. Reason consists of full sentences.
+type SkippedNode struct {
+	Node   string `json:"node"`
+	Reason string `json:"reason"`
 }
 
 // NodeVersions are the Talos versions of a node before and after a roll.

@@ -165,6 +165,9 @@ func (o *rollOptions) recordNode(ctx context.Context, d *session, out chaos.Outc
 // rollReport returns the part of a roll's progress that the report contains.
 func rollReport(p runstate.Progress) *report.Roll {
 	r := &report.Roll{Done: append([]string{}, p.Done...), Left: append([]string{}, p.Left...)}
+	for _, s := range p.Skipped {
+		r.Skipped = append(r.Skipped, report.SkippedNode(s))
+	}
 	for _, v := range p.Versions {
 		r.Versions = append(r.Versions, report.NodeVersions(v))
 	}
@@ -209,6 +212,9 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	lines = []string{fmt.Sprintf("This %s reboot %s.", will, order)}
 	if len(o.Command) > 0 {
 		lines = []string{fmt.Sprintf("This %s run the following command for %s:", will, order), "$ " + text.ShellJoin(o.Command)}
+	}
+	for _, s := range o.Skipped {
+		lines = append(lines, "warning: skipping "+s.Node+". "+s.Reason)
 	}
 	ownsVIP, several := o.Left[len(o.Left)-1] == now.Owner, len(now.Snapshot.VIPs) > 1 // with several VIPs, each may have a different owner
 	if ownsVIP && !several && !o.NoReboot && len(o.Left) > 1 {
