@@ -35,13 +35,30 @@ type Move struct {
 	IsUndo bool
 }
 
-// handover is the progress of one VIP.
+// handover moves the VIPs away from the target of a turn. Its methods do no I/O, and never modify the slices of an earlier copy.
 type handover struct {
+	target   string
+	deadline time.Time // of the turn
+
+	hasStarted bool
+	transfers  []transfer // those in progress
+	caveats    []string
+}
+
+// transfer is the progress of one VIP.
+type transfer struct {
 	Move // the latest request
-	// retryAt is when the turn gives up on the current owner. It is zero while the request is in progress.
+	// retryAt is when the handover gives up on the current owner. It is zero while the request is in progress.
 	retryAt      time.Time
 	err          error // the result of the latest request
 	failedOwners []string
+}
+
+// progress is what a handover must know about its turn.
+type progress struct {
+	now            time.Time
+	before, latest *state
+	hasCommandRun  bool
 }
 
 // DescribeHandovers announces the handovers that a planned roll may make.
@@ -59,78 +76,76 @@ func (r *Roll) DescribeHandovers(snapshot *cluster.Snapshot) (lines []string) {
 	return lines
 }
 
-// startHandovers starts the handovers if they are due.
-func (t *turn) startHandovers(fx *effects) {
-	n := t.latest.Snapshot.Node(t.target)
-	if t.hasHandedOver || !t.noReboot || n == nil || !t.expectsAPIServerRestart(n) {
+func (h *handover) isInProgress() bool { return len(h.transfers) > 0 }
+
+// start moves the VIPs, unless the handover has already started.
+func (h *handover) start(now time.Time, vips []netip.Addr, fx *effects) {
+	if h.hasStarted {
 		return
 	}
-	for _, addr := range t.vips {
-		if _, isOwner := n.Holds(addr); !isOwner || slices.Contains(t.latest.removedVIPs, addr) {
+	for _, addr := range vips {
+		if h.deadline.Sub(now) < handoverLimit {
+			fx.messages = append(fx.messages, h.describeMiss(addr, "Too little of --node-timeout remains to move it"))
 			continue
 		}
-		if t.deadline.Sub(t.now) < handoverLimit {
-			fx.messages = append(fx.messages, t.describeMissedHandover(addr, "Too little of --node-timeout remains to move it"))
-			continue
-		}
-		move := Move{VIP: addr, Target: t.target}
-		t.hasHandedOver, t.handovers = true, append(slices.Clip(t.handovers), handover{Move: move})
+		move := Move{VIP: addr, Target: h.target}
+		h.hasStarted, h.transfers = true, append(slices.Clip(h.transfers), transfer{Move: move})
 		fx.moves = append(fx.moves, move)
 	}
 }
 
 // recordMove applies the result of a request. Even a failed request may have moved the VIP, so the next query decides.
-func (t *turn) recordMove(e moved) {
-	t.handovers = slices.Clone(t.handovers)
-	for i := range t.handovers {
-		h := &t.handovers[i]
-		if h.VIP != e.vip {
+func (h *handover) recordMove(now time.Time, e moved) {
+	h.transfers = slices.Clone(h.transfers)
+	for i := range h.transfers {
+		v := &h.transfers[i]
+		if v.VIP != e.vip {
 			continue
 		}
 		limit := handoverLimit
-		if h.IsUndo {
+		if v.IsUndo {
 			limit = undoLimit
 		}
-		h.err, h.retryAt = e.err, t.now.Add(min(limit, t.deadline.Sub(t.now)/3)) // the rest of the time is for the undo
+		v.err, v.retryAt = e.err, now.Add(min(limit, h.deadline.Sub(now)/3)) // the rest of the time is for the undo
 	}
 }
 
-// advanceHandovers applies a successful query to the handovers in progress.
-func (t *turn) advanceHandovers(fx *effects) {
-	var unfinished []handover
-	for _, h := range t.handovers {
-		owner := t.latest.diagnosis.VIP(h.VIP).SoleOwner()
+// advance applies a successful query to the transfers in progress.
+func (h *handover) advance(p progress, fx *effects) {
+	var unfinished []transfer
+	for _, v := range h.transfers {
+		owner := p.latest.diagnosis.VIP(v.VIP).SoleOwner()
 		switch {
-		case h.retryAt.IsZero():
-		case t.isHandoverFinished(h, owner):
-			t.reportHandover(h, owner, fx)
+		case v.retryAt.IsZero():
+		case v.isFinished(p, owner):
+			h.report(v, owner, fx)
 			continue
-		case owner != t.target && !t.now.Before(h.retryAt):
+		case owner != h.target && !p.now.Before(v.retryAt):
 			owner = cmp.Or(owner, "the elected node")
-			h.IsUndo, h.retryAt, h.failedOwners = true, time.Time{}, text.AppendUnique(slices.Clip(h.failedOwners), owner)
-			fx.moves = append(fx.moves, h.Move)
-			fx.messages = append(fx.messages, fmt.Sprintf("%s does not respond on %s. Undoing the move", h.VIP, owner))
+			v.IsUndo, v.retryAt, v.failedOwners = true, time.Time{}, text.AppendUnique(slices.Clip(v.failedOwners), owner)
+			fx.moves = append(fx.moves, v.Move)
+			fx.messages = append(fx.messages, fmt.Sprintf("%s does not respond on %s. Undoing the move", v.VIP, owner))
 		}
-		unfinished = append(unfinished, h)
+		unfinished = append(unfinished, v)
 	}
-	t.handovers = unfinished
+	h.transfers = unfinished
 }
 
-// isHandoverFinished reports whether the VIP is on its final owner, and no further move can improve it.
-func (t *turn) isHandoverFinished(h handover, owner string) bool {
-	if owner != t.target {
-		return t.servesAsBefore(h.VIP)
+// isFinished reports whether the VIP is on its final owner, and no further move can improve it.
+func (v transfer) isFinished(p progress, owner string) bool {
+	if owner != v.Target {
+		return p.servesAsBefore(v.VIP)
 	}
-	if mayStillMove := !h.IsUndo && h.err == nil && t.now.Before(h.retryAt); mayStillMove {
+	if mayStillMove := !v.IsUndo && v.err == nil && p.now.Before(v.retryAt); mayStillMove {
 		return false
 	}
-	hasCommandRun := t.phase != checking // the kube-apiserver may be down by now, and evaluate verifies the VIP
-	return hasCommandRun || t.servesAsBefore(h.VIP)
+	// After the command, the kube-apiserver may be down, and evaluate verifies the VIP.
+	return p.hasCommandRun || p.servesAsBefore(v.VIP)
 }
 
 // servesAsBefore reports whether a VIP has one owner, and responds at least as well as before the turn.
-func (t *turn) servesAsBefore(addr netip.Addr) bool {
-	before, now := t.before.diagnosis.VIP(addr), t.latest.diagnosis.VIP(addr)
+func (p progress) servesAsBefore(addr netip.Addr) bool {
+	before, now := p.before.diagnosis.VIP(addr), p.latest.diagnosis.VIP(addr)
 	owner := now.SoleOwner()
 	if owner == "" || cmp.Or(now.RespondingNode(), owner) != owner {
 		return false
@@ -141,41 +156,60 @@ func (t *turn) servesAsBefore(addr netip.Addr) bool {
 	return now.API.IsMeasurable || !before.API.IsMeasurable
 }
 
-func (t *turn) reportHandover(h handover, owner string, fx *effects) {
-	if h.IsUndo {
+// report describes a finished transfer.
+func (h *handover) report(v transfer, owner string, fx *effects) {
+	if v.IsUndo {
 		caveat := fmt.Sprintf("%s did not respond on %s, so a failover can fail too. Check for port security and dropped gratuitous ARP.",
-			h.VIP, text.List(h.failedOwners))
-		t.handoverCaveats = append(slices.Clip(t.handoverCaveats), caveat)
+			v.VIP, text.List(v.failedOwners))
+		h.caveats = append(slices.Clip(h.caveats), caveat)
 		fx.messages = append(fx.messages, "warning: "+caveat)
 	}
 	switch {
-	case owner != t.target:
-		fx.messages = append(fx.messages, fmt.Sprintf("Moved %s to %s", h.VIP, owner))
-	case h.IsUndo:
-		fx.messages = append(fx.messages, t.describeMissedHandover(h.VIP, "It was moved back"))
+	case owner != h.target:
+		fx.messages = append(fx.messages, fmt.Sprintf("Moved %s to %s", v.VIP, owner))
+	case v.IsUndo:
+		fx.messages = append(fx.messages, h.describeMiss(v.VIP, "It was moved back"))
 	default:
-		cause := cmp.Or(h.err, errors.New("no other node acquired it"))
-		fx.messages = append(fx.messages, t.describeMissedHandover(h.VIP, "It was not moved: "+cause.Error()))
+		cause := cmp.Or(v.err, errors.New("no other node acquired it"))
+		fx.messages = append(fx.messages, h.describeMiss(v.VIP, "It was not moved: "+cause.Error()))
 	}
 }
 
-func (t *turn) describeMissedHandover(addr netip.Addr, reason string) string {
+func (h *handover) describeMiss(addr netip.Addr, reason string) string {
 	return fmt.Sprintf("warning: without fast failover, %s will be down for about %s while the kube-apiserver on %s restarts. %s",
-		addr, componentStartTime, t.target, reason)
+		addr, componentStartTime, h.target, reason)
 }
 
-// requireNoHandover waits for the handovers in progress.
-func (t *turn) requireNoHandover() *condition {
-	if len(t.handovers) == 0 {
+// requireFinished waits for the transfers in progress.
+func (h *handover) requireFinished() *condition {
+	if !h.isInProgress() {
 		return nil
 	}
-	h := t.handovers[0]
-	err := fmt.Errorf("%s has not recovered since vipctl moved it away from %s", h.VIP, t.target)
-	if h.err != nil {
-		err = fmt.Errorf("%w: %w", err, h.err)
+	v := h.transfers[0]
+	err := fmt.Errorf("%s has not recovered since vipctl moved it away from %s", v.VIP, h.target)
+	if v.err != nil {
+		err = fmt.Errorf("%w: %w", err, v.err)
 	}
-	stage := fmt.Sprintf("Moving %s away from %s before its kube-apiserver restarts", h.VIP, t.target)
+	stage := fmt.Sprintf("Moving %s away from %s before its kube-apiserver restarts", v.VIP, h.target)
 	return &condition{stage: stage, limit: repairLimit, err: withDoctorHint(err), isOutage: true}
+}
+
+func (t *turn) progress() progress {
+	return progress{now: t.now, before: t.before, latest: t.latest, hasCommandRun: t.phase != checking}
+}
+
+// findEndangeredVIPs returns the VIPs of the target if the restart of its kube-apiserver is certain.
+func (t *turn) findEndangeredVIPs() (vips []netip.Addr) {
+	n := t.latest.Snapshot.Node(t.target)
+	if !t.noReboot || n == nil || !t.expectsAPIServerRestart(n) {
+		return nil
+	}
+	for _, addr := range t.vips {
+		if _, isOwner := n.Holds(addr); isOwner && !slices.Contains(t.latest.removedVIPs, addr) {
+			vips = append(vips, addr)
+		}
+	}
+	return vips
 }
 
 // expectsAPIServerRestart reports whether the command has changed the kube-apiserver of a finished node, or else of the target.

@@ -29,8 +29,8 @@ func (s *step) describeCluster() {
 // recordResult stores the result of the ended turn, with its caveats.
 func (s *step) recordResult() {
 	t := &s.turn
-	s.caveats = t.handoverCaveats
-	if hasActed := s.out.Phase != chaos.Planned; hasActed || t.hasHandedOver {
+	s.caveats = t.handover.caveats
+	if hasActed := s.out.Phase != chaos.Planned; hasActed || t.handover.hasStarted {
 		s.out.NewOwner, s.out.SplitBrain = t.latest.Owner, t.splitBrain != nil || t.result == chaos.ResultSplitBrain
 	}
 	if s.out.Phase == chaos.Planned {
@@ -49,7 +49,7 @@ func (s *step) recordResult() {
 		s.caveats = slices.Concat(t.describeUnverified(n), s.caveats, t.describeRemainingProblems(n, len(s.Left) == 1))
 	}
 	s.caveats = append(s.caveats, t.describeCalls(s.Env.Calls != nil)...)
-	if t.result == chaos.ResultNotRecovered || len(t.handovers) > 0 {
+	if t.result == chaos.ResultNotRecovered || t.handover.isInProgress() {
 		s.end(chaos.NotRecovered, t.result, t.failure)
 		return
 	}
@@ -64,9 +64,9 @@ func (s *step) recordRefusal() {
 	switch result := s.turn.result; {
 	case result == chaos.ResultInterrupted:
 		s.end(chaos.Aborted, result, nil)
-	case len(s.turn.handovers) > 0:
+	case s.turn.handover.isInProgress():
 		s.end(chaos.NotRecovered, result, s.turn.failure)
-	case result == chaos.ResultRefused && (s.out.Round > 1 || s.turn.hasHandedOver):
+	case result == chaos.ResultRefused && (s.out.Round > 1 || s.turn.handover.hasStarted):
 		s.end(chaos.Refused, chaos.ResultStopped, s.turn.failure)
 	default:
 		s.end(chaos.Refused, result, s.turn.failure)

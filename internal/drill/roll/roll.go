@@ -106,7 +106,7 @@ func (r *Roll) Run(ctx context.Context) error {
 		}
 		s := r.newStep(name, i+1)
 		s.run(ctx)
-		if s.out.Result == chaos.ResultInterrupted && !s.turn.hasHandedOver {
+		if s.out.Result == chaos.ResultInterrupted && !s.turn.handover.hasStarted {
 			return ctx.Err()
 		}
 		if s.out.Result == chaos.ResultPass && !r.DryRun {

@@ -152,7 +152,7 @@ func (s *step) send(ctx context.Context, e event) {
 	var fx effects
 	s.turn, fx = previous.next(time.Now(), e)
 
-	if previous.phase == checking && !previous.hasHandedOver && previous.latest != s.turn.latest {
+	if previous.phase == checking && !previous.handover.hasStarted && previous.latest != s.turn.latest {
 		s.describeCluster()
 	}
 	if s.turn.before != nil {

@@ -61,9 +61,7 @@ type turn struct {
 	changes      []checks.Restart // the calls that may have restarted a node
 	reconfigured []string         // the other nodes whose configuration the command has changed
 
-	hasHandedOver   bool       // a handover has started; see handover.go
-	handovers       []handover // those in progress
-	handoverCaveats []string
+	handover handover
 
 	exitedAt            time.Time // when the command exited
 	isCommandIncomplete bool      // the command has failed, or one of its calls was refused
@@ -120,7 +118,11 @@ var errAbandoned = errors.New("vipctl exited before the cluster recovered")
 
 // newTurn returns a turn in the phase checking.
 func newTurn(task task, target string, earlier *runstate.Attempt, now time.Time) turn {
-	return turn{task: task, target: target, earlier: earlier, deadline: now.Add(task.timeout), since: now, now: now}
+	deadline := now.Add(task.timeout)
+	return turn{
+		task: task, target: target, earlier: earlier, deadline: deadline, since: now, now: now,
+		handover: handover{target: target, deadline: deadline},
+	}
 }
 
 // next returns the turn after an event, and the effects of the event. It does no I/O, and does not modify its receiver.
@@ -190,7 +192,7 @@ func (t *turn) handle(now time.Time, e event, fx *effects) {
 			t.enter(acting)
 		}
 	case moved:
-		t.recordMove(e)
+		t.handover.recordMove(now, e)
 	case called:
 		t.hold(e.call, fx)
 	case withdrawn:
@@ -215,7 +217,7 @@ func (t *turn) check(queryErr error, fx *effects) {
 		t.recordIncidents(queryErr)
 		t.watchOtherNodes(queryErr, fx)
 		if queryErr == nil {
-			t.advanceHandovers(fx)
+			t.handover.advance(t.progress(), fx)
 		}
 	}
 	if t.isIdle() && t.isInterrupted {
@@ -226,12 +228,12 @@ func (t *turn) check(queryErr error, fx *effects) {
 		t.end(&condition{err: failure})
 		return
 	}
-	obstacle := cmp.Or(t.requireNoHandover(), t.findObstacle(queryErr))
-	if obstacle == nil && !t.hasHandedOver {
+	obstacle := cmp.Or(t.handover.requireFinished(), t.findObstacle(queryErr))
+	if obstacle == nil && !t.handover.hasStarted {
 		t.before, t.node = t.latest, t.latest.Snapshot.Node(t.target)
 		t.known = t.knownProblems(t.node)
-		t.startHandovers(fx)
-		obstacle = t.requireNoHandover()
+		t.handover.start(t.now, t.findEndangeredVIPs(), fx)
+		obstacle = t.handover.requireFinished()
 	}
 	t.waitFor(obstacle)
 	fx.start = obstacle == nil
@@ -247,10 +249,10 @@ func (t *turn) observe(queryErr error, fx *effects) {
 	if queryErr == nil && !t.isRunning() {
 		n := t.latest.find(t.node)
 		t.hasRecovered = n != nil && t.latest.downComponent(n) == ""
-		t.advanceHandovers(fx)
-		t.startHandovers(fx)
+		t.handover.advance(t.progress(), fx)
+		t.handover.start(t.now, t.findEndangeredVIPs(), fx)
 	}
-	unmet := cmp.Or(t.requireNoHandover(), t.evaluate(queryErr))
+	unmet := cmp.Or(t.handover.requireFinished(), t.evaluate(queryErr))
 	switch {
 	case t.isRunning():
 	case unmet != nil:
@@ -309,9 +311,9 @@ func (t *turn) end(unmet *condition) {
 	}
 	isSplitBrain := t.splitBrain != nil || errors.Is(t.failure, chaos.ErrSplitBrain)
 	switch {
-	case isSplitBrain && (t.phase == checking || len(t.handovers) > 0):
+	case isSplitBrain && (t.phase == checking || t.handover.isInProgress()):
 		t.result = chaos.ResultSplitBrain
-	case len(t.handovers) > 0:
+	case t.handover.isInProgress():
 		t.result = chaos.ResultNotRecovered
 	case t.phase == checking && errors.Is(t.failure, context.Canceled):
 		t.result = chaos.ResultInterrupted
@@ -347,7 +349,7 @@ func (t *turn) setPaused(isPaused bool) {
 func (t *turn) isCommandComplete() bool { return !t.exitedAt.IsZero() && !t.isCommandIncomplete }
 
 // isIdle reports whether neither the action has started nor a handover is in progress.
-func (t *turn) isIdle() bool { return t.phase == checking && len(t.handovers) == 0 }
+func (t *turn) isIdle() bool { return t.phase == checking && !t.handover.isInProgress() }
 
 // isRunning reports whether the command has started and has not exited.
 func (t *turn) isRunning() bool { return t.phase == acting || t.phase == paused }

@@ -110,7 +110,7 @@ func (w *walk) step() {
 	if len(fx.moves) > 0 && (w.turn.phase == ended || len(w.moves) > 1) {
 		w.t.Errorf("%T moved the VIP after the end of the turn, or during another move", e)
 	}
-	if fx.start && len(w.turn.handovers) > 0 {
+	if fx.start && w.turn.handover.isInProgress() {
 		w.t.Errorf("%T started the action during a handover", e)
 	}
 
