@@ -10,6 +10,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -18,7 +19,8 @@ import (
 // soon as that restart is certain. A handover lasts until a query shows that the VIP serves.
 //
 // If the new owner does not serve, the turn undoes the handover. The election is a queue, which the target has rejoined at the
-// end, so the VIP passes through the other candidates on its way back. It stays on the first node that serves.
+// end, so the VIP passes through the other candidates on its way back. It stays on the first node that serves, and
+// no node is tried twice.
 
 const (
 	// handoverLimit is how long the new owner may take to serve. It allows for a cloud API that moves the VIP.
@@ -50,8 +52,10 @@ type transfer struct {
 	Move // the latest request
 	// retryAt is when the handover gives up on the current owner. It is zero while the request is in progress.
 	retryAt      time.Time
-	err          error // the result of the latest request
+	err          error  // the result of the latest request
+	owner        string // according to a query after that request, or ""
 	failedOwners []string
+	undos        int // the successful requests of the undo
 }
 
 // progress is what a handover must know about its turn.
@@ -69,11 +73,24 @@ func (r *Roll) DescribeHandovers(snapshot *cluster.Snapshot) (lines []string) {
 	for _, n := range snapshot.Each() {
 		for _, addr := range r.Env.VIPs {
 			if _, isOwner := n.Holds(addr); isOwner && slices.Contains(r.Left, n.Name) {
-				lines = append(lines, fmt.Sprintf("If the kube-apiserver on %s must restart, vipctl first moves %s away.", n.Name, addr))
+				lines = append(lines, r.describeHandover(n.Name, addr))
 			}
 		}
 	}
 	return lines
+}
+
+func (r *Roll) describeHandover(owner string, addr netip.Addr) string {
+	premise := "If the kube-apiserver on " + owner + " must restart"
+	isFirst := r.Left[0] == owner && len(r.Restarts) == 0 // no other node shows what the command does
+	switch {
+	case len(r.Env.Roles) > 0 && !slices.Contains(r.Env.Roles, "os:admin"):
+		return fmt.Sprintf("%s, %s can be down for about %s. Moving it first requires the os:admin role.", premise, addr, componentStartTime)
+	case isFirst && !r.RunsOnlyTalosctl():
+		return fmt.Sprintf("%s, vipctl moves %s away only after the command has exited. If the command waits for the restart, "+
+			"the VIP can be down for about %s.", premise, addr, componentStartTime)
+	}
+	return fmt.Sprintf("%s, vipctl first moves %s away.", premise, addr)
 }
 
 func (h *handover) isInProgress() bool { return len(h.transfers) > 0 }
@@ -106,6 +123,9 @@ func (h *handover) recordMove(now time.Time, e moved) {
 		if v.IsUndo {
 			limit = undoLimit
 		}
+		if v.IsUndo && e.err == nil {
+			v.undos++
+		}
 		v.err, v.retryAt = e.err, now.Add(min(limit, h.deadline.Sub(now)/3)) // the rest of the time is for the undo
 	}
 }
@@ -114,26 +134,45 @@ func (h *handover) recordMove(now time.Time, e moved) {
 func (h *handover) advance(p progress, fx *effects) {
 	var unfinished []transfer
 	for _, v := range h.transfers {
-		owner := p.latest.diagnosis.VIP(v.VIP).SoleOwner()
-		switch {
-		case v.retryAt.IsZero():
-		case v.isFinished(p, owner):
-			h.report(v, owner, fx)
+		if v.retryAt.IsZero() { // the query may be older than the move
+			unfinished = append(unfinished, v)
 			continue
-		case owner != h.target && !p.now.Before(v.retryAt):
-			owner = cmp.Or(owner, "the elected node")
-			v.IsUndo, v.retryAt, v.failedOwners = true, time.Time{}, text.AppendUnique(slices.Clip(v.failedOwners), owner)
-			fx.moves = append(fx.moves, v.Move)
-			fx.messages = append(fx.messages, fmt.Sprintf("%s does not respond on %s. Undoing the move", v.VIP, owner))
+		}
+		v.owner = p.latest.diagnosis.VIP(v.VIP).SoleOwner()
+		if v.isFinished(p) {
+			h.report(v, fx)
+			continue
+		}
+		if v.mustUndo(p) {
+			v.undo(fx)
 		}
 		unfinished = append(unfinished, v)
 	}
 	h.transfers = unfinished
 }
 
+// mustUndo reports whether the owner has had its time, and a further move can reach a node that has not been tried.
+func (v *transfer) mustUndo(p progress) bool {
+	if v.owner == v.Target || p.now.Before(v.retryAt) || v.undos >= p.before.nodeCount()-1 {
+		return false
+	}
+	i := slices.Index(v.failedOwners, v.owner)
+	hasRequestFailed := i == len(v.failedOwners)-1 && v.err != nil
+	return i < 0 || hasRequestFailed
+}
+
+// undo moves the VIP to the next candidate.
+func (v *transfer) undo(fx *effects) {
+	owner := cmp.Or(v.owner, "the elected node")
+	v.IsUndo, v.retryAt, v.owner = true, time.Time{}, ""
+	v.failedOwners = text.AppendUnique(slices.Clip(v.failedOwners), owner)
+	fx.moves = append(fx.moves, v.Move)
+	fx.messages = append(fx.messages, fmt.Sprintf("%s does not respond on %s. Undoing the move", v.VIP, owner))
+}
+
 // isFinished reports whether the VIP is on its final owner, and no further move can improve it.
-func (v transfer) isFinished(p progress, owner string) bool {
-	if owner != v.Target {
+func (v *transfer) isFinished(p progress) bool {
+	if v.owner != v.Target {
 		return p.servesAsBefore(v.VIP)
 	}
 	if mayStillMove := !v.IsUndo && v.err == nil && p.now.Before(v.retryAt); mayStillMove {
@@ -157,7 +196,7 @@ func (p progress) servesAsBefore(addr netip.Addr) bool {
 }
 
 // report describes a finished transfer.
-func (h *handover) report(v transfer, owner string, fx *effects) {
+func (h *handover) report(v transfer, fx *effects) {
 	if v.IsUndo {
 		caveat := fmt.Sprintf("%s did not respond on %s, so a failover can fail too. Check for port security and dropped gratuitous ARP.",
 			v.VIP, text.List(v.failedOwners))
@@ -165,8 +204,8 @@ func (h *handover) report(v transfer, owner string, fx *effects) {
 		fx.messages = append(fx.messages, "warning: "+caveat)
 	}
 	switch {
-	case owner != h.target:
-		fx.messages = append(fx.messages, fmt.Sprintf("Moved %s to %s", v.VIP, owner))
+	case v.owner != h.target:
+		fx.messages = append(fx.messages, fmt.Sprintf("Moved %s to %s", v.VIP, v.owner))
 	case v.IsUndo:
 		fx.messages = append(fx.messages, h.describeMiss(v.VIP, "It was moved back"))
 	default:
@@ -185,13 +224,37 @@ func (h *handover) requireFinished() *condition {
 	if !h.isInProgress() {
 		return nil
 	}
-	v := h.transfers[0]
-	err := fmt.Errorf("%s has not recovered since vipctl moved it away from %s", v.VIP, h.target)
+	stage := fmt.Sprintf("Moving %s away from %s before its kube-apiserver restarts", h.transfers[0].VIP, h.target)
+	return &condition{stage: stage, limit: repairLimit, err: h.transfers[0].describeOutage(), isOutage: true}
+}
+
+// abandon returns the error of a turn that the user has ended, with the state of any unfinished transfer.
+func (h *handover) abandon() error {
+	if !h.isInProgress() {
+		return errAbandoned
+	}
+	return fmt.Errorf("%w: %w", errAbandoned, h.transfers[0].describeOutage())
+}
+
+// isOwnerUnknown reports whether a VIP may have moved since the latest query.
+func (h *handover) isOwnerUnknown() bool {
+	return slices.ContainsFunc(h.transfers, func(v transfer) bool { return v.owner == "" })
+}
+
+// describeOutage returns the state of an unfinished transfer, with its repair.
+func (v *transfer) describeOutage() error {
+	if v.owner == v.Target && v.IsUndo {
+		return withDoctorHint(fmt.Errorf("%s is back on %s, but does not respond", v.VIP, v.Target))
+	}
+	err := fmt.Errorf("%s may be down after its move away from %s", v.VIP, v.Target)
+	if v.owner != "" && v.owner != v.Target {
+		err = fmt.Errorf("%s was moved from %s to %s, and does not respond there", v.VIP, v.Target, v.owner)
+	}
 	if v.err != nil {
 		err = fmt.Errorf("%w: %w", err, v.err)
 	}
-	stage := fmt.Sprintf("Moving %s away from %s before its kube-apiserver restarts", v.VIP, h.target)
-	return &condition{stage: stage, limit: repairLimit, err: withDoctorHint(err), isOutage: true}
+	return usererr.WithCommandHint(err, "while the VIP is down and not back on "+v.Target+", move it to the next node with",
+		"vipctl failover --vip "+v.VIP.String())
 }
 
 func (t *turn) progress() progress {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -23,9 +24,16 @@ type election struct {
 	delay     time.Duration
 	err       error // the result of each request, although it takes effect
 	firstMove time.Time
+	// isOwnerOut keeps cp-1 from rejoining the election.
+	isOwnerOut bool
 }
 
-func (e *election) owner() int { return e.moves%e.size + 1 }
+func (e *election) owner() int {
+	if e.isOwnerOut && e.moves > 0 {
+		return (e.moves-1)%(e.size-1) + 2
+	}
+	return e.moves%e.size + 1
+}
 
 func (e *election) move(context.Context, *cluster.Snapshot, Move) error {
 	e.mu.Lock()
@@ -84,6 +92,9 @@ func TestHandover(t *testing.T) {
 		"the undo fails": {
 			election: election{rejecting: []int{1, 2, 3}}, want: chaos.ResultNotRecovered, wantActed: "cp-2 cp-3 move move move",
 		},
+		"no candidate serves, and the former owner is out": {
+			election: election{rejecting: []int{2, 3}, isOwnerOut: true}, want: chaos.ResultNotRecovered, wantActed: "cp-2 cp-3 move move move",
+		},
 		"no time for an undo": {
 			setUp: func(r *Roll) { onlyOwner(r); r.NodeTimeout = 5 * time.Second }, want: chaos.ResultStopped, wantActed: "cp-1",
 		},
@@ -135,6 +146,32 @@ func TestInterruptDuringHandover(t *testing.T) {
 			t.Errorf("result = %s, %v after %q; want an interrupt after the undo", result, err, c.acted)
 		}
 	})
+	simulate(t, "both Ctrl-C arrive during a slow query", func(t *testing.T, c *simulation) {
+		e := &election{rejecting: []int{2, 3}}
+		r, abandon := e.newRestartingRoll(c), make(chan struct{})
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		collect, slowQueries := r.Env.Collect, 0
+		r.Env.Abandon = abandon
+		r.Env.Collect = func(ctx context.Context) (chaos.State, error) {
+			if e.moves > 0 {
+				slowQueries++
+			}
+			if slowQueries == 2 {
+				time.AfterFunc(time.Second, interrupt)
+				time.AfterFunc(2*time.Second, func() { close(abandon) })
+				<-ctx.Done()
+			}
+			return collect(ctx)
+		}
+		_, err := c.run(ctx, r)
+		if !strings.Contains(strings.Join(c.progress, "\n"), "Interrupted") {
+			t.Errorf("progress = %q; want the first Ctrl-C acknowledged", c.progress)
+		}
+		if owner := c.outcomes[2].NewOwner; owner != "cp-2" || !strings.Contains(err.Error(), "cp-2") || !strings.Contains(usererr.HintOf(err), "vipctl failover") {
+			t.Errorf("owner = %q, error = %v, hint = %q; want the dead VIP on cp-2, and its repair", owner, err, usererr.HintOf(err))
+		}
+	})
 	simulate(t, "a second Ctrl-C does not wait for the request", func(t *testing.T, c *simulation) {
 		r, abandon := new(election).newRestartingRoll(c), make(chan struct{})
 		r.Env.Abandon = abandon
@@ -145,6 +182,9 @@ func TestInterruptDuringHandover(t *testing.T) {
 		}
 		if result, err := c.run(t.Context(), r); result != chaos.ResultNotRecovered || !errors.Is(err, errAbandoned) {
 			t.Errorf("result = %s, %v; want an abandoned roll", result, err)
+		}
+		if owner := c.outcomes[2].NewOwner; owner != "" {
+			t.Errorf("owner = %q; want none, because no query has followed the request", owner)
 		}
 	})
 }
@@ -177,6 +217,28 @@ func TestFaultDuringHandoverEndsTheRoll(t *testing.T) {
 			}
 			if out := c.outcomes[2]; out.SplitBrain != (tt.want == chaos.ResultSplitBrain) {
 				t.Errorf("split brain in the outcome = %t", out.SplitBrain)
+			}
+		})
+	}
+}
+
+func TestPlanPromisesOnlyAPossibleHandover(t *testing.T) {
+	for name, tt := range map[string]struct {
+		command      string
+		nodes, roles []string
+		want         string
+	}{
+		"owner follows another node": {command: "./patch {}", nodes: []string{"cp-2", "cp-1"}, want: "first moves"},
+		"talosctl on the owner":      {command: patch, nodes: []string{"cp-1"}, want: "first moves"},
+		"script on the owner":        {command: "./patch {}", nodes: []string{"cp-1"}, want: "only after the command has exited"},
+		"role without etcd access":   {command: "./patch {}", nodes: []string{"cp-2", "cp-1"}, roles: []string{"os:operator"}, want: "os:admin"},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.roles = tt.roles
+			r := c.newRoll(tt.command)
+			r.Left = tt.nodes
+			if lines := r.DescribeHandovers(c.snapshot()); len(lines) != 1 || !strings.Contains(lines[0], tt.want) {
+				t.Errorf("plan = %q; want %q", lines, tt.want)
 			}
 		})
 	}

@@ -33,6 +33,9 @@ func (s *step) recordResult() {
 	if hasActed := s.out.Phase != chaos.Planned; hasActed || t.handover.hasStarted {
 		s.out.NewOwner, s.out.SplitBrain = t.latest.Owner, t.splitBrain != nil || t.result == chaos.ResultSplitBrain
 	}
+	if t.handover.isOwnerUnknown() {
+		s.out.NewOwner = ""
+	}
 	if s.out.Phase == chaos.Planned {
 		s.recordRefusal()
 		return

@@ -66,16 +66,12 @@ func (s *step) awaitEvent(ctx context.Context) event {
 			return withdrawn{call: held.source}
 		}
 	}
-	interrupt, calls := ctx.Done(), s.Env.Calls
-	if s.turn.isInterrupted {
-		interrupt = nil
-	}
+	calls := s.Env.Calls
 	if s.turn.phase == checking {
 		calls = nil
 	}
 	select {
-	case <-interrupt:
-		s.recordInterrupt()
+	case <-s.interrupt(ctx):
 		return interrupted{}
 	case <-s.Env.Abandon:
 		return abandoned{}
@@ -89,6 +85,14 @@ func (s *step) awaitEvent(ctx context.Context) event {
 	case <-time.After(min(pollInterval, time.Until(s.turn.deadline))):
 		return ticked{}
 	}
+}
+
+// interrupt returns the channel of the first Ctrl-C, or nil if the turn has already received that event.
+func (s *step) interrupt(ctx context.Context) <-chan struct{} {
+	if s.turn.isInterrupted {
+		return nil
+	}
+	return ctx.Done()
 }
 
 // recordInterrupt tells the user what must finish before the roll can stop.
@@ -109,10 +113,6 @@ func (s *step) query(ctx, detached context.Context) {
 		return
 	}
 	var delayed <-chan time.Time
-	interrupt := ctx.Done()
-	if !s.turn.isIdle() { // awaitEvent handles the interrupt
-		interrupt = nil
-	}
 	if s.turn.phase != checking {
 		s.probes.Compact(s.out, s.Limits, s.elapsed())
 		delayed = time.After(s.turn.before.queryTime + queryMargin)
@@ -129,14 +129,13 @@ func (s *step) query(ctx, detached context.Context) {
 		case e := <-result:
 			s.latest = cmp.Or(e.state, s.latest)
 			if s.turn.phase == checking && !s.turn.isInterrupted && ctx.Err() != nil {
-				s.recordInterrupt()
 				s.send(detached, interrupted{})
 			}
 			s.send(detached, e)
 			return
 		case <-delayed:
 			s.send(detached, queryDelayed{})
-		case <-interrupt:
+		case <-s.interrupt(ctx):
 			s.send(detached, interrupted{})
 		case <-s.Env.Abandon:
 			s.send(detached, abandoned{})
@@ -148,6 +147,9 @@ func (s *step) query(ctx, detached context.Context) {
 
 // send passes an event to the turn, and carries out the effects.
 func (s *step) send(ctx context.Context, e event) {
+	if _, isInterrupt := e.(interrupted); isInterrupt {
+		s.recordInterrupt()
+	}
 	previous := s.turn
 	var fx effects
 	s.turn, fx = previous.next(time.Now(), e)

@@ -206,7 +206,7 @@ func (t *turn) handle(now time.Time, e event, fx *effects) {
 			t.end(&condition{err: context.Canceled})
 		}
 	case abandoned:
-		t.end(&condition{err: errAbandoned, isOutage: true})
+		t.end(&condition{err: t.handover.abandon(), isOutage: true})
 	}
 }
 
