@@ -72,7 +72,8 @@ func (t *turn) findObstacle(queryErr error) *condition {
 	if len(blockers) == 0 {
 		return nil
 	}
-	return &condition{stage: awaitingChecks, limit: statusDelay, problem: &blockers[0], isBlocker: true}
+	blocked := &condition{stage: awaitingChecks, limit: statusDelay, problem: &blockers[0], isBlocker: true}
+	return cmp.Or(t.latest.requireObserved(blockers, nil), blocked)
 }
 
 // evaluate returns the first condition that the latest query does not meet, or nil.
@@ -116,12 +117,15 @@ func (t *turn) requireNoNewFailure(n *cluster.Node) *condition {
 	if len(failures) == 0 {
 		return nil
 	}
-	unmet := &condition{stage: awaitingChecks, problem: &failures[0], isOutage: true}
+	unobserved := t.latest.requireObserved(failures, t.before)
+	unmet := cmp.Or(unobserved, &condition{stage: awaitingChecks, problem: t.latest.firstWithEvidence(failures)})
+	unmet.isOutage = true
 	if !t.isRunning() || n.BootedSince(t.node) { // until then, the command may keep a component stopped
 		unmet.limit = chaos.RebootLimit
 	}
-	crashing, down := t.latest.nodes.CrashLoopingComponent(n), t.latest.downComponent(n)
+	crashing, down := t.latest.nodes.CrashLoopingComponent(n), t.latest.startingComponent(n)
 	switch {
+	case unobserved != nil && analysis.TalosAPIResponds(n):
 	case !analysis.TalosAPIResponds(n) && t.leavesNodeDown():
 		unmet.stage, unmet.limit = t.node.Name+" is down. Waiting for you to power it on or to configure it", 0
 	case !analysis.TalosAPIResponds(n) && t.noReboot:

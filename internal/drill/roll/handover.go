@@ -156,6 +156,9 @@ func (v *transfer) mustUndo(p progress) bool {
 	if v.owner == v.Target || p.now.Before(v.retryAt) || v.undos >= p.before.nodeCount()-1 {
 		return false
 	}
+	if p.latest.hasUnobservedNodes(p.before, nil) { // the VIP may be serving
+		return false
+	}
 	i := slices.Index(v.failedOwners, v.owner)
 	hasRequestFailed := i == len(v.failedOwners)-1 && v.err != nil
 	return i < 0 || hasRequestFailed

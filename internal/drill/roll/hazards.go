@@ -83,14 +83,15 @@ func (t *turn) findOtherReboots() error {
 // findFailureOfOtherNode returns a failure of a vital component that began during the action on the target n, or nil.
 func (t *turn) findFailureOfOtherNode(n *cluster.Node) error {
 	vital := []string{nodes.ReachableID, nodes.UpID, etcd.VotersID, etcd.PeersID, kubernetes.APIServerID}
-	for _, b := range t.withoutKnown(n, t.latest.policy.Failures(t.vips)) {
+	failures := slices.DeleteFunc(t.withoutKnown(n, t.latest.policy.Failures(t.vips)), func(b checks.Blocker) bool {
 		isNewOnOtherNode := func(name string) bool {
 			isFailure := b.ID == etcd.PeersID || t.latest.hasFailed(name) // a drain can make the other nodes slow
 			return name != n.Name && isFailure && !t.isKnownOn(name, b)
 		}
-		if b.Certain && slices.Contains(vital, b.ID) && slices.ContainsFunc(b.Nodes(), isNewOnOtherNode) {
-			return t.latest.explain(b)
-		}
+		return !b.Certain || !slices.Contains(vital, b.ID) || !slices.ContainsFunc(b.Nodes(), isNewOnOtherNode)
+	})
+	if len(failures) == 0 {
+		return nil
 	}
-	return nil
+	return t.latest.explain(*t.latest.firstWithEvidence(failures))
 }

@@ -36,7 +36,7 @@ func (t *turn) recordIncidents(queryErr error) {
 	}
 	for _, was := range t.before.Snapshot.Each() {
 		n := t.latest.find(was)
-		if was != t.node && n != nil && (n.BootedSince(was) || (isDown(n) && !isDown(was))) {
+		if was != t.node && n != nil && (n.BootedSince(was) || (t.latest.isStopped(n) && !t.before.isStopped(was))) {
 			t.wentDown = text.AppendUnique(slices.Clip(t.wentDown), was.Name)
 		}
 	}
@@ -48,13 +48,14 @@ func (t *turn) recordIncidents(queryErr error) {
 	if t.leaderlessSince.IsZero() {
 		t.leaderlessSince = t.now
 	}
-	running := len(t.latest.Snapshot.Nodes) - len(t.latest.nodes.NamesMatching(isDown))
+	running := len(t.latest.Snapshot.Nodes) - len(t.latest.nodes.NamesMatching(t.latest.isStopped))
 	mayBeElecting := quorum.IsMajority(running, t.latest.etcd.Quorum.VoterCount()) && t.now.Sub(t.leaderlessSince) < electionTime
 	t.hasLostQuorum = t.hasLostQuorum || !mayBeElecting
 }
 
-func isDown(n *cluster.Node) bool {
-	return analysis.IsUnreachable(n) || analysis.IsShuttingDown(n) || analysis.IsEtcdStopped(n)
+// isStopped reports whether there is evidence that a node or its etcd member is not running.
+func (s *state) isStopped(n *cluster.Node) bool {
+	return (analysis.IsUnreachable(n) && !s.isUnobserved(n)) || analysis.IsShuttingDown(n) || analysis.IsEtcdStopped(n)
 }
 
 // failure returns the incident that fails the turn of the target, or nil.

@@ -10,6 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/settle"
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -51,7 +52,12 @@ func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blo
 		accepted = overrides.Bind(drillenv.MergeBlockers(r.Left, func(node string) []checks.Blocker { return r.blockers(node) }), r.Accept)
 		expected := drillenv.MergeBlockers(r.Left, func(node string) []checks.Blocker { return r.expectedBlockers(node, broken) })
 		remaining := overrides.Scope.Remaining(expected, r.Accept)
-		if len(remaining) == 0 || attempt == planAttempts {
+		if r.latest.requireObserved(remaining, nil) != nil && time.Now().Before(deadline) {
+			j.show(awaitingResponses)
+			_ = pause.For(ctx, pollInterval) // the next query reports an interrupt
+			continue
+		}
+		if len(remaining) == 0 || attempt >= planAttempts {
 			r.Overrides = overrides
 			return r.latest.State, accepted, drillenv.ErrorForBlockers(remaining)
 		}

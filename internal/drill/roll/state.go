@@ -65,15 +65,6 @@ func (s *state) downComponent(n *cluster.Node) string {
 	return ""
 }
 
-// hasFailed reports whether there is evidence that a node, its etcd member or its kube-apiserver is down.
-func (s *state) hasFailed(name string) bool {
-	n := s.Snapshot.Node(name)
-	if n == nil || analysis.IsUnreachable(n) || analysis.IsShuttingDown(n) {
-		return true
-	}
-	return analysis.IsLocalEtcdFailing(n) || s.nodes.APIServers.HasFailed(n)
-}
-
 // explain returns the root cause of a problem, as doctor reports it.
 func (s *state) explain(b checks.Blocker) error {
 	cause := b.Reason

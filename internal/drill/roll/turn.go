@@ -130,7 +130,7 @@ func newTurn(task task, target string, earlier *runstate.Attempt, now time.Time)
 // The transitions are:
 //
 //	checking              -> acting      the policy has allowed the action, and the action has started
-//	acting                -> paused      a query is delayed, fails or shows a hazard, and the target is not yet going down
+//	acting                -> paused      a query is delayed, fails, times out or shows a hazard, and the target is not yet going down
 //	paused                -> acting      a query shows that the other nodes work, the target goes down, or the turn fails
 //	acting, paused        -> converging  the command has exited
 //	converging            -> verifying   a query meets every condition
@@ -280,6 +280,7 @@ func (t *turn) watchOtherNodes(queryErr error, fx *effects) {
 		t.failure, fx.terminate = hazard, t.mayStillDisrupt()
 	}
 	isUnknown := queryErr != nil && t.before.nodeCount() > 1 // the only node is unreachable during its own reboot
+	isUnknown = isUnknown || t.latest.hasUnobservedNodes(t.before, t.latest.find(t.node))
 	if hazard != nil || (!isUnknown && t.areOtherNodesWorking()) {
 		t.hazard = hazard
 	}

@@ -1,0 +1,124 @@
+package roll
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// etcdRequestsTimeOut makes the Talos API requests that reach etcd time out on node i.
+func etcdRequestsTimeOut(i int) snap.Change {
+	return snap.EditNode(i, func(n *cluster.Node) {
+		if n.Reachable.Known() {
+			n.Etcd, n.EtcdLater = snap.Missing[cluster.EtcdStatus](cluster.Silent), snap.Missing[cluster.EtcdStatus](cluster.Silent)
+			n.Members = snap.Missing[[]cluster.Member](cluster.Silent)
+		}
+	})
+}
+
+// requestsTimeOut is what a roll has observed on Talos's own code at a load average of 60.
+func requestsTimeOut(i int) snap.Change {
+	return together(etcdRequestsTimeOut(i), snap.EditNode(i, func(n *cluster.Node) {
+		if n.Reachable.Known() {
+			n.Peers, n.Agent = snap.Missing[[]cluster.Connection](cluster.Silent), snap.Missing[bool](cluster.Silent)
+		}
+	}))
+}
+
+func talosAPITimesOut(i int) snap.Change { return snap.Down(i, cluster.Silent) }
+
+var timeoutPatterns = map[string]snap.Change{
+	"every node":           snap.ForEachNode(requestsTimeOut),
+	"another node":         requestsTimeOut(3),
+	"only etcd":            etcdRequestsTimeOut(3),
+	"all requests to cp-3": together(requestsTimeOut(1), requestsTimeOut(2), talosAPITimesOut(3)),
+}
+
+// expectNoAccusation checks that the roll has not reported a failure of any node.
+func (c *simulation) expectNoAccusation(t *testing.T) {
+	t.Helper()
+	output := strings.Join(append(c.progress, c.caveats...), "\n")
+	for _, accusation := range []string{"has failed", "is starting", "went down", "lost quorum"} {
+		if strings.Contains(output, accusation) {
+			t.Errorf("the roll reported %q:\n%s", accusation, output)
+		}
+	}
+}
+
+func TestTimeoutsPauseARoll(t *testing.T) {
+	for name, timeouts := range timeoutPatterns {
+		for when, start := range map[string]time.Duration{"plan": 0, "check": pollInterval / 2, "command": 3 * time.Second, "verification": 13 * time.Second} {
+			simulate(t, name+" during the "+when, func(t *testing.T, c *simulation) {
+				end := start + time.Minute
+				c.during(start, end, timeouts)
+				c.commandTime, c.command = 10*time.Second, func(*simulation, int) error {
+					if isNow([2]time.Duration{start, end}) {
+						t.Error("the command ran while the nodes could not be observed")
+					}
+					return nil
+				}
+				r := c.newRoll(patch)
+				r.All, r.Left = false, []string{"cp-2"}
+				if result, err := c.run(t.Context(), r); result != chaos.ResultPass {
+					t.Errorf("result = %s, %v; want a pass", result, err)
+				}
+				c.expectNoAccusation(t)
+			})
+		}
+	}
+}
+
+func TestLastingTimeoutsStopARoll(t *testing.T) {
+	for when, start := range map[string]time.Duration{"check": pollInterval / 2, "command": 3 * time.Second} {
+		simulate(t, when, func(t *testing.T, c *simulation) {
+			c.during(start, forever, timeoutPatterns["every node"])
+			c.commandTime, c.command = 10*time.Second, rebootsInto(noChange)
+			result, err := c.run(t.Context(), c.newRoll(reboot))
+			if result == chaos.ResultPass || len(c.acted) > 0 || !strings.Contains(fmt.Sprint(err), "could not observe") {
+				t.Errorf("result = %s, %v after %q; want no action, because the nodes could not be observed", result, err, c.acted)
+			}
+			c.expectNoAccusation(t)
+		})
+	}
+}
+
+func TestTimeoutsHideNoFailure(t *testing.T) {
+	unhealthyEtcd := snap.EditNode(3, func(n *cluster.Node) { n.Services.Value[0].Healthy = false })
+	for name, failure := range map[string]snap.Change{
+		"power loss":                     together(snap.PoweredOff(3), timeoutPatterns["every node"]),
+		"stopped etcd":                   together(timeoutPatterns["every node"], snap.EtcdStopped(3)),
+		"stopped kube-apiserver":         together(timeoutPatterns["every node"], portClosed(3)),
+		"hung node among prompt ones":    talosAPITimesOut(3),
+		"etcd that Talos also sees hang": together(etcdRequestsTimeOut(3), unhealthyEtcd),
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.during(3*time.Second, time.Minute, failure)
+			c.commandTime, c.command = 10*time.Second, rebootsInto(noChange)
+			result, err := c.run(t.Context(), c.newRoll(reboot))
+			if result != chaos.ResultStopped || len(c.acted) > 0 || !strings.Contains(fmt.Sprint(err), "cp-3") || strings.Contains(fmt.Sprint(err), "cp-2") {
+				t.Errorf("result = %s, %v after %q; want a stop because of cp-3", result, err, c.acted)
+			}
+		})
+	}
+}
+
+func TestTimeoutsUndoNoHandover(t *testing.T) {
+	simulate(t, "the owner is unknown", func(t *testing.T, c *simulation) {
+		e := &election{}
+		r := e.newRestartingRoll(c)
+		c.during(0, forever, func(s *cluster.Snapshot) {
+			if e.moves > 0 && time.Since(e.firstMove) < time.Minute {
+				timeoutPatterns["every node"](s)
+				s.Nodes[1].Addresses = snap.Missing[[]cluster.Address](cluster.Silent)
+			}
+		})
+		if result, err := c.run(t.Context(), r); result != chaos.ResultPass || e.moves != 1 {
+			t.Errorf("result = %s, %v after %d moves; want a pass after one move", result, err, e.moves)
+		}
+	})
+}
