@@ -52,7 +52,7 @@ func (c *Command) Intercept() (<-chan *PendingCall, error) {
 		return calls, err
 	}
 	ownContext := parseTalosContext(own, "")
-	c.shim, err = shim.Install(original, func(ctx context.Context, invocation shim.Invocation) ([][]string, error) {
+	c.shim, err = shim.Install(original, func(ctx context.Context, invocation shim.Invocation) (shim.Plan, error) {
 		return handleCall(ctx, invocation, ownContext, calls)
 	})
 	return calls, err
@@ -60,14 +60,14 @@ func (c *Command) Intercept() (<-chan *PendingCall, error) {
 
 // handleCall implements shim.Handler. A call that the roll has checked runs with the nodes that were checked, because a
 // version manager's talosctl can replace the talosconfig.
-func handleCall(ctx context.Context, invocation shim.Invocation, own talosContext, calls chan<- *PendingCall) ([][]string, error) {
+func handleCall(ctx context.Context, invocation shim.Invocation, own talosContext, calls chan<- *PendingCall) (shim.Plan, error) {
 	call := talosctl.Parse(invocation.Args)
 	if call.IsReadOnly() || call.Verb == "" {
-		return nil, nil
+		return shim.Plan{}, nil
 	}
 	selected := readTalosContext(call, invocation)
 	if selected.isOtherCluster(own) {
-		return nil, nil
+		return shim.Plan{}, nil
 	}
 	nodes := call.Nodes
 	if len(nodes) == 0 {
@@ -86,12 +86,13 @@ func handleCall(ctx context.Context, invocation shim.Invocation, own talosContex
 
 	v := submit(calls, pending)
 	if v.mustSplit {
-		return parts, nil
+		return shim.Plan{Replacements: parts}, nil
 	}
+	var plan shim.Plan
 	if args := talosctl.WithNodes(invocation.Args, nodes); len(call.Nodes) == 0 && args != nil {
-		return [][]string{args}, v.refusal
+		plan.Replacements = [][]string{args}
 	}
-	return nil, v.refusal
+	return plan, v.refusal
 }
 
 // submit passes a call to the roll, and waits for the verdict.

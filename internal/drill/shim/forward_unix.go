@@ -36,18 +36,46 @@ func init() {
 
 // run reports the call, and carries out the roll's response. It returns the exit code, unless talosctl replaces this process.
 func run(directory string) int {
-	result := report(directory)
-	switch {
-	case result.Refusal != "":
+	var result response
+	reportFinished := func() {}
+	if conn, err := net.Dial("unix", filepath.Join(directory, socketName)); err == nil { // otherwise, the roll was killed
+		defer conn.Close()
+		result = report(conn)
+		reportFinished = func() { _, _ = conn.Write([]byte{0}) } // the roll may have exited
+	}
+	if result.Refusal != "" {
 		fmt.Fprintln(os.Stderr, "error: vipctl refused this talosctl call:", result.Refusal)
 		return exitRefused
-	case len(result.Calls) > 1:
-		return runEach(filepath.Join(directory, programName), result.Calls)
-	case len(result.Calls) == 1:
-		os.Args = append(os.Args[:1], result.Calls[0]...)
 	}
-	fmt.Fprintln(os.Stderr, "error: cannot run talosctl:", forward(directory))
-	return exitCannotRun
+	if len(result.Replacements) == 1 {
+		os.Args = append(os.Args[:1], result.Replacements[0]...)
+	}
+
+	var end ending
+	var err error
+	switch {
+	case len(result.Replacements) > 1:
+		end, err = runEach(filepath.Join(directory, programName), result.Replacements)
+	case result.IsSupervised:
+		err = forward(directory, func(path string, args, env []string) (err error) {
+			end, err = supervise(path, args, env)
+			return err
+		})
+	default:
+		reportFinished()
+		err = forward(directory, syscall.Exec)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "error: cannot run talosctl:", err)
+		end = ending{code: exitCannotRun}
+	}
+	if !end.wasCutShort {
+		reportFinished()
+	}
+	if end.signal != 0 {
+		raise(end.signal)
+	}
+	return end.code
 }
 
 // findLinkDirectory returns the directory of the shim's link through which this process was started, or "".
@@ -75,13 +103,8 @@ func containsThisProgram(directory string) bool {
 	return selfErr == nil && err == nil && os.SameFile(self, found)
 }
 
-// report sends the call to the roll, and returns the response. The response is empty if the roll was killed before the call.
-func report(directory string) response {
-	conn, err := net.Dial("unix", filepath.Join(directory, socketName))
-	if err != nil {
-		return response{}
-	}
-	defer conn.Close()
+// report sends the call to the roll, and returns the response.
+func report(conn net.Conn) response {
 	call := Invocation{Args: os.Args[1:], PID: os.Getpid(), Env: map[string]string{}, PipedTalosconfig: readPipedTalosconfig(os.Args[1:])}
 	call.Directory, _ = os.Getwd() // a deleted directory contains no talosconfig
 	for _, name := range []string{"TALOSCONFIG", "TALOS_HOME", "HOME"} {
@@ -94,8 +117,8 @@ func report(directory string) response {
 	return result
 }
 
-// forward replaces this process with the talosctl that would have run without the shim. It returns only after an error.
-func forward(directory string) error {
+// forward runs the talosctl that would have run without the shim.
+func forward(directory string, execute func(path string, args, env []string) error) error {
 	directories := filepath.SplitList(os.Getenv("PATH"))
 	position := slices.Index(directories, directory)
 	if position >= 0 {
@@ -115,9 +138,12 @@ func forward(directory string) error {
 		}
 		args[0] = path
 	}
-	err := syscall.Exec(path, args, os.Environ())
+	err := execute(path, args, os.Environ())
 	if errors.Is(err, syscall.ENOEXEC) { // a shell also runs a script that has no #! line
-		err = syscall.Exec("/bin/sh", append([]string{"sh", path}, args[1:]...), os.Environ())
+		err = execute("/bin/sh", append([]string{"sh", path}, args[1:]...), os.Environ())
 	}
-	return fmt.Errorf("%s: %w", path, err)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
 }

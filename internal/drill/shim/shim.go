@@ -2,7 +2,8 @@
 //
 // The shim is a shell script named talosctl that runs this program. On a file system that is mounted noexec, it is a symbolic
 // link instead. A process that was started through the shim sends its arguments to the roll, and then replaces itself with the
-// real talosctl. If the roll is unreachable, the call runs unchecked, but a call that has reached the roll needs a verdict.
+// real talosctl. If the roll must learn how the call ends, the process runs talosctl as its child instead. If the roll is
+// unreachable, the call runs unchecked, but a call that has reached the roll needs a verdict.
 // The shim catches mistakes, and is no security boundary.
 package shim
 
@@ -12,7 +13,6 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -52,16 +52,29 @@ type Invocation struct {
 	PipedTalosconfig []byte
 }
 
-type response struct {
-	Refusal string     // "" if the call may run
-	Calls   [][]string // see Handler
+// Plan determines how a call runs. With the zero value, talosctl replaces the calling process.
+type Plan struct {
+	// Replacements has the arguments of the calls that replace the call. A single replacement runs unchecked. Several
+	// replacements run one at a time, and each is reported like a new call.
+	Replacements [][]string
+	// IsSupervised makes talosctl a child of the calling process, which can then report whether talosctl has finished.
+	IsSupervised bool
 }
 
-// Handler returns an error to refuse a call. It may also return the arguments of the calls that replace the call. A single
-// replacement runs unchecked. Several replacements run one at a time, and each is reported like a new call.
+type response struct {
+	Plan
+	Refusal string // "" if the call may run
+}
+
+// ErrFinished is the cause of a Handler's context if the call was not cut short. A call that is supervised or has several
+// replacements has then succeeded, or has failed without being signaled. Any other call has only started.
+var ErrFinished = errors.New("the talosctl call has finished")
+
+// Handler returns the plan for a call, or an error to refuse the call.
 //
-// Calls run concurrently. ctx is done when the caller has exited, or the shim is being closed.
-type Handler func(ctx context.Context, call Invocation) (replacements [][]string, err error)
+// Calls run concurrently. ctx outlives the handler. It is done when the call has finished, the caller has exited, or the shim
+// is being closed.
+type Handler func(ctx context.Context, call Invocation) (Plan, error)
 
 // Shim is an installed shim.
 type Shim struct {
@@ -172,11 +185,11 @@ func (s *Shim) accept(ctx context.Context, handle Handler) {
 	}
 }
 
-// serve responds to one call. It sets no timeout, because the roll can pause the caller.
+// serve responds to one call, and waits for its end. It sets no timeout, because the roll can pause the caller.
 func serve(ctx context.Context, conn net.Conn, handle Handler) {
 	defer conn.Close()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })
 
 	var call Invocation // gob keeps arguments that are not UTF-8, which JSON would change
@@ -184,14 +197,14 @@ func serve(ctx context.Context, conn net.Conn, handle Handler) {
 		return
 	}
 	go func() {
-		_, _ = io.Copy(io.Discard, conn) // returns when the caller exits
-		cancel()
+		_, err := conn.Read(make([]byte, 1)) // see reportFinished
+		cancel(cmp.Or(err, ErrFinished))
 	}()
-	var result response
-	calls, err := handle(ctx, call)
+	plan, err := handle(ctx, call)
+	result := response{Plan: plan}
 	if err != nil {
 		result.Refusal = err.Error()
 	}
-	result.Calls = calls
 	_ = gob.NewEncoder(conn).Encode(result) // the caller may have exited
+	<-ctx.Done()
 }

@@ -45,7 +45,7 @@ func replaceScriptWithLink(t *testing.T, s *Shim) {
 	}
 }
 
-func allow(context.Context, Invocation) ([][]string, error) { return nil, nil }
+func allow(context.Context, Invocation) (Plan, error) { return Plan{}, nil }
 
 // shell runs a script whose PATH starts with the directories of the programs, and returns its output and exit status.
 func shell(t testing.TB, script string, programs ...string) string {
@@ -67,6 +67,8 @@ func TestShimIsInvisible(t *testing.T) {
 		"open files":        {`cat <&7`, `echo text >file; talosctl 7<file`},
 		"exit code":         {`exit 42`, `talosctl`},
 		"signal":            {`kill -TERM $$`, `exec talosctl`},
+		"signal of Go":      {`kill -USR1 $$`, `exec talosctl`},
+		"caught signal":     {`trap 'echo caught; exit 3' TERM; kill $1; while :; do sleep 0.1; done`, `exec talosctl $$`},
 		"ignored signal":    {`kill -HUP $$; echo survived`, `trap '' HUP; talosctl`},
 		"process ID":        {`test $$ = $1`, `exec talosctl $$`},
 		"environment":       {`echo "$PATH $NAME"`, `NAME=value talosctl`},
@@ -77,15 +79,19 @@ func TestShimIsInvisible(t *testing.T) {
 		"parallel calls":    {`echo ran`, `talosctl & talosctl & talosctl & wait`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var isReported atomic.Bool
+			var isReported, isSupervised atomic.Bool
 			original := writeTalosctl(t, "#!/bin/sh\n"+tt.talosctl)
-			s := install(t, original, func(context.Context, Invocation) ([][]string, error) {
+			s := install(t, original, func(context.Context, Invocation) (Plan, error) {
 				isReported.Store(true)
-				return nil, nil
+				return Plan{IsSupervised: isSupervised.Load()}, nil
 			})
 			got, want := shell(t, tt.script, s.Path(), original), shell(t, tt.script, original)
 			if got != want || !isReported.Load() {
 				t.Errorf("result = %q, reported: %t; want %q and a report", got, isReported.Load(), want)
+			}
+			isSupervised.Store(name != "process ID")
+			if got := shell(t, tt.script, s.Path(), original); got != want {
+				t.Errorf("supervised result = %q; want %q", got, want)
 			}
 			if name == "resolved path" { // only the script supports this case
 				return
@@ -103,6 +109,7 @@ func TestShimRunsTheHiddenTalosctl(t *testing.T) {
 	original := writeTalosctl(t, "#!/bin/sh\necho original")
 	other := writeTalosctl(t, "echo other") // without a #! line
 	wrapper := writeTalosctl(t, "#!/bin/sh\n"+`PATH=$(echo "$PATH" | sed "s|${0%/*}:||") exec talosctl`)
+	supervised := install(t, original, func(context.Context, Invocation) (Plan, error) { return Plan{IsSupervised: true}, nil }).Path()
 	outer := install(t, original, allow).Path()
 	inner := install(t, outer, allow).Path()
 	for name, tt := range map[string]struct {
@@ -110,6 +117,7 @@ func TestShimRunsTheHiddenTalosctl(t *testing.T) {
 		want string
 	}{
 		"PATH was changed":        {[]string{outer, other, original}, "other"},
+		"supervised script":       {[]string{supervised, other, original}, "other"},
 		"PATH repeats the shim":   {[]string{outer, outer, original}, "original"},
 		"wrapper searches PATH":   {[]string{outer, wrapper, original}, "original"},
 		"roll inside of a roll":   {[]string{inner, outer, original}, "original"},
@@ -123,11 +131,11 @@ func TestShimRunsTheHiddenTalosctl(t *testing.T) {
 
 func TestRefusedCallDoesNotRun(t *testing.T) {
 	original := writeTalosctl(t, "#!/bin/sh\necho ran")
-	s := install(t, original, func(_ context.Context, call Invocation) ([][]string, error) {
+	s := install(t, original, func(_ context.Context, call Invocation) (Plan, error) {
 		if !slices.Equal(call.Args, []string{"-n", "a b", "reboot"}) || call.Directory != "/" || call.Env["TALOSCONFIG"] != "file" {
 			t.Errorf("call = %+v; want its arguments, directory and talosconfig", call)
 		}
-		return nil, errors.New("unsafe")
+		return Plan{}, errors.New("unsafe")
 	})
 	got := shell(t, "cd /; TALOSCONFIG=file talosctl -n 'a b' reboot", s.Path(), original)
 	if want := "error: vipctl refused this talosctl call: unsafe\nexit status 1"; got != want {
@@ -137,7 +145,7 @@ func TestRefusedCallDoesNotRun(t *testing.T) {
 
 func TestCallRunsWithoutTheRoll(t *testing.T) {
 	original := writeTalosctl(t, "#!/bin/sh\necho ran")
-	s := install(t, original, func(context.Context, Invocation) ([][]string, error) { return nil, errors.New("unsafe") })
+	s := install(t, original, func(context.Context, Invocation) (Plan, error) { return Plan{}, errors.New("unsafe") })
 	s.cancel()
 	_ = s.listener.Close()
 	if got := shell(t, "talosctl reboot", s.Path(), original); got != "ran\n<nil>" {
@@ -147,11 +155,11 @@ func TestCallRunsWithoutTheRoll(t *testing.T) {
 
 func TestHandlerLearnsThatTheCallerHasExited(t *testing.T) {
 	received, canceled := make(chan struct{}), make(chan struct{})
-	s := install(t, "/bin/false", func(ctx context.Context, _ Invocation) ([][]string, error) {
+	s := install(t, "/bin/false", func(ctx context.Context, _ Invocation) (Plan, error) {
 		close(received)
 		<-ctx.Done()
 		close(canceled)
-		return nil, ctx.Err()
+		return Plan{}, ctx.Err()
 	})
 	cmd := exec.CommandContext(t.Context(), s.Path())
 	if err := cmd.Start(); err != nil {
@@ -162,6 +170,46 @@ func TestHandlerLearnsThatTheCallerHasExited(t *testing.T) {
 	<-canceled
 }
 
+func TestHandlerLearnsWhetherTheCallHasFinished(t *testing.T) {
+	const waitForSignal = `while :; do sleep 0.1; done`
+	supervised, split := Plan{IsSupervised: true}, Plan{Replacements: [][]string{{"part"}, {"part"}}}
+	for name, tt := range map[string]struct {
+		plan     Plan
+		talosctl string // $SHIM is the process that the script has started
+		want     bool
+	}{
+		"success":                  {supervised, `true`, true},
+		"failure":                  {supervised, `exit 1`, true},
+		"closed output":            {supervised, `kill -PIPE $$`, true},
+		"success despite a signal": {supervised, `trap 'exit 0' TERM; kill $SHIM;` + waitForSignal, true},
+		"caught signal":            {supervised, `trap 'exit 1' TERM; kill $SHIM;` + waitForSignal, false},
+		"killed talosctl":          {supervised, `kill -KILL $$`, false},
+		"killed shim":              {supervised, `kill -KILL $SHIM`, false},
+		"killed without a parent":  {Plan{}, `kill -KILL $$`, true},
+		"split call":               {split, `true`, true},
+		"failed part":              {split, `exit 1`, true},
+		"killed part":              {split, `kill -KILL $$`, false},
+		"killed split call":        {split, `kill -KILL $SHIM`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			original, received := writeTalosctl(t, "#!/bin/sh\n"+tt.talosctl), make(chan context.Context, 1)
+			s := install(t, original, func(ctx context.Context, call Invocation) (Plan, error) {
+				if len(call.Args) > 0 { // a part
+					return supervised, nil
+				}
+				received <- ctx
+				return tt.plan, nil
+			})
+			output := shell(t, "SHIM=$$ exec talosctl", s.Path(), original)
+			ctx := <-received
+			<-ctx.Done()
+			if got := errors.Is(context.Cause(ctx), ErrFinished); got != tt.want {
+				t.Errorf("finished = %t with the output %q; want %t", got, output, tt.want)
+			}
+		})
+	}
+}
+
 func TestInstallAvoidsUnusableTemporaryDirectories(t *testing.T) {
 	original, base := writeTalosctl(t, "#!/bin/sh\necho ran"), t.TempDir()
 	for _, name := range []string{strings.Repeat("long", 30), "a:b", "it's"} {
@@ -170,7 +218,7 @@ func TestInstallAvoidsUnusableTemporaryDirectories(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Setenv("TMPDIR", parent)
-		s := install(t, original, func(context.Context, Invocation) ([][]string, error) { return nil, errors.New("unsafe") })
+		s := install(t, original, func(context.Context, Invocation) (Plan, error) { return Plan{}, errors.New("unsafe") })
 		if got := shell(t, "talosctl", s.Path(), original); !strings.Contains(got, "unsafe") {
 			t.Errorf("TMPDIR=%s: result = %q; want a refusal", name, got)
 		}
@@ -188,11 +236,11 @@ func TestInstallAvoidsUnusableTemporaryDirectories(t *testing.T) {
 func TestShimRunsTheReplacements(t *testing.T) {
 	original := writeTalosctl(t, `#!/bin/sh
 echo "$1 $(cat "${2#@}" "$3")"; test "$1" != fails`)
-	s := install(t, original, func(_ context.Context, call Invocation) (replacements [][]string, _ error) {
+	s := install(t, original, func(_ context.Context, call Invocation) (plan Plan, _ error) {
 		for name := range strings.SplitSeq(call.Args[0], ",") {
-			replacements = append(replacements, append([]string{strings.TrimPrefix(name, "old-")}, call.Args[1:]...))
+			plan.Replacements = append(plan.Replacements, append([]string{strings.TrimPrefix(name, "old-")}, call.Args[1:]...))
 		}
-		return replacements, nil
+		return plan, nil
 	})
 	for script, want := range map[string]string{
 		`talosctl old-a /dev/null /dev/null`:                                       "a \n<nil>",
@@ -207,9 +255,9 @@ echo "$1 $(cat "${2#@}" "$3")"; test "$1" != fails`)
 
 func TestHeldCallDoesNotRunWithoutAVerdict(t *testing.T) {
 	original := writeTalosctl(t, "#!/bin/sh\necho rebooted")
-	s := install(t, original, func(context.Context, Invocation) ([][]string, error) {
+	s := install(t, original, func(context.Context, Invocation) (Plan, error) {
 		runtime.Goexit() // closes the connection, as SIGKILL does
-		return nil, nil
+		return Plan{}, nil
 	})
 	if got := shell(t, "talosctl reboot", s.Path(), original); !strings.Contains(got, "refused") || strings.Contains(got, "rebooted") {
 		t.Errorf("result = %q; want a refusal", got)

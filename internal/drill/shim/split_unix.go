@@ -5,7 +5,6 @@ package shim
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -16,8 +15,8 @@ import (
 // descriptorArgument matches an argument that makes talosctl read standard input or another inherited file.
 var descriptorArgument = regexp.MustCompile(`(?:^|[=@])(?:-|/dev/stdin|(?:/dev|/proc/self)/fd/(\d{1,3}))$`)
 
-// runEach runs the shim once for each list of arguments, until a call fails. It returns the last exit code.
-func runEach(shim string, calls [][]string) int {
+// runEach runs the shim once for each list of arguments, until a call fails. It returns the ending of the last call.
+func runEach(shim string, calls [][]string) (ending, error) {
 	inputs, err := readInputs(calls[0])
 	for _, args := range calls {
 		if err == nil {
@@ -25,13 +24,9 @@ func runEach(shim string, calls [][]string) int {
 		}
 	}
 	if exit, hasExited := errors.AsType[*exec.ExitError](err); hasExited {
-		return max(exit.ExitCode(), 1)
+		return ending{code: max(exit.ExitCode(), 1), wasCutShort: !exit.Exited()}, nil
 	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "error: cannot run talosctl:", err)
-		return exitCannotRun
-	}
-	return 0
+	return ending{}, err
 }
 
 // readInputs returns the content of the inherited files that the arguments name, by descriptor. A pipe can be read only once.
