@@ -151,3 +151,44 @@ func TestCommandWithAStoppedProcessSurvivesTheReboot(t *testing.T) {
 		t.Errorf("want a pass\n%s", r.Result)
 	}
 }
+
+func TestRollStopsAfterAnUnfinishedChange(t *testing.T) {
+	t.Parallel()
+	l := newShimLab(t, lab.Spec{})
+	// This talosctl first runs $ON_CALL. SIGALRM makes timeout expire.
+	l.writeFile("bin/talosctl", "#!/bin/sh\n"+`eval "$ON_CALL"; PATH=${PATH#*:} exec talosctl "$@"`)
+	l.writeFile("patch.yaml", "machine: {nodeLabels: {rack: a}}")
+	l.writeFile("record-pid.sh", `echo $$ >pid; exec "$@"`)
+	l.shell("chmod +x bin/talosctl").AssertOutput(t, 0, "")
+	l.prependPath(l.dir + "/bin")
+	const (
+		patch    = ` patch machineconfig --mode no-reboot --patch @patch.yaml`
+		timesOut = `ON_CALL='trap "exit 1" TERM; kill -ALRM $(cat pid); while :; do sleep 1; done' sh record-pid.sh timeout 1h talosctl`
+	)
+	for _, tt := range []struct{ name, script, wantError string }{
+		{
+			name:      "running call",
+			script:    timesOut + ` -n $1` + patch,
+			wantError: "did not finish for $A,",
+		},
+		{
+			name:      "split call between two nodes",
+			script:    `ON_CALL='kill $(cat pid)' sh record-pid.sh talosctl -n $(cat $B.address),$1` + patch,
+			wantError: "did not finish for $A,",
+		},
+		{
+			name:   "repeated call, and a call that fails",
+			script: timesOut + ` -n $1` + patch + `; talosctl -e $1 -n $1` + patch + `; talosctl -n $1 patch machineconfig --patch @missing.yaml`,
+		},
+	} {
+		l.writeFile("maintain.sh", tt.script+"; true")
+		r := l.roll("$A --no-reboot -- sh maintain.sh {}")
+		if tt.wantError == "" && r.Code != 0 {
+			t.Errorf("%s: want a pass\n%s", tt.name, r.Result)
+		}
+		isStopped := r.Code == e2etest.ExitStopped && len(r.Drills) == 1
+		if tt.wantError != "" && (!isStopped || !strings.Contains(r.Drills[0].Error, l.expand(tt.wantError))) {
+			t.Errorf("%s: want a stop with %q\n%s", tt.name, l.expand(tt.wantError), r.Result)
+		}
+	}
+}

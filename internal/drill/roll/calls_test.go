@@ -113,7 +113,7 @@ func TestObservedCallsDecideWhatWasIntended(t *testing.T) {
 				exited := make(chan error, 1)
 				go func() {
 					for _, call := range talosctl.Find(strings.Fields("talosctl " + tt.observed)) {
-						_ = submit(calls, newPendingCall(ctx, call, []string{n.Name}))
+						runCall(calls, newPendingCall(ctx, call, []string{n.Name}), func() {})
 					}
 					result, _ := c.startCommand(ctx, n)
 					exited <- <-result

@@ -98,7 +98,7 @@ func (t *turn) evaluate(queryErr error) *condition {
 	return cmp.Or(
 		t.attributeToHarm(t.requireNoNewFailure(n), n),
 		t.requireExit(),
-		t.requireNoHeldCall(),
+		t.unfinished.requireNoneInProgress(),
 		t.requireNewBoot(n),
 		t.requireServing(n),
 		t.requireCurrentPods(n),

@@ -68,6 +68,6 @@ func (t *turn) isUrgent(call heldCall) bool {
 	if call.source.deadline.IsZero() || !call.MayRestart() || call.TakesNodeDown() {
 		return false
 	}
-	remainingCalls := max(1, len(t.unsent), t.before.nodeCount()-len(t.changes))
+	remainingCalls := max(1, len(t.unfinished.inProgress().nodes()), t.before.nodeCount()-len(t.changes))
 	return call.source.deadline.Sub(t.now) <= time.Duration(remainingCalls)*callTime
 }

@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/drill/shim"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -25,7 +27,19 @@ type script struct {
 
 	memberDownUntil  time.Time
 	timeout          time.Duration // of each call
+	changeTime       time.Duration // how long a configuration change runs
 	isTimeoutVisible bool
+}
+
+// runCall submits a call as the shim does, and calls run if the roll allows the call.
+func runCall(calls chan<- *PendingCall, call *PendingCall, run func()) {
+	var end context.CancelCauseFunc
+	call.ctx, end = context.WithCancelCause(call.ctx)
+	defer end(nil)
+	if submit(calls, call).refusal == nil && call.ctx.Err() == nil {
+		run()
+		end(shim.ErrFinished)
+	}
 }
 
 // talosctl makes a call, and applies its effect unless the roll refuses the call.
@@ -34,19 +48,42 @@ func (s *script) talosctl(args string, effects ...func()) {
 	ctx, cancel := context.WithTimeout(s.ctx, cmp.Or(s.timeout, forever))
 	defer cancel()
 	pending := newPendingCall(ctx, call, call.Nodes)
-	pending.args = strings.Fields(args)
+	pending.args = talosctl.Operation(strings.Fields(args))
 	if s.isTimeoutVisible {
 		pending.deadline, _ = ctx.Deadline()
 	}
-	if submit(s.calls, pending).refusal != nil || ctx.Err() != nil {
-		return
+	runCall(s.calls, pending, func() {
+		if call.ChangesConfig() && s.changeTime > 0 && pause.For(ctx, s.changeTime) != nil {
+			return
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.ran = append(s.ran, string(call.Verb))
+		for _, apply := range effects {
+			apply()
+		}
+	})
+}
+
+// applyInParts makes a call that the roll splits, and submits only the parts for the given nodes. cause ends the call.
+func (s *script) applyInParts(cause error, nodes ...string) {
+	args := strings.Fields("apply-config -n cp-3,cp-2")
+	ctx, end := context.WithCancelCause(s.ctx)
+	defer end(cause)
+	pending := newPendingCall(ctx, talosctl.Parse(args), []string{"cp-3", "cp-2"})
+	pending.args, pending.isDivisible = talosctl.Operation(args), true
+	if submit(s.calls, pending).mustSplit {
+		for _, node := range nodes {
+			s.talosctl("apply-config -n " + node)
+		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ran = append(s.ran, string(call.Verb))
-	for _, apply := range effects {
-		apply()
-	}
+}
+
+// timeOut makes a call that is killed while it is running.
+func (s *script) timeOut(args string) {
+	s.timeout, s.changeTime = 10*time.Second, time.Minute
+	s.talosctl(args)
+	s.timeout, s.changeTime = 0, 0
 }
 
 func (s *script) rebootTarget() {
@@ -124,7 +161,7 @@ var gateTests = map[string]struct {
 	},
 	"bad patch that fails within a short timeout": {
 		run: breakAPIServers(20*time.Second, time.Second), noReboot: true,
-		wantRan: "patch", wantError: "never ran", wantFailure: chaos.ResultNotRecovered,
+		wantRan: "patch", wantError: "did not finish", wantFailure: chaos.ResultNotRecovered,
 	},
 	"urgent change while an etcd member restarts": {
 		run: func(s *script) {
@@ -137,15 +174,50 @@ var gateTests = map[string]struct {
 	},
 	"urgent etcd change while another member is down": {
 		run:   func(s *script) { s.timeout, s.isTimeoutVisible = 20*time.Second, true; s.changeEtcd(3) },
-		fault: together(talos115, snap.EtcdStopped(2)), noReboot: true, wantError: "never ran",
+		fault: together(talos115, snap.EtcdStopped(2)), noReboot: true, wantError: "did not finish",
 	},
 	"the caller gives up": {
 		run: func(s *script) { s.patchAPIServers(2, 3) }, noReboot: true,
-		wantRan: "patch", wantError: "never ran for cp-3",
+		wantRan: "patch", wantError: "did not finish for cp-3",
 	},
 	"the caller gives up, and repeats the call": {
 		run: func(s *script) { s.patchAPIServers(3, 2); time.Sleep(time.Minute); s.patchAPIServers(2) }, noReboot: true,
 		wantRan: "patch patch", wantCaveat: "also changed",
+	},
+	"running change is killed": {
+		run: func(s *script) { s.timeOut("apply-config -n cp-2 -f a"); s.talosctl("apply-config -n cp-2 -f b") }, noReboot: true,
+		wantRan: "apply-config", wantError: "did not finish for cp-2",
+	},
+	"running change is killed after an identical change": {
+		run: func(s *script) { s.talosctl("apply-config -n cp-2 -f -"); s.timeOut("apply-config -n cp-2 -f -") }, noReboot: true,
+		wantRan: "apply-config", wantError: "did not finish for cp-2",
+	},
+	"killed change is repeated through another endpoint": {
+		run: func(s *script) { s.timeOut("apply-config -n cp-2"); s.talosctl("apply-config -n cp-2 -e cp-3") }, noReboot: true, wantRan: "apply-config",
+	},
+	"change to a worker is killed": {run: func(s *script) { s.timeOut("apply-config -n worker-1") }, noReboot: true},
+	"change in the background is killed after the exit": {
+		run: func(s *script) {
+			s.timeout, s.changeTime = 2*time.Minute, forever
+			go s.talosctl("apply-config -n cp-2")
+			time.Sleep(time.Second)
+		},
+		noReboot: true, wantError: "did not finish for cp-2",
+	},
+	"split call is killed between its parts": {
+		run: func(s *script) { s.applyInParts(context.Canceled, "cp-3") }, noReboot: true,
+		wantRan: "apply-config", wantError: "did not finish for cp-2,", wantCaveat: "also changed",
+	},
+	"split call is killed, and its missing part is repeated": {
+		run: func(s *script) { s.applyInParts(context.Canceled, "cp-3"); s.talosctl("apply-config -n cp-2") }, noReboot: true,
+		wantRan: "apply-config apply-config", wantCaveat: "also changed",
+	},
+	"split call is killed, and its repetition stops at an error": {
+		run: func(s *script) { s.applyInParts(context.Canceled); s.applyInParts(shim.ErrFinished, "cp-3") }, noReboot: true,
+		wantRan: "apply-config", wantError: "did not finish for cp-2,", wantCaveat: "also changed",
+	},
+	"split call stops at an error": {
+		run: func(s *script) { s.applyInParts(shim.ErrFinished, "cp-3") }, noReboot: true, wantRan: "apply-config", wantCaveat: "also changed",
 	},
 	"the calls have a visible deadline": {
 		run: func(s *script) { s.isTimeoutVisible = true; s.patchAPIServers(1, 2, 3) }, noReboot: true,

@@ -3,7 +3,6 @@ package roll
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
-	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -36,11 +34,12 @@ type verdict struct {
 // hold responds to a new call, or keeps the call until a query allows a verdict.
 func (t *turn) hold(pending *PendingCall, fx *effects) {
 	call := t.resolveCall(pending)
+	mustSplit := call.MayRestart() && pending.isDivisible && len(t.namesOf(call)) > 1
+	t.unfinished = t.unfinished.add(pending, t.namesOf(call), mustSplit)
 	switch {
 	case call.TakesNodeDown() && len(call.others) > 0:
 		t.respond(call, t.describeOtherTargets(call), fx)
-	case call.MayRestart() && pending.isDivisible && len(t.namesOf(call)) > 1:
-		t.unsent = t.namesOf(call)
+	case mustSplit:
 		fx.verdicts = append(fx.verdicts, verdict{call: pending, mustSplit: true})
 	case t.needsCheck(call):
 		t.held = append(slices.Clip(t.held), call)
@@ -94,8 +93,6 @@ func (t *turn) respond(call heldCall, refusal error, fx *effects) {
 	if t.isUrgent(call) && len(t.changesExcept(t.namesOf(call)...)) > 0 {
 		fx.messages = append(fx.messages, "warning: the command's timeout is too short to verify each node, so several kube-apiservers can restart at once")
 	}
-	t.unsent = text.Without(t.unsent, t.namesOf(call)...)
-	t.dropped = slices.DeleteFunc(slices.Clone(t.dropped), func(earlier heldCall) bool { return slices.Equal(earlier.source.args, call.source.args) })
 	if call.isForTarget {
 		t.observed = append(slices.Clip(t.observed), call.Call)
 	}
@@ -122,38 +119,20 @@ func describeOtherChange(call heldCall) string {
 	return warning
 }
 
-// withdraw records a call that never ran, because its caller has exited.
+// withdraw records a call whose caller has exited before the call finished.
 func (t *turn) withdraw(pending *PendingCall, fx *effects) {
 	if i := slices.IndexFunc(t.held, func(held heldCall) bool { return held.source == pending }); i >= 0 {
 		t.held = slices.Delete(slices.Clone(t.held), i, i+1)
 		fx.verdicts = append(fx.verdicts, verdict{call: pending, refusal: context.Canceled})
 	}
-	if call := t.resolveCall(pending); len(t.namesOf(call)) > 0 {
-		t.dropped = append(slices.Clip(t.dropped), call)
-	}
+	t.unfinished = t.unfinished.withdraw(pending)
 }
 
-// failIfCallsWereDropped fails a turn whose command has exited without repeating a dropped call.
+// failIfCallsWereDropped fails a turn whose command has exited without repeating a withdrawn call.
 func (t *turn) failIfCallsWereDropped() {
-	if len(t.dropped) == 0 || t.isRunning() {
-		return
+	if err := t.unfinished.failure(); err != nil && !t.isRunning() {
+		t.isCommandIncomplete, t.failure = true, cmp.Or(t.failure, err)
 	}
-	var missed []string
-	for _, call := range t.dropped {
-		missed = text.AppendUnique(missed, t.namesOf(call)...)
-	}
-	err := fmt.Errorf("talosctl %s never ran for %s, because the command gave up while the call was held",
-		t.dropped[0].Verb, text.List(text.AppendUnique(missed, t.unsent...)))
-	t.isCommandIncomplete = true
-	t.failure = cmp.Or(t.failure, usererr.WithHint(err, "pass only the node in progress to talosctl, or increase the command's timeout"))
-}
-
-// requireNoHeldCall waits for the calls that the command has left in the background.
-func (t *turn) requireNoHeldCall() *condition {
-	if len(t.held) == 0 {
-		return nil
-	}
-	return &condition{stage: "Waiting to run a held talosctl call", err: withTimeoutHint(errors.New("a held talosctl call never ran"))}
 }
 
 // refuseHeldCalls refuses the calls that still await a verdict when the turn ends.

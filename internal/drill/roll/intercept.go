@@ -17,10 +17,10 @@ import (
 type PendingCall struct {
 	talosctl.Call
 	hosts       []string        // the names and addresses of the call's nodes; nil if unknown
-	args        []string        // identifies a repetition of the call
+	args        []string        // identifies a repetition of the call; see talosctl.Operation
 	deadline    time.Time       // see findDeadline
 	isDivisible bool            // the shim can make the call once for each node
-	ctx         context.Context // done when the caller has exited
+	ctx         context.Context // done when the call has ended; see shim.Handler
 	verdict     chan verdict    // has room for the verdict
 }
 
@@ -80,7 +80,7 @@ func handleCall(ctx context.Context, invocation shim.Invocation, own talosContex
 		}
 	}
 	pending := newPendingCall(ctx, call, resolveHosts(ctx, call, selected))
-	pending.args = invocation.Args
+	pending.args = talosctl.Operation(invocation.Args)
 	pending.deadline = findDeadline(child.Ancestors(invocation.PID))
 	pending.isDivisible = len(parts) > 1 && len(parts) == len(nodes)
 
@@ -88,7 +88,7 @@ func handleCall(ctx context.Context, invocation shim.Invocation, own talosContex
 	if v.mustSplit {
 		return shim.Plan{Replacements: parts}, nil
 	}
-	var plan shim.Plan
+	plan := shim.Plan{IsSupervised: call.ChangesConfig()}
 	if args := talosctl.WithNodes(invocation.Args, nodes); len(call.Nodes) == 0 && args != nil {
 		plan.Replacements = [][]string{args}
 	}
@@ -111,6 +111,19 @@ func submit(calls chan<- *PendingCall, call *PendingCall) verdict {
 		return <-call.verdict
 	}
 	return verdict{refusal: errNodeFinished}
+}
+
+// sendEndedCalls sends an event for each call that has ended. The events share the next query, because a query for each would
+// delay the calls of a command that has a deadline.
+func (s *step) sendEndedCalls(ctx context.Context) {
+	for _, entry := range s.turn.unfinished.inProgress() { // the events are idempotent, so a call can have several entries
+		switch cause := context.Cause(entry.call.ctx); {
+		case errors.Is(cause, shim.ErrFinished):
+			s.send(ctx, finished{call: entry.call})
+		case cause != nil:
+			s.send(ctx, withdrawn{call: entry.call})
+		}
+	}
 }
 
 // Close removes the shim.

@@ -3,6 +3,7 @@
 package roll
 
 import (
+	"context"
 	"errors"
 	"net/netip"
 	"os"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/hostlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/shim"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -96,6 +98,27 @@ func TestCallRunsWithTheNodesThatWereChecked(t *testing.T) {
 			}
 			if output, _ := os.ReadFile(runstate.CommandLogPath(c.RunDirectory, "cp-2")); string(output) != want {
 				t.Errorf("output = %q; want %q", output, want)
+			}
+		})
+	}
+}
+
+func TestOnlyAKilledChangeIsUnfinished(t *testing.T) {
+	for args, wantFinished := range map[string]bool{"reboot": true, "upgrade": true, "patch mc": false, "apply-config -m staged": false} {
+		t.Run(args, func(t *testing.T) {
+			c := newInterceptedCommand(t, strings.Fields("./bin/talosctl "+args)...)
+			writeErr := os.WriteFile(filepath.Join(c.Directory, "bin", "talosctl"), []byte("#!/bin/sh\nkill $$"), 0o700)
+			calls, interceptErr := c.Intercept()
+			exited, err := c.Start(t.Context(), cluster.Node{Name: "cp-2", Addr: netip.MustParseAddr("10.5.0.3")})
+			if err := errors.Join(writeErr, interceptErr, err); err != nil {
+				t.Fatal(err)
+			}
+			call := <-calls
+			call.verdict <- verdict{}
+			<-exited
+			<-call.ctx.Done()
+			if cause := context.Cause(call.ctx); errors.Is(cause, shim.ErrFinished) != wantFinished {
+				t.Errorf("the call ended with %q; want finished: %t", cause, wantFinished)
 			}
 		})
 	}

@@ -53,6 +53,7 @@ func (s *step) run(ctx context.Context) {
 	}
 	for s.turn.phase != ended {
 		s.send(detached, s.awaitEvent(ctx))
+		s.sendEndedCalls(detached)
 		s.query(ctx, detached)
 	}
 	s.finish()
@@ -61,11 +62,6 @@ func (s *step) run(ctx context.Context) {
 // awaitEvent returns the next event, after pollInterval at the latest. The first wait gives the probes a sample before the
 // action.
 func (s *step) awaitEvent(ctx context.Context) event {
-	for _, held := range s.turn.held {
-		if held.source.ctx.Err() != nil {
-			return withdrawn{call: held.source}
-		}
-	}
 	calls := s.Env.Calls
 	if s.turn.phase == checking {
 		calls = nil
@@ -174,10 +170,7 @@ func (s *step) send(ctx context.Context, e event) {
 		s.saveProgress(previous)
 	}
 	for _, v := range fx.verdicts {
-		isTooLate := v.refusal == nil && v.call.ctx.Err() != nil
-		if v.call.verdict <- v; isTooLate {
-			s.send(ctx, withdrawn{call: v.call})
-		}
+		v.call.verdict <- v
 	}
 	if s.turn.isRunning() && !s.turn.mayStillDisrupt() {
 		s.Env.ProtectCommand()

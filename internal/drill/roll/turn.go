@@ -56,8 +56,7 @@ type turn struct {
 	incidents
 
 	held         []heldCall       // the talosctl calls that await a verdict
-	dropped      []heldCall       // the calls that never ran, and that the command has not repeated
-	unsent       []string         // the nodes that the last split call has yet to reach
+	unfinished   unfinishedCalls  // includes the held calls
 	changes      []checks.Restart // the calls that may have restarted a node
 	reconfigured []string         // the other nodes whose configuration the command has changed
 
@@ -93,8 +92,10 @@ type (
 	}
 	// called is a talosctl call of the command, which waits for a verdict.
 	called struct{ call *PendingCall }
-	// withdrawn means that the caller has exited before it received a verdict.
+	// withdrawn means that the caller has exited before its call finished.
 	withdrawn struct{ call *PendingCall }
+	// finished means that a call has finished, as unfinishedCalls defines it.
+	finished struct{ call *PendingCall }
 	// exited is the result of the command.
 	exited struct{ err error }
 	// interrupted is the first Ctrl-C, and abandoned is the second.
@@ -152,7 +153,7 @@ func newTurn(task task, target string, earlier *runstate.Attempt, now time.Time)
 //  1. The turn ends at the first event at or after its deadline, in any phase.
 //  2. No call that takes down another control plane node is allowed.
 //  3. The target never passes if etcd lost quorum during the turn, unless the user has accepted the blocker quorum.
-//  4. The target never passes after a call was dropped, unless the command has repeated that call.
+//  4. The target never passes while a call is unfinished, unless the command has repeated that call.
 //  5. No VIP is moved at or after the deadline, and the action never starts during a handover.
 func (t turn) next(now time.Time, e event) (turn, effects) {
 	var fx effects
@@ -197,6 +198,8 @@ func (t *turn) handle(now time.Time, e event, fx *effects) {
 		t.hold(e.call, fx)
 	case withdrawn:
 		t.withdraw(e.call, fx)
+	case finished:
+		t.unfinished = t.unfinished.finish(e.call)
 	case exited:
 		t.exitedAt, t.failure = now, cmp.Or(t.failure, e.err)
 		t.isCommandIncomplete = t.isCommandIncomplete || e.err != nil
@@ -346,8 +349,10 @@ func (t *turn) setPaused(isPaused bool) {
 	}
 }
 
-// isCommandComplete reports whether the command has succeeded, and none of its calls was refused.
-func (t *turn) isCommandComplete() bool { return !t.exitedAt.IsZero() && !t.isCommandIncomplete }
+// isCommandComplete reports whether the command has succeeded, and none of its calls is refused or unfinished.
+func (t *turn) isCommandComplete() bool {
+	return !t.exitedAt.IsZero() && !t.isCommandIncomplete && len(t.unfinished) == 0
+}
 
 // isIdle reports whether neither the action has started nor a handover is in progress.
 func (t *turn) isIdle() bool { return t.phase == checking && !t.handover.isInProgress() }

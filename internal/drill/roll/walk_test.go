@@ -39,7 +39,7 @@ type walk struct {
 	mustStart  bool
 	moves      []Move // the requests without a result
 	lostQuorum bool
-	hasDropped bool // a held call never ran
+	hasDropped bool // a call never finished
 }
 
 func pick[T any](w *walk, choices ...T) T { return choices[w.random.IntN(len(choices))] }
@@ -86,6 +86,13 @@ func (w *walk) nextEvent() event {
 		return pick[event](w, ticked{}, queryDelayed{}, queried{err: errInjected})
 	case len(w.turn.held) > 0 && w.oneIn(5):
 		return withdrawn{call: w.turn.held[0].source}
+	case len(w.turn.held) == 0 && len(w.turn.unfinished.inProgress()) > 0 && w.oneIn(2):
+		call := w.turn.unfinished.inProgress()[0].call
+		if w.oneIn(8) {
+			w.hasDropped = true
+			return withdrawn{call: call}
+		}
+		return finished{call: call}
 	case w.turn.isRunning() && w.oneIn(4):
 		return w.newCall()
 	case w.turn.isRunning() && w.oneIn(6):
@@ -172,7 +179,7 @@ func TestRandomWalkKeepsTheInvariants(t *testing.T) {
 				t.Error("the node passed although etcd lost quorum")
 			}
 			if w.turn.result == chaos.ResultPass && w.hasDropped {
-				t.Error("the node passed although a call never ran")
+				t.Error("the node passed although a call never finished")
 			}
 			results[cmp.Or(w.turn.result, "none")]++
 		})

@@ -109,3 +109,19 @@ func TestWithNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestOperation(t *testing.T) {
+	const first = "-n a,b patch mc -p @one -m staged"
+	for args, want := range map[string]bool{
+		"patch --nodes=b mc --mode=staged --patch @one":        true,
+		"-e c --talosconfig file patch mc -p @one -m staged":   true,
+		"-n a,b patch mc -p @two -m staged":                    false,
+		"-n a,b patch mc -p @one":                              false,
+		"-n a,b patch mc -p @one -m staged --dry-run":          false,
+		"-n a,b apply-config mc --config-patch @one -m staged": false,
+	} {
+		if got := reflect.DeepEqual(Operation(strings.Fields(args)), Operation(strings.Fields(first))); got != want {
+			t.Errorf("%q has the operation of %q: %t; want %t", args, first, got, want)
+		}
+	}
+}
