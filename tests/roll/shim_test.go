@@ -191,4 +191,11 @@ func TestRollStopsAfterAnUnfinishedChange(t *testing.T) {
 			t.Errorf("%s: want a stop with %q\n%s", tt.name, l.expand(tt.wantError), r.Result)
 		}
 	}
+
+	// A reboot may time out, because the turn verifies its effect.
+	l.writeFile("maintain.sh", `ON_CALL='PATH=${PATH#*:} talosctl "$@"; kill -ALRM $(cat pid); exec sleep 600' \
+		sh record-pid.sh timeout 1h talosctl -n $1 reboot --wait=false; test $? = 124`)
+	if r := l.roll("$A -- sh maintain.sh {}"); r.Code != 0 {
+		t.Errorf("want a pass after a reboot that timed out\n%s", r.Result)
+	}
 }
