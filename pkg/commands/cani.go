@@ -105,11 +105,11 @@ func runCanI(ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, a
 		}
 		var budgetErr error
 		if action.Name == safety.Upgrade.Name && live != nil { // live is nil with --from
-			doc.Blocking, budgetErr = findBlockingBudgets(ctx, live, assessment.Snapshot, doc.Items)
+			doc.Blocking, budgetErr = live.BlockingBudgets(ctx, assessment.Snapshot, nodeNamesOf(doc.Items))
 		}
 		stop()
 		if budgetErr != nil {
-			f.Streams.Errorf("warning: cannot check whether PodDisruptionBudgets would block a drain: %v", budgetErr)
+			f.Streams.Errorf("warning: %v", budgetErr)
 		}
 		writeErr := f.WriteDocument(doc)
 		printCanIHints(f, live, assessment.Snapshot, action, doc.Items, running)
@@ -173,18 +173,11 @@ func printUpgradeHints(streams *cli.Streams, snapshot *cluster.Snapshot, image s
 	}
 }
 
-// findBlockingBudgets returns the PodDisruptionBudgets that would block the drain of each node.
-func findBlockingBudgets(
-	ctx context.Context, live *observer.Observer, snapshot *cluster.Snapshot, items []checks.Permission,
-) (budgets map[string][]string, firstErr error) {
-	budgets = map[string][]string{}
+func nodeNamesOf(items []checks.Permission) (names []string) {
 	for _, p := range items {
-		if n := snapshot.Node(p.Node); n != nil { // nil if the node is only an etcd member
-			names, err := live.Kube.Blocking(ctx, observer.ReachableAPIServers(snapshot), n.InKubernetes())
-			budgets[p.Node], firstErr = names, cmp.Or(firstErr, err)
-		}
+		names = append(names, p.Node)
 	}
-	return budgets, firstErr
+	return names
 }
 
 func canIExitCode(items []checks.Permission) (worst cli.ExitCode) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -145,8 +146,7 @@ func multiNodePermissionGrid(permissions []checks.Permission) Grid {
 func (p *Permissions) blockedDrainNotes() (lines []string) {
 	for _, permission := range p.Items {
 		if budgets := p.Blocking[permission.Node]; len(budgets) > 0 {
-			lines = append(lines, fmt.Sprintf("NOTE  Draining %s would be blocked by %s %s.",
-				permission.Node, text.SingularOrPlural(budgets, "PodDisruptionBudget", "PodDisruptionBudgets"), text.List(budgets)))
+			lines = append(lines, "NOTE  "+safety.DescribeBlockedDrain(permission.Node, budgets))
 		}
 	}
 	return lines

@@ -29,3 +29,6 @@ func (l callList) does(verbs ...talosctl.Verb) bool {
 func (l callList) appliesConfigIn(modes ...string) bool {
 	return l.has(func(c talosctl.Call) bool { return c.ChangesConfig() && slices.Contains(modes, c.Mode) })
 }
+
+// Drains reports whether the command is known to drain each node.
+func (r *Roll) Drains() bool { return r.task().calls().has(talosctl.Call.Drains) }

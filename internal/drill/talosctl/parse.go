@@ -82,6 +82,7 @@ func parseFlags(verb Verb, s grammar, args []string) (c Call, stray []string) {
 		Mode:  cmp.Or(last("mode"), last("reboot-mode")),
 		Image: last("image"), TalosVersion: last("talos-version"), SchematicID: last("schematic-id"),
 		NoReboot: isSet("no-reboot") && !isSet("legacy"), Stage: isSet("stage"),
+		Drain: isSet("drain"), NoDrain: flags.Changed("drain") && !isSet("drain") && !isSet("legacy"),
 		Graceful: isSet("graceful") || (verb == Reset && !flags.Changed("graceful")), Reboot: isSet("reboot"),
 		WipeMode: last("wipe-mode"), WipeLabels: splitLists(all("system-labels-to-wipe")),
 		File: last("file"), HasPatch: flags.Changed("config-patch"),

@@ -96,6 +96,12 @@ func UpgradeWarning(image string) string {
 	return "vipctl has no data for Talos " + version + ", so the Kubernetes versions that it supports were not checked"
 }
 
+// DescribeBlockedDrain returns a sentence about the PodDisruptionBudgets that would block the drain of a node.
+func DescribeBlockedDrain(node string, budgets []string) string {
+	kind := text.SingularOrPlural(budgets, "PodDisruptionBudget", "PodDisruptionBudgets")
+	return fmt.Sprintf("Draining %s would be blocked by %s %s.", node, kind, text.List(budgets))
+}
+
 // checkUpgrade returns the reasons why Talos would reject an upgrade of the node.
 func (p *Policy) checkUpgrade(action Action, node string) (blockers []Blocker) {
 	if action.Roles != "" && !slices.Contains(strings.Split(action.Roles, ","), "os:admin") {

@@ -143,6 +143,7 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 	for _, warning := range o.Warnings(d.initial) {
 		warnings = append(warnings, "warning: "+warning)
 	}
+	warnings = append(warnings, o.describeBlockedDrains(ctx, d.env.Observer, now.Snapshot)...)
 	plan := slices.Concat([]string{"Context: " + d.doc.Context}, o.describePlan(now), warnings)
 	return d.confirmPlan(ctx, o.Left[0], plan, accepted)
 }
