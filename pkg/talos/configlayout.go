@@ -1,6 +1,7 @@
 package talos
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -24,12 +26,40 @@ type apiServerSettings struct {
 	ExtraArgs     map[string]any `yaml:"extraArgs"`
 }
 
-func readConfigLayout(ctx context.Context, c *connection) (cluster.ConfigLayout, error) {
+// MachineConfig returns the active machine configuration of a node, which contains the cluster's keys. It requires the os:admin
+// role.
+func (c *Client) MachineConfig(ctx context.Context, n cluster.Node) ([]byte, error) {
+	ctx, cancel := stall.WithTimeout(ctx, c.cfg.Timeout)
+	defer cancel()
+	conn, ctx, err := c.connectToNode(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.close()
+	return readMachineConfig(ctx, conn)
+}
+
+func readMachineConfig(ctx context.Context, c *connection) ([]byte, error) {
 	spec, _, err := readSpec[any](ctx, c, config.NamespaceName, config.MachineConfigType, config.ActiveID)
+	if err != nil {
+		return nil, err
+	}
+	return encodeMachineConfig(spec)
+}
+
+func encodeMachineConfig(spec any) ([]byte, error) {
+	if source, isText := spec.(string); isText {
+		return []byte(source), nil
+	}
+	return yaml.Marshal(spec) // older releases embed the v1alpha1 document
+}
+
+func readConfigLayout(ctx context.Context, c *connection) (cluster.ConfigLayout, error) {
+	source, err := readMachineConfig(ctx, c)
 	if err != nil {
 		return cluster.ConfigLayout{}, err
 	}
-	layout, err := parseConfigLayout(spec)
+	layout, err := parseConfigLayout(source)
 	if err != nil { // the error can quote a secret
 		return cluster.ConfigLayout{}, newMissingError(cluster.Absent, "the machine configuration has an unknown format")
 	}
@@ -38,16 +68,8 @@ func readConfigLayout(ctx context.Context, c *connection) (cluster.ConfigLayout,
 }
 
 // parseConfigLayout does not use Talos's loader, which rejects the documents of newer releases.
-func parseConfigLayout(spec any) (layout cluster.ConfigLayout, err error) {
-	source, isText := spec.(string)
-	if !isText { // older releases embed the v1alpha1 document
-		data, err := yaml.Marshal(spec)
-		if err != nil {
-			return layout, err
-		}
-		source = string(data)
-	}
-	decoder := yaml.NewDecoder(strings.NewReader(source))
+func parseConfigLayout(source []byte) (layout cluster.ConfigLayout, err error) {
+	decoder := yaml.NewDecoder(bytes.NewReader(source))
 	for {
 		var document yaml.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {

@@ -52,7 +52,8 @@ func TestParseConfigLayoutOfOtherReleases(t *testing.T) {
 			want: cluster.ConfigLayout{Kinds: []string{"FutureConfig"}},
 		},
 	} {
-		if got, err := parseConfigLayout(tt.spec); err != nil || !reflect.DeepEqual(got, tt.want) {
+		source, _ := encodeMachineConfig(tt.spec)
+		if got, err := parseConfigLayout(source); err != nil || !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%s: layout = %+v, %v; want %+v", name, got, err, tt.want)
 		}
 	}
