@@ -63,14 +63,17 @@ func findInScript(script string) (calls []Call) {
 	}
 	for node := range syntax.Preorder(file) {
 		if command, isCommand := node.(*syntax.CallExpr); isCommand {
-			var words []string
-			for _, word := range command.Args {
-				words = append(words, literalOf(word.Parts))
-			}
-			calls = append(calls, Find(words)...)
+			calls = append(calls, Find(wordsOf(command))...)
 		}
 	}
 	return calls
+}
+
+func wordsOf(command *syntax.CallExpr) (words []string) {
+	for _, word := range command.Args {
+		words = append(words, literalOf(word.Parts))
+	}
+	return words
 }
 
 // literalOf returns a word without its quotes.
