@@ -163,11 +163,11 @@ func (r *DrillReport) rollLines() []string {
 
 // resumeLines returns the next step for the remaining nodes of a roll, if there are any.
 func (r *DrillReport) resumeLines() []string {
-	if r.Roll == nil || r.DryRun || len(r.Roll.Left) == 0 {
+	if r.Roll == nil || r.DryRun || len(r.Roll.Left) == 0 || (len(r.Drills) == 0 && r.Roll.ResumeCommand == "") {
 		return nil
 	}
 	left := text.List(r.Roll.Left)
-	command := cmp.Or(r.Roll.ResumeCommand, remedy.Renderer{Context: r.Context}.Line(r.Roll.resumeStep())) // older reports lack the field
+	command := cmp.Or(r.Roll.ResumeCommand, remedy.Renderer{Context: r.Context}.Line(r.Roll.resumeStep(r.RunID))) // older reports lack the field
 	switch {
 	case r.Roll.CommandAffectsOtherNodes:
 		return []string{"Correct the command, and then start a new roll: " + command}

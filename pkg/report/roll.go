@@ -27,7 +27,7 @@ type Roll struct {
 	// CommandAffectsOtherNodes is true if the roll stopped because its command disrupted another node than the one in
 	// progress, or tried to.
 	CommandAffectsOtherNodes bool `json:"commandAffectsOtherNodes,omitempty"`
-	// ResumeCommand processes the remaining nodes. It is omitted if no node remains.
+	// ResumeCommand processes the remaining nodes. It is omitted if no node remains, or the roll never started.
 	ResumeCommand string `json:"resumeCommand,omitempty"`
 	// NewProblems are the problems that the cluster had at the end of the run, but not before the roll.
 	NewProblems []RollProblem `json:"newProblems,omitempty"`
@@ -226,16 +226,17 @@ func (r *DrillReport) rollProgress() string {
 	return fmt.Sprintf("%d of %s done.", len(r.Roll.Done), text.Count(len(nodes), "node", "nodes"))
 }
 
-// SetResumeCommand sets Roll.ResumeCommand for the cluster of the snapshot.
+// SetResumeCommand sets Roll.ResumeCommand for the cluster of the snapshot. The command resumes the most recent roll.
 func (r *Roll) SetResumeCommand(s *cluster.Snapshot) {
 	if len(r.Left) > 0 {
 		r.ResumeCommand = remedy.For(s).Line(r.resumeStep())
 	}
 }
 
-func (r *Roll) resumeStep() remedy.Step {
+// resumeStep returns the command for the remaining nodes. runID has at most one entry.
+func (r *Roll) resumeStep(runID ...string) remedy.Step {
 	if r.CommandAffectsOtherNodes { // --continue would repeat the command
 		return remedy.Command("vipctl roll").WithArgs(r.Left).WithArgs([]string{"--", "COMMAND"})
 	}
-	return remedy.Command("vipctl roll --continue")
+	return remedy.Command("vipctl roll --continue").WithArgs(runID)
 }

@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -34,6 +35,14 @@ func (r *Roll) setBaseline(snapshot *cluster.Snapshot) {
 	}
 }
 
+// inBaseline returns a node as it was before the roll, or nil.
+func (r *Roll) inBaseline(n *cluster.Node) *cluster.Node {
+	if r.Baseline == nil {
+		return nil
+	}
+	return analysis.FindSameNode(r.Baseline, n)
+}
+
 // compare analyzes the result of a query, and compares it with the baseline if there is one yet.
 func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 	if r.baseline == nil {
@@ -50,8 +59,10 @@ func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 		probes[endpoint] = r.Env.ProbeEndpoint(ctx, collected.Snapshot, endpoint)
 	}
 	now := newState(collected)
-	comparison := regression.Comparison{Before: r.baseline, After: now.diagnosis, RequiredVIPs: r.Env.VIPs, RemovedVIPs: removed, Endpoints: probes}
-	now.problems, now.removedVIPs, now.policy = comparison.Problems(), removed, now.policy.WithoutVIPs(removed)
+	comparison := regression.Comparison{
+		Before: r.baseline, After: now.diagnosis, RequiredVIPs: r.Env.VIPs, RemovedVIPs: removed, Endpoints: probes, ResumeArgs: r.resumeArgs(),
+	}
+	now.problems, now.removedVIPs, now.policy = comparison.Problems(), removed, now.policy.WithoutVIPs(slices.Concat(removed, r.addedVIPs))
 	return now
 }
 
@@ -138,12 +149,22 @@ func (r *Roll) Problems() []regression.Problem {
 	})
 }
 
-// confirmProblems lets the user decide on each new problem once, before it reaches the next node.
+// confirmProblems lets the user decide on each new problem once, before it reaches the next node. The problems of an earlier run
+// need no confirmation before a repeated node, because the command may now be their repair.
 func (r *Roll) confirmProblems(ctx context.Context, next string) error {
-	unconfirmed := slices.DeleteFunc(r.Problems(), func(p regression.Problem) bool { return slices.ContainsFunc(r.confirmed, p.IsSameAs) })
+	tolerated := r.confirmed
+	if r.isRepeated(next) {
+		tolerated = slices.Concat(tolerated, r.inherited)
+	}
+	unconfirmed := slices.DeleteFunc(r.Problems(), func(p regression.Problem) bool { return slices.ContainsFunc(tolerated, p.IsSameAs) })
 	if len(unconfirmed) == 0 || r.Attempt != nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
 	r.confirmed = append(r.confirmed, unconfirmed...)
-	return r.Env.Confirm(ctx, next, unconfirmed)
+	err := r.Env.Confirm(ctx, next, unconfirmed)
+	if err != nil {
+		r.reopenDeclined()
+		return cmp.Or(r.save(), err)
+	}
+	return nil
 }

@@ -25,8 +25,10 @@ const planAttempts = 3
 func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blocker, err error) {
 	j := r.newJournal("", 0)
 	r.setBaseline(r.Baseline) // that of a continued roll
-	if err := r.resume(ctx); err != nil {
-		return now, nil, err
+	if r.Continue {
+		if err := r.resume(ctx); err != nil {
+			return now, nil, err
+		}
 	}
 	if r.Attempt != nil { // a second attempt would take the loss for granted
 		if err := r.task().checkLoss(r.Attempt.Node, r.latest.find(r.Attempt.Node)); err != nil {
@@ -127,8 +129,8 @@ func (r *Roll) skipUnlessInterrupted(name, reason string) {
 	}
 }
 
-// orderNodes sets Left to the requested nodes. The interrupted node and the broken nodes come first, and the VIP owners
-// after the other nodes. An unreachable node comes last, because the roll must stop there.
+// orderNodes sets Left to the requested nodes. The interrupted node, the broken nodes and the repeated nodes come first, and
+// the VIP owners after the other nodes. An unreachable node comes last, because the roll must stop there.
 func (r *Roll) orderNodes(broken []string) error {
 	assessment := checks.Assess(r.latest.Snapshot)
 	requested, err := r.requestedNodes(assessment)
@@ -138,7 +140,7 @@ func (r *Roll) orderNodes(broken []string) error {
 	all, err := assessment.InOrder(checks.Reboot)
 	// InOrder omits a wiped target that has yet to return. The roll must not go past that node.
 	first := r.latest.nodes.NamesMatching(func(n *cluster.Node) bool { return r.isInterrupted(n) && r.latest.etcd.IsRetired(n) })
-	var healthy, unreachable []string
+	var repeated, healthy, unreachable []string
 	for _, p := range all {
 		n := r.latest.Snapshot.Node(p.Node)
 		isRequested := r.All || slices.Contains(requested, n.Name) || r.isInterrupted(n)
@@ -150,13 +152,15 @@ func (r *Roll) orderNodes(broken []string) error {
 			first = slices.Insert(first, 0, n.Name)
 		case slices.Contains(broken, n.Name):
 			first = append(first, n.Name)
+		case r.isRepeated(n.Name):
+			repeated = append(repeated, n.Name)
 		default:
 			healthy = append(healthy, n.Name)
 		}
 	}
 	r.Cluster = runstate.ClusterID(r.latest.Snapshot)
 	r.Done = append([]string{}, r.Done...) // never null in JSON
-	r.Left = append([]string{}, slices.Concat(first, healthy, unreachable)...)
+	r.Left = append([]string{}, slices.Concat(first, repeated, healthy, unreachable)...)
 	r.IsForAllNodes = r.IsForAllNodes || r.All
 	r.unskip(r.Left...)
 	r.skipUnlistedNodes()

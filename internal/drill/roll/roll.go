@@ -30,12 +30,21 @@ type Roll struct {
 	Env         Env
 	All         bool // process every node instead of the nodes in Left
 	NodeTimeout time.Duration
-	WindowEnd   time.Time // the end of the change window; zero for no limit
+	WindowEnd   time.Time    // the end of the change window; zero for no limit
+	NamedVIPs   []netip.Addr // the value of --vip
 
 	latest    *state               // the most recent state of the cluster
 	baseline  *diagnosis.Diagnosis // of Progress.Baseline
 	confirmed []regression.Problem // the problems despite which the roll has continued
+
+	// A continued roll sets the remaining fields at its start.
+	inherited []regression.Problem // the problems that the earlier runs have left
+	addedVIPs []netip.Addr         // see isAddingVIP
+	repaired  string               // the interrupted node, if the command may be its repair
 }
+
+// DefaultNodeTimeout is the default of --node-timeout.
+const DefaultNodeTimeout = 30 * time.Minute
 
 // Env connects a roll to the cluster and to its caller.
 type Env struct {
@@ -46,6 +55,8 @@ type Env struct {
 	Roles []string
 	// Collect queries the cluster. The VIP need not have an owner. With chaos.ErrSplitBrain, it can also return a state.
 	Collect func(context.Context) (chaos.State, error)
+	// ReadConfig returns the active machine configuration of a node.
+	ReadConfig func(context.Context, cluster.Node) ([]byte, error)
 	// ProbeEndpoint resolves and probes a cluster endpoint.
 	ProbeEndpoint func(ctx context.Context, snapshot *cluster.Snapshot, endpoint string) regression.EndpointProbe
 	// Confirm reports new problems, and returns ErrDeclined if the user does not want to continue with the next node.

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -50,12 +49,8 @@ func (r *Roll) isListed(node string) bool {
 
 // namesOf returns the name of a node, and its name in the baseline. The command may have renamed the node.
 func (r *Roll) namesOf(n *cluster.Node) []string {
-	names := []string{n.Name}
-	if r.Baseline == nil {
-		return names
+	if was := r.inBaseline(n); was != nil {
+		return []string{n.Name, was.Name}
 	}
-	if was := analysis.FindSameNode(r.Baseline, n); was != nil {
-		names = append(names, was.Name)
-	}
-	return names
+	return []string{n.Name}
 }

@@ -56,7 +56,7 @@ func (s *step) run(ctx context.Context) {
 		s.sendEndedCalls(detached)
 		s.query(ctx, detached)
 	}
-	s.finish()
+	s.finish(detached)
 }
 
 // awaitEvent returns the next event, after pollInterval at the latest. The first wait gives the probes a sample before the
@@ -211,8 +211,10 @@ func (s *step) saveProgress(previous turn) {
 	if len(s.turn.observed) == len(previous.observed) && s.turn.isCommandComplete() == previous.isCommandComplete() {
 		return
 	}
+	change := s.changeOf(s.turn.node)
+	change.Calls, change.HasSucceeded = s.turn.observed, s.turn.isCommandComplete()
 	s.Attempt.Calls, s.Current = s.turn.observed, nil
-	if s.turn.isCommandComplete() {
+	if change.HasSucceeded {
 		s.Current = s.turn.node
 	}
 	_ = s.save()
@@ -244,6 +246,7 @@ func (s *step) act(ctx context.Context) (err error) {
 	message := "Rebooting " + node.Name
 	if len(s.Command) > 0 {
 		s.Current = nil // a reboot proves nothing until the command has succeeded
+		s.beginChange(ctx, node)
 		message = "Running the command for " + node.Name
 	}
 	if err := s.save(); err != nil {
@@ -277,7 +280,7 @@ func (s *step) act(ctx context.Context) (err error) {
 }
 
 // finish waits for the terminated command, and records the result of the turn.
-func (s *step) finish() {
+func (s *step) finish(ctx context.Context) {
 	if s.exited != nil {
 		select {
 		case <-s.exited: //nolint:errcheck // the turn has ended, so the command's result cannot change it
@@ -285,6 +288,11 @@ func (s *step) finish() {
 		}
 	}
 	s.recordResult()
+	select {
+	case <-s.Env.Abandon: // the user does not wait for another request
+	default:
+		s.endChange(ctx)
+	}
 	if s.release != nil && s.out.Phase != chaos.NotRecovered {
 		s.release()
 	}

@@ -212,7 +212,7 @@ func TestCaveatsOfAPatchedNode(t *testing.T) {
 				s.Left = s.Left[:1]
 			}
 			s.turn.end(nil)
-			s.finish()
+			s.finish(t.Context())
 			if !slices.EqualFunc(s.caveats, tt.want, strings.Contains) {
 				t.Errorf("caveats = %q; want %q", s.caveats, tt.want)
 			}

@@ -21,6 +21,7 @@ type task struct {
 	roles    []string
 	vips     []netip.Addr
 	restarts []checks.Restart // the turns of the finished nodes
+	repaired string           // the node that the command may repair, although it would not return from a reboot
 	planned  callList         // the calls that are written in the command
 	observed callList         // the calls that have run for the node in progress
 }
@@ -28,7 +29,7 @@ type task struct {
 func (r *Roll) task() task {
 	t := task{
 		command: r.Command, noReboot: r.NoReboot, timeout: r.NodeTimeout, accept: r.Accept, accepted: r.Overrides.Scope,
-		roles: r.Env.Roles, vips: r.Env.VIPs, restarts: r.Restarts, planned: talosctl.Find(r.Command),
+		roles: r.Env.Roles, vips: r.Env.VIPs, restarts: r.Restarts, repaired: r.repaired, planned: talosctl.Find(r.Command),
 	}
 	if r.Attempt != nil {
 		t.observed = r.Attempt.Calls
@@ -50,7 +51,7 @@ func (t task) request(action checks.Action, node string) checks.Request {
 func (t task) plannedBlockers(now *state, node string, repairs ...string) []checks.Blocker {
 	request := t.request(t.action(), node)
 	request.Repairs = repairs
-	mayRepair := t.runsOnlyTalosctl() && t.planned.appliesConfigIn("reboot")
+	mayRepair := node == t.repaired || (t.runsOnlyTalosctl() && t.planned.appliesConfigIn("reboot"))
 	return slices.DeleteFunc(now.policy.Blockers(request), func(b checks.Blocker) bool {
 		return mayRepair && b.ID == checks.BlockerReturn && b.Overridable && slices.Equal(b.Nodes(), []string{node})
 	})

@@ -26,5 +26,5 @@ func (r *Roll) checkChangeWindow(node string, now time.Time) error {
 	}
 	late := fmt.Errorf("%s would not be back by %s, because %s %s", node, r.WindowEnd.Local().Format("15:04"), why, text.ApproximateDuration(estimate))
 	return usererr.WithCommandHint(WindowError{late},
-		"to resume in the next window, run", "vipctl roll --continue --until TIME")
+		"to resume in the next window, run", r.ResumeCommand().WithArgs([]string{"--until", "TIME"}).Text())
 }

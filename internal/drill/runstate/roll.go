@@ -1,11 +1,13 @@
 package runstate
 
 import (
+	"cmp"
 	"iter"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/drill/settings"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -14,6 +16,8 @@ import (
 
 // Progress is the state of a roll, from which "vipctl roll --continue" resumes.
 type Progress struct {
+	// ID is the ID of the roll's first run. It is "" until the roll starts, and if an earlier release saved the roll.
+	ID   string   `json:"id,omitempty"`
 	Done []string `json:"done"`
 	Left []string `json:"left"` // the first entry is the next node to process
 	// Skipped has the nodes that may lack the change, although they do not remain.
@@ -33,6 +37,8 @@ type Progress struct {
 	Restarts []checks.Restart `json:"restarts,omitempty"`
 	// Baseline is the cluster before the first change. It is nil until then, and if an earlier release saved the roll.
 	Baseline *cluster.Snapshot `json:"baseline,omitempty"`
+	// Changes has an entry for each node for which Command has run, except in an earlier release.
+	Changes []Change `json:"changes,omitempty"`
 	// Attempt is nil between nodes, and if an earlier release saved the roll.
 	Attempt *Attempt `json:"attempt,omitempty"`
 	// Current is the state of the node in progress, recorded before the action. The action is complete if the node
@@ -50,6 +56,18 @@ type Attempt struct {
 	// Calls are the calls of talosctl that the roll observed in the latest attempt. Calls is empty if the command bypassed the
 	// shim, or an earlier release saved the roll.
 	Calls []talosctl.Call `json:"calls,omitempty"`
+}
+
+// Change records the latest run of a roll's command for a node.
+type Change struct {
+	Node string `json:"node"`
+	// HasSucceeded is true if the command has exited without an error, and all its talosctl calls have finished.
+	HasSucceeded bool `json:"hasSucceeded,omitempty"`
+	// Inputs maps each patch and configuration file of the command to its digest. It is nil if anything else can determine the
+	// command's effect.
+	Inputs   map[string]string `json:"inputs,omitzero"`
+	Calls    []talosctl.Call   `json:"calls,omitempty"`
+	Settings settings.Change   `json:"settings,omitzero"`
 }
 
 // SkippedNode is a node for which a roll did not run or repeat its action. Reason consists of full sentences.
@@ -76,6 +94,39 @@ func RollsOfCluster(runIDs []string, clusterID string) iter.Seq2[*runs.Run, Prog
 			}
 		}
 	}
+}
+
+// FindRoll returns the latest run of a roll and its progress, or nil. name is the ID or the path of any run of that roll, or ""
+// for the cluster's most recent roll.
+func FindRoll(name, clusterID string) (found *runs.Run, progress Progress) {
+	if name != "" {
+		for found, progress = range RollsOfCluster([]string{name}, clusterID) {
+			progress.ID = cmp.Or(progress.ID, found.ID)
+		}
+	}
+	for run, later := range RollsOfCluster(runs.All(), clusterID) {
+		if found != nil && run.ID <= found.ID {
+			break
+		}
+		if name == "" || later.ID == cmp.Or(progress.ID, name) { // the first run may have been deleted
+			later.ID = cmp.Or(later.ID, run.ID)
+			return run, later
+		}
+	}
+	return found, progress
+}
+
+// FindStoppedRoll returns the ID of the cluster's most recent roll that has remaining nodes, or "". It ignores the runs of
+// earlier releases, which do not show whether a later run has continued them.
+func FindStoppedRoll(clusterID string) string {
+	isFinished := map[string]bool{"": true}
+	for _, progress := range RollsOfCluster(runs.All(), clusterID) {
+		if len(progress.Left) > 0 && !isFinished[progress.ID] {
+			return progress.ID
+		}
+		isFinished[progress.ID] = true
+	}
+	return ""
 }
 
 // CommandLogPath returns the path of the file in a run directory that receives the output of a roll's command for a node.

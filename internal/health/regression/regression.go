@@ -21,6 +21,8 @@ type Comparison struct {
 	RequiredVIPs, RemovedVIPs []netip.Addr
 	// Endpoints has the probe of each of ChangedEndpoints. An endpoint without a probe is not known to work.
 	Endpoints map[string]EndpointProbe
+	// ResumeArgs are the arguments with which "vipctl roll --continue" resumes the change.
+	ResumeArgs []string
 }
 
 // Problem is a symptom that the change has caused.

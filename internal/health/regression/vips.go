@@ -66,8 +66,10 @@ func (c Comparison) checkLostVIPs(found *diagnosis.Report) {
 		nodes := c.After.Nodes.NamesMatching(func(n *cluster.Node) bool { return hasLostVIP(c.Before.Snapshot, n, addr) })
 		s := found.Add(&vipLost, nodes...).On(addr)
 		if slices.Contains(c.RequiredVIPs, addr) {
-			s.AddFix("To remove the VIP on purpose, first move its clients to another address, and then run:",
-				"$ vipctl roll --continue --accept "+vips.ConfiguredID)
+			s.Steps = []remedy.Step{
+				remedy.Instruction("To remove the VIP on purpose, first move its clients to another address, and then run:"),
+				remedy.Command("vipctl roll --continue").WithArgs(c.ResumeArgs).WithArgs([]string{"--accept", vips.ConfiguredID}),
+			}
 		} else {
 			s.Harm = diagnosis.PossiblyIntended
 			s.Fix = []string{

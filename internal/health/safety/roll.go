@@ -15,7 +15,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// WithoutVIPs returns a policy for a roll that removes the given VIPs on purpose.
+// WithoutVIPs returns a policy for a roll that is removing the given VIPs on purpose, or is still adding them.
 func (p *Policy) WithoutVIPs(removed []netip.Addr) *Policy {
 	without := NewPolicy(p.diagnosis)
 	without.removedVIPs = removed

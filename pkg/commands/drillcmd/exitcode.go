@@ -103,7 +103,7 @@ func finishDrills(f *factory.Factory, run *runs.Run, doc *report.DrillReport, er
 		worst.code = cli.WorstExitCode(worst.code, cli.ExitFailed)
 	}
 	forPeople := f.IsTableOutput()
-	if forPeople && len(doc.Drills) == 0 && err != nil {
+	if forPeople && len(doc.Drills) == 0 && err != nil && !errors.Is(err, roll.ErrDeclined) { // only the report has the repair
 		return &cli.CodeError{Code: worst.code, Err: errors.Join(err, failed)}
 	}
 	if forPeople && f.Streams.Width() != 0 {

@@ -25,7 +25,7 @@ import (
 // rollOptions are the flags of roll.
 type rollOptions struct {
 	roll.Roll
-	runIDs   []string // the rolls that --continue may resume; empty means the most recent roll
+	runName  string // the roll that --continue resumes; "" for the most recent roll
 	renderer remedy.Renderer
 	Until    string // the end of the change window; "" for no limit
 }
@@ -81,9 +81,9 @@ See docs/roll.md for more examples.`,
 	}
 	fs := cmd.Flags()
 	fs.BoolVar(&opts.All, "all", false, "roll all control plane nodes")
-	fs.BoolVar(&opts.Continue, "continue", false, "resume the cluster's most recent roll, or the specified run")
+	fs.BoolVar(&opts.Continue, "continue", false, "resume the cluster's most recent roll, or the roll with the specified ID")
 	fs.BoolVar(&opts.NoReboot, "no-reboot", false, "do not expect the command to reboot the node")
-	fs.DurationVar(&opts.NodeTimeout, "node-timeout", 30*time.Minute, "time limit per node, including the command, the reboot and cluster recovery")
+	fs.DurationVar(&opts.NodeTimeout, "node-timeout", roll.DefaultNodeTimeout, "time limit per node, including the command, the reboot and cluster recovery")
 	fs.StringVar(&opts.Until, "until", "",
 		"stop before any node that would finish after this time, given as HH:MM or an RFC 3339 timestamp. Resume with --continue")
 	fs.BoolVar(&opts.DryRun, "dry-run", false, "run the checks and show the order without disrupting any node")
@@ -113,8 +113,8 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 			return usererr.WithHint(usererr.Usagef("cannot run the command: %v", err), "to use shell syntax, write: -- sh -c '...'")
 		}
 	}
-	if o.Continue {
-		o.runIDs, o.Left = o.Left, nil
+	if o.Continue && len(o.Left) > 0 {
+		o.runName, o.Left = o.Left[0], nil
 	}
 	return validateAcceptFlag(o.Accept, safety.RollOverridableBlockerIDs())
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/vipmove"
-	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -23,7 +22,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
@@ -60,7 +58,12 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) (err error) {
 		if err := d.prepare(ctx); err != nil {
 			return err
 		}
-		return o.Run(ctx)
+		if !o.DryRun {
+			o.ID = cmp.Or(o.ID, d.run.ID)
+		}
+		err := o.Run(ctx)
+		o.reportProgress(d)
+		return err
 	})
 }
 
@@ -72,7 +75,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 	if !o.DryRun {
 		command.Lock = d.env.Lock.Host
 	}
-	d.env.Observer.NamedVIPs = nil // they have been validated, and the command may remove them
+	o.NamedVIPs, d.env.Observer.NamedVIPs = d.env.Observer.NamedVIPs, nil // they have been validated, and the command may remove them
 	o.Env = roll.Env{
 		ProbeEndpoint:  d.env.ProbeEndpoint,
 		Confirm:        d.confirmProblems,
@@ -80,6 +83,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 		VIPs:           d.env.AllVIPs(),
 		Roles:          d.env.Observer.Talosconfig.Roles(),
 		Collect:        d.env.CollectState,
+		ReadConfig:     d.env.Observer.Talos.MachineConfig,
 		StartCommand:   command.Start,
 		SuspendCommand: command.Suspend,
 		ProtectCommand: command.Protect,
@@ -130,8 +134,7 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 	}
 	now, accepted, err := o.Plan(ctx)
 	d.progress.stopTimer()
-	d.doc.Roll = rollReport(o.Progress)
-	d.doc.Roll.NewProblems = d.reportProblems(o.Problems())
+	o.reportProgress(d)
 	if err != nil || len(o.Left) == 0 {
 		return o.withQuorumHint(err)
 	}
@@ -150,9 +153,8 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 
 // recordNode adds the outcome for a node to the report.
 func (o *rollOptions) recordNode(ctx context.Context, d *session, out chaos.Outcome, caveats []string) {
-	d.doc.Roll = rollReport(o.Progress)
-	d.doc.Roll.NewProblems = d.reportProblems(o.Problems())
 	d.doc.Roll.CommandAffectsOtherNodes = errors.Is(out.Err, roll.ErrOtherNodes)
+	o.reportProgress(d)
 	d.recordOutcome(ctx, out, caveats...)
 	last := &d.doc.Drills[len(d.doc.Drills)-1]
 	last.HasNewProblems = len(d.doc.Roll.NewProblems) > 0
@@ -161,47 +163,6 @@ func (o *rollOptions) recordNode(ctx context.Context, d *session, out chaos.Outc
 	if out.Result == chaos.ResultPass && !o.DryRun {
 		d.progress.print(time.Now(), d.doc.Back())
 	}
-}
-
-// rollReport returns the part of a roll's progress that the report contains.
-func rollReport(p runstate.Progress) *report.Roll {
-	r := &report.Roll{Done: append([]string{}, p.Done...), Left: append([]string{}, p.Left...)}
-	for _, s := range p.Skipped {
-		r.Skipped = append(r.Skipped, report.SkippedNode(s))
-	}
-	for _, v := range p.Versions {
-		r.Versions = append(r.Versions, report.NodeVersions(v))
-	}
-	return r
-}
-
-// loadProgress loads the progress of the specified roll, or of the most recent roll on this cluster, and returns its run.
-func (o *rollOptions) loadProgress(ctx context.Context, f *factory.Factory) (*runs.Run, error) {
-	snapshot, err := collectNodeSnapshot(ctx, f)
-	if err != nil {
-		return nil, err
-	}
-	ids := runs.All()
-	if len(o.runIDs) > 0 && o.runIDs[0] != runs.Last { // the newest run may be a drill, or an attempt that was refused
-		ids = o.runIDs
-	}
-	if err := checkLatestRollReadable(ids, runstate.ClusterID(snapshot)); err != nil {
-		return nil, err
-	}
-	for run, r := range runstate.RollsOfCluster(ids, runstate.ClusterID(snapshot)) {
-		if len(r.Left) == 0 {
-			return nil, usererr.WithCommandHint(usererr.Usagef("roll %s has no remaining nodes", run.ID),
-				"to resume an earlier roll, specify its ID from", "vipctl runs list")
-		}
-		if _, err := os.Stat(r.Directory); r.Directory != "" && err != nil {
-			return nil, usererr.WithHint(usererr.Refusef("cannot use the working directory of roll %s: %w", run.ID, err),
-				"restore the directory, or start a new roll of %s", text.List(r.Left))
-		}
-		o.Progress = r
-		return run, nil
-	}
-	return nil, usererr.WithHint(usererr.Usagef("no matching roll to continue on this cluster"),
-		`list past runs with "vipctl runs list", or start a new roll with "%s"`, remedy.For(snapshot).Command("vipctl roll --all"))
 }
 
 // describePlan returns the lines that describe the roll before it starts.

@@ -90,9 +90,6 @@ func runSession(ctx context.Context, f *factory.Factory, opts drillenv.Options, 
 	err = d.withClusterLock(ctx, do)
 	f.Interrupts.Stop() // nothing is left to undo, so signals may terminate the process again
 	flush()
-	if doc.Roll != nil {
-		doc.Roll.SetResumeCommand(d.initial.Snapshot)
-	}
 	return finishDrills(f, run, doc, env.Observer.Renderer().Hint(err))
 }
 

@@ -1,0 +1,89 @@
+package roll
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/settings"
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/util/userfile"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// A roll records what its command has done to each node, so that a continued roll can review the node (see review.go).
+
+// maxInputSize is far larger than any configuration that Talos accepts.
+const maxInputSize = 64 << 20
+
+// changeOf returns the record of a node, or nil if the command has not run for that node in this release.
+func (r *Roll) changeOf(n *cluster.Node) *runstate.Change {
+	i := slices.IndexFunc(r.Changes, func(c runstate.Change) bool { return slices.Contains(r.namesOf(n), c.Node) })
+	if i < 0 {
+		return nil
+	}
+	return &r.Changes[i]
+}
+
+// beginChange replaces the record of a node before the command runs.
+func (r *Roll) beginChange(ctx context.Context, n *cluster.Node) {
+	change := runstate.Change{Node: n.Name, Inputs: r.digestInputs(n), Settings: settings.Change{Before: r.readSettings(ctx, n)}}
+	if earlier := r.changeOf(n); earlier != nil {
+		*earlier = change
+		return
+	}
+	r.Changes = append(r.Changes, change)
+}
+
+// endChange completes the record of the step's node, if the command has run and exited.
+func (s *step) endChange(ctx context.Context) {
+	if len(s.Command) == 0 || s.turn.exitedAt.IsZero() {
+		return
+	}
+	if n := s.latest.find(s.turn.node); n != nil {
+		s.changeOf(s.turn.node).Settings.After = s.readSettings(ctx, n)
+	}
+}
+
+// readSettings returns nil if the node's configuration cannot be read.
+func (r *Roll) readSettings(ctx context.Context, n *cluster.Node) settings.Digests {
+	if !n.Reachable.Known() {
+		return nil
+	}
+	config, err := r.Env.ReadConfig(ctx, *n)
+	if err != nil {
+		return nil
+	}
+	return settings.Parse(config)
+}
+
+// digestInputs returns the digest of each file that the command reads for a node, or nil if those files are unknown.
+func (r *Roll) digestInputs(n *cluster.Node) map[string]string {
+	expand := strings.NewReplacer("{}", n.At(), "$"+NodeNameVariable, n.Name, "${"+NodeNameVariable+"}", n.Name)
+	var command []string
+	for _, arg := range r.Command {
+		command = append(command, expand.Replace(arg))
+	}
+	files, isComplete := talosctl.Inputs(command)
+	if !isComplete {
+		return nil
+	}
+	digests := map[string]string{}
+	for _, file := range files {
+		path := file
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(r.Directory, path)
+		}
+		if userfile.Check(path, maxInputSize) != nil { // an inline patch is not a file, and a pipe must keep its content
+			continue
+		}
+		if content, err := userfile.Read(path, maxInputSize); err == nil {
+			digests[file] = fmt.Sprintf("%x", sha256.Sum256(content))
+		}
+	}
+	return digests
+}
