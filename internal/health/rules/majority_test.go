@@ -28,6 +28,13 @@ func TestOnlyNodesWithTheWrongVIPAreEdited(t *testing.T) {
 	expectOutput(t, "an extra VIP", extraVIP, `Only cp-1 has 192.0.2.51.*192.0.2.1 edit.*intended address`, "instead of")
 }
 
+func TestOtherVIPBehindADNSNameMayBeANewAddress(t *testing.T) {
+	const name = "../causes/third-node-has-another-vip"
+	behindName := edited(snapshot(t, name), snap.EndpointResolvesTo("10.5.0.50"))
+	expectOutput(t, "DNS name", behindName, `vip.md#change-the-address.*Otherwise.*10.5.0.4 edit`, `10.5.0.2 edit`)
+	expectOutput(t, "address", snapshot(t, name), `10.5.0.4 edit`, `change-the-address`)
+}
+
 func TestRecoveryAdviceAddsUpToQuorum(t *testing.T) {
 	expectOutput(t, "the last node shuts down", snapshot(t, "../causes/last-node-shuts-down"), "any 2 of cp-1, cp-2 and cp-3", "either")
 	oneOfFive := []snap.Change{snap.Leaderless(1)}

@@ -36,6 +36,12 @@ func reportNotConfigured(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		}
 		s.Impact = "{nodes} can never take over {vip}, and {conflicts|conflict} with any other use of {wrong}."
 		s.Fix = []string{"Replace {wrong} with {vip} on {nodes} only:", diagnosis.EditConfig}
+		if n.Endpoint.Known() && !analysis.AddrFromURL(n.Endpoint.Value).IsValid() { // a DNS name stays the same during a change of address
+			s.Fix = []string{
+				"If you are changing the VIP to {wrong}, finish that change. See " + diagnosis.VIPGuide + "#change-the-address",
+				"Otherwise, replace {wrong} with {vip} on {nodes} only:", diagnosis.EditConfig,
+			}
+		}
 		return
 	}
 	if hasForeignHost(d.VIP(addr)) {
