@@ -193,7 +193,8 @@ var verdictColors = map[string]lipgloss.Color{
 	"warn": "3", "unknown": "3", "skip": "3", "degraded": "3", "disputed": "3", "inconclusive": "3", "interrupted": "3", "refused": "3",
 	"FAIL": "1", "DOWN": "1", "fail": "1", "noQuorum": "1", "unhealthy": "1", "notWhole": "1", "splitBrain": "1", "objectiveMissed": "1",
 	"OK": "2", "PASS": "2", "Healthy": "2",
-	passWithNewProblems: "3", "WARN": "3", "UNKNOWN": "3", "SKIP": "3", "Degraded": "3", "Disputed": "3", "Unknown": "3",
+	passWithNewProblems: "3", passWithFollowUp: "3",
+	"WARN": "3", "UNKNOWN": "3", "SKIP": "3", "Degraded": "3", "Disputed": "3", "Unknown": "3",
 	"Down": "1", "Split": "1", "Unhealthy": "1", "Unreachable": "1", "No quorum": "1",
 }
 

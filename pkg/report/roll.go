@@ -57,6 +57,8 @@ type RollProblem struct {
 	Message string    `json:"message"`
 	Nodes   []string  `json:"nodes,omitempty"`
 	Fix     []FixStep `json:"fix"`
+	// Expected is true if the problem is a normal result of a deliberate change. Fix then has the next steps, not a repair.
+	Expected bool `json:"expected,omitempty"`
 }
 
 // FixStep is an instruction or a shell command.
@@ -68,13 +70,36 @@ type FixStep struct {
 // passWithNewProblems is the result of a node that works, in a cluster that is worse off than before the roll.
 const passWithNewProblems = "PASS (new problems)"
 
+// passWithFollowUp replaces passWithNewProblems if every problem is expected.
+const passWithFollowUp = "PASS (follow-up needed)"
+
+// hasOnlyExpectedProblems reports whether a roll has ended with new problems, and all of them are expected.
+func (r *DrillReport) hasOnlyExpectedProblems() bool {
+	if r.Roll == nil || len(r.Roll.NewProblems) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(r.Roll.NewProblems, func(p RollProblem) bool { return !p.Expected })
+}
+
+// qualifyResult rewords the result of a node if its roll has ended with only expected problems.
+func qualifyResult(result string, hasOnlyExpectedProblems bool) string {
+	if result == passWithNewProblems && hasOnlyExpectedProblems {
+		return passWithFollowUp
+	}
+	return result
+}
+
 // newProblemLines describes each new problem of a roll with its fix, followed by an empty line.
 func (r *DrillReport) newProblemLines() (lines []string) {
 	if r.Roll == nil {
 		return nil
 	}
 	for _, p := range r.Roll.NewProblems {
-		lines = append(lines, "New problem: "+p.Message+".")
+		label := "New problem: "
+		if p.Expected {
+			label = "Expected: "
+		}
+		lines = append(lines, label+p.Message+".")
 		for _, step := range p.Fix {
 			if step.IsCommand {
 				step.Text = prompt + step.Text
@@ -179,7 +204,7 @@ func (o *Outage) maxDowntime() float64 {
 func (r *DrillReport) rollResultGrid() Grid {
 	g := newGrid("NODE", "TALOS", "DURATION", "VIP OWNER", "DOWNTIME", "RESULT")
 	for _, d := range r.Drills {
-		result := d.formatResult(r.DryRun)
+		result := qualifyResult(d.formatResult(r.DryRun), r.hasOnlyExpectedProblems())
 		if d.faultInjected() {
 			g.addRow(
 				d.Target,

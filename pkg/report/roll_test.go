@@ -154,6 +154,31 @@ func TestRollShowsNewProblemsInEveryFormat(t *testing.T) {
 	}
 }
 
+func TestRollShowsAnExpectedStateAsAFollowUp(t *testing.T) {
+	r := sampleRoll()
+	r.Result, r.Drills[0].HasNewProblems = chaos.ResultPass, true
+	r.Roll.NewProblems = []RollProblem{{ID: "vip-used", Message: "half done", Fix: []FixStep{{Text: "move-clients"}}, Expected: true}}
+	for _, format := range []string{Table, Wide, Markdown, JUnit, HTML, JSON, YAML} {
+		out := render(t, Style{}, format, r)
+		if !strings.Contains(out, "half done") || !strings.Contains(out, "move-clients") {
+			t.Errorf("-o %s lacks the state or the next step:\n%s", format, out)
+		}
+		if strings.Contains(out, "New problem") || strings.Contains(out, passWithNewProblems) {
+			t.Errorf("-o %s calls the expected state a problem", format)
+		}
+	}
+	list := NewRunList()
+	list.Add(r.RunID, r.StartedAt, false, r)
+	for _, out := range []string{render(t, Style{}, Table, r), render(t, Style{}, Table, list), r.headline()} {
+		if !strings.Contains(out, passWithFollowUp) {
+			t.Errorf("the pass is not qualified with %q:\n%s", passWithFollowUp, out)
+		}
+	}
+	if !list.Items[0].HasNewProblems {
+		t.Error("the run list must keep hasNewProblems for scripts")
+	}
+}
+
 func TestRollReportsNoOutageOfARemovedVIP(t *testing.T) {
 	r := sampleRoll()
 	r.Drills = r.Drills[:1]

@@ -34,7 +34,8 @@ type KeptRun struct {
 	// HasNewProblems is true if a roll ended with a problem that the cluster did not have before.
 	HasNewProblems bool `json:"hasNewProblems,omitempty"`
 
-	disruptedNothing bool
+	disruptedNothing        bool
+	hasOnlyExpectedProblems bool
 }
 
 // KeptDrill summarizes one drill of a recorded run.
@@ -57,6 +58,7 @@ func (l *RunList) Add(id string, began time.Time, unfinished bool, doc *DrillRep
 	if doc != nil {
 		run.Result, run.DryRun, run.Context, run.VIP = doc.Result, doc.DryRun, doc.Context, doc.VIP
 		run.HasNewProblems = doc.newProblemLines() != nil
+		run.hasOnlyExpectedProblems = doc.hasOnlyExpectedProblems()
 		run.disruptedNothing = !unfinished && !slices.ContainsFunc(doc.Drills, Drill.faultInjected)
 		for _, d := range doc.Drills {
 			if doc.Roll != nil {
@@ -99,7 +101,7 @@ func (l *RunList) Grids(wide bool) []Grid {
 			continue
 		}
 		for _, d := range r.rows() {
-			result := cmp.Or(d.formatResult(r.DryRun), "no report")
+			result := cmp.Or(qualifyResult(d.formatResult(r.DryRun), r.hasOnlyExpectedProblems), "no report")
 			if r.Running {
 				result = "RUNNING"
 			}

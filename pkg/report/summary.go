@@ -89,6 +89,7 @@ func (r *DrillReport) detailLines(d Drill) []string {
 // headline states the result of the run and its longest downtime.
 func (r *DrillReport) headline() string {
 	result := Drill{Result: r.Result, HasNewProblems: r.newProblemLines() != nil}.formatResult(r.DryRun)
+	result = qualifyResult(result, r.hasOnlyExpectedProblems())
 	tested := slices.DeleteFunc(slices.Clone(r.Drills), func(d Drill) bool { return !d.faultInjected() })
 	switch {
 	case r.Roll != nil && len(tested) == 0:

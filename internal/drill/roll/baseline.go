@@ -60,7 +60,8 @@ func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 	}
 	now := newState(collected)
 	comparison := regression.Comparison{
-		Before: r.baseline, After: now.diagnosis, RequiredVIPs: r.Env.VIPs, RemovedVIPs: removed, Endpoints: probes, ResumeArgs: r.resumeArgs(),
+		Before: r.baseline, After: now.diagnosis, RequiredVIPs: r.Env.VIPs, RemovedVIPs: removed, Endpoints: probes,
+		RolledNodes: slices.Concat(r.Done, r.Left), ResumeArgs: r.resumeArgs(),
 	}
 	now.problems, now.removedVIPs, now.policy = comparison.Problems(), removed, now.policy.WithoutVIPs(slices.Concat(removed, r.addedVIPs))
 	return now
@@ -141,12 +142,15 @@ func (r *Roll) Problems() []regression.Problem {
 	if r.latest == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(r.latest.problems), func(p regression.Problem) bool {
-		if r.Attempt != nil { // the node has failed, and its error has the root cause
-			return p.Undo == nil
-		}
-		return p.Harm == diagnosis.Harmless && len(r.Left) > 0
-	})
+	problems := slices.Clone(r.latest.problems)
+	if r.Attempt == nil {
+		return slices.DeleteFunc(problems, func(p regression.Problem) bool { return p.Harm == diagnosis.Harmless && len(r.Left) > 0 })
+	}
+	// The node has failed, and its error has the root cause. The operator needs a repair, not the next step.
+	for i := range problems {
+		problems[i].Expected = nil
+	}
+	return slices.DeleteFunc(problems, func(p regression.Problem) bool { return p.Undo == nil })
 }
 
 // confirmProblems lets the user decide on each new problem once, before it reaches the next node. The problems of an earlier run

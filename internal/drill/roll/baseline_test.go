@@ -115,7 +115,7 @@ var (
 	issuerChanges = []configChange{
 		{name: "second issuer", apply: setsIssuers(oldIssuer, oldIssuer, loadBalancer), harm: diagnosis.Harmless},
 		{name: "second issuer that signs", apply: setsIssuers(oldIssuer, loadBalancer, oldIssuer), harm: diagnosis.Harmless},
-		{name: "new issuer", apply: setsIssuers(loadBalancer, loadBalancer), wantUndo: `"service-account-issuer":"` + oldIssuer},
+		{name: "new issuer", apply: setsIssuers(loadBalancer, loadBalancer), wantUndo: "earlier issuer " + oldIssuer},
 		{name: "new audience", apply: setsIssuers(loadBalancer, oldIssuer), wantUndo: `"api-audiences":"` + oldIssuer},
 	}
 )
@@ -129,7 +129,7 @@ func (c *simulation) newPatchRoll(change func(int) snap.Change, accept ...string
 
 func describeProblems(r *Roll) (description string) {
 	for _, p := range r.Problems() {
-		description += fmt.Sprintln(p.Describe(), p.Undo)
+		description += fmt.Sprintln(p.Message(), p.Advice())
 	}
 	return description
 }
@@ -227,9 +227,12 @@ func TestContinuedRollKeepsItsBaseline(t *testing.T) {
 		if _, err := c.run(t.Context(), r); !errors.Is(err, ErrDeclined) || len(c.acted) != 1 {
 			t.Fatalf("error = %v after %q; want a stop after one node", err, c.acted)
 		}
+		if problems := describeProblems(r); !strings.Contains(problems, `"service-account-issuer":"`+oldIssuer) {
+			t.Errorf("problems = %q; want the command that restores the issuer", problems)
+		}
 		r = c.continuedRoll(t)
 		c.run(t.Context(), r)
-		c.expectReaction(t, r, configChange{harm: diagnosis.PossiblyIntended, wantUndo: "vipctl roll --all"})
+		c.expectReaction(t, r, configChange{harm: diagnosis.PossiblyIntended, wantUndo: "earlier issuer " + oldIssuer})
 	})
 	for name, hasBaseline := range map[string]bool{"accepted loss of a VIP": true, "the same roll from an earlier release": false} {
 		simulate(t, name, func(t *testing.T, c *simulation) {

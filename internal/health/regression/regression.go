@@ -23,6 +23,8 @@ type Comparison struct {
 	Endpoints map[string]EndpointProbe
 	// ResumeArgs are the arguments with which "vipctl roll --continue" resumes the change.
 	ResumeArgs []string
+	// RolledNodes are the nodes that the roll has changed or will change.
+	RolledNodes []string
 }
 
 // Problem is a symptom that the change has caused.
@@ -30,6 +32,28 @@ type Problem struct {
 	*diagnosis.Symptom
 	// Undo reverts the setting that causes the problem. It is nil if that setting is unknown.
 	Undo []remedy.Step
+	// Expected is nil unless the problem is a normal result of a deliberate change.
+	Expected *Expectation
+}
+
+// Message describes the problem for the result of a roll.
+func (p Problem) Message() string {
+	if p.Expected != nil {
+		return p.Expected.State
+	}
+	return p.Describe()
+}
+
+// Advice returns the steps that follow the message. The steps of an expected problem never undo the change.
+func (p Problem) Advice() []remedy.Step {
+	switch {
+	case p.Expected != nil:
+		return p.Expected.Next
+	case p.Undo != nil:
+		return p.Undo
+	default: // doctor also reads the logs, and relates the problem to the older ones
+		return []remedy.Step{remedy.Instruction("To see how to fix the problem, run:"), remedy.Command("vipctl doctor")}
+	}
 }
 
 // IsSameAs reports whether two problems differ only in their nodes and evidence.
@@ -55,6 +79,7 @@ func (c Comparison) Problems() (problems []Problem) {
 	}
 	problems = append(problems, c.findNewFailures()...)
 	slices.SortStableFunc(problems, func(a, b Problem) int { return cmp.Compare(b.Harm, a.Harm) })
+	c.markExpected(problems) // a repetition can be the only sign of a mistake
 	return withoutRepetitions(problems)
 }
 

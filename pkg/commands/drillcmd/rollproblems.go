@@ -7,7 +7,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/health/regression"
-	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -29,12 +28,8 @@ func (d *session) confirmProblems(ctx context.Context, next string, problems []r
 // reportProblems converts the new problems of a roll for its report.
 func (d *session) reportProblems(problems []regression.Problem) (converted []report.RollProblem) {
 	for _, p := range problems {
-		steps := p.Undo
-		if steps == nil { // doctor also reads the logs, and relates the problem to the older ones
-			steps = []remedy.Step{remedy.Instruction("To see how to fix the problem, run:"), remedy.Command("vipctl doctor")}
-		}
-		problem := report.RollProblem{ID: p.Check, Message: p.Describe(), Nodes: p.Nodes}
-		lines, commands := d.env.Observer.Renderer().Steps(steps...)
+		problem := report.RollProblem{ID: p.Check, Message: p.Message(), Nodes: p.Nodes, Expected: p.Expected != nil}
+		lines, commands := d.env.Observer.Renderer().Steps(p.Advice()...)
 		for _, line := range lines {
 			problem.Fix = append(problem.Fix, report.FixStep{Text: line, IsCommand: slices.Contains(commands, line)})
 		}

@@ -146,6 +146,9 @@ var (
 	}
 )
 
+// IsNotConfigured reports whether the symptom is that a node lacks a VIP.
+func IsNotConfigured(s *diagnosis.Symptom) bool { return s.Is(&notConfigured) }
+
 var addVIPLater = []string{"Once the cluster is healthy, doctor prints the steps that add the VIP."}
 
 const listInterfaces = "$ talosctl -n {addresses} get links"
