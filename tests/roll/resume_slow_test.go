@@ -1,4 +1,4 @@
-//go:build linux && (integration || slow)
+//go:build linux && slow
 
 package roll
 
@@ -14,17 +14,17 @@ import (
 // The patch for $B is missing, so the roll stops after the mistake has reached $A.
 func TestRollResumesAfterThePrintedRepair(t *testing.T) {
 	t.Parallel()
-	l := newShimLab(t, lab.Spec{})
+	l := newShimLab(t, lab.Spec{TalosVersion: "v1.12.6"})
 	l.writeFile("common.yaml", "cluster: {controlPlane: {endpoint: 'https://10.5.0.99:6443'}}")
 	l.writeFile(l.expand("$A.yaml"), "machine: {nodeLabels: {rack: a}}")
-	stopped := l.roll(`$A $B --no-reboot -- sh -c 'talosctl -n {} patch mc --mode no-reboot -p @common.yaml -p @$VIPCTL_NODE_NAME.yaml'`)
+	stopped := l.roll(`$A $B --node-timeout 3m --no-reboot -- sh -c 'talosctl -n {} patch mc --mode no-reboot -p @common.yaml -p @$VIPCTL_NODE_NAME.yaml'`)
 	if stopped.Code != e2etest.ExitStopped || len(stopped.Roll.NewProblems) == 0 || !strings.Contains(stopped.Roll.ResumeCommand, stopped.RunID) {
 		t.Fatalf("want a stop with a new problem, and a command with the ID of the roll\n%s", stopped.Result)
 	}
 	for _, problem := range stopped.Roll.NewProblems {
 		for _, step := range problem.Fix {
 			if args, isRoll := strings.CutPrefix(step.Text, "vipctl roll "); isRoll {
-				if repair := l.roll(args); repair.Code != 0 {
+				if repair := l.roll("--node-timeout 3m " + args); repair.Code != 0 {
 					t.Fatalf("the repair failed\n%s", repair.Result)
 				}
 			}
