@@ -177,6 +177,10 @@ func TestRollStopsAfterAnUnfinishedChange(t *testing.T) {
 			wantError: "did not finish for $A,",
 		},
 		{
+			name:   "fallback with another mode and an inline patch",
+			script: timesOut + ` -n $1` + patch + ` || talosctl -n $1 patch machineconfig --patch "$(cat patch.yaml)"`,
+		},
+		{
 			name:   "repeated call, and a call that fails",
 			script: timesOut + ` -n $1` + patch + `; talosctl -e $1 -n $1` + patch + `; talosctl -n $1 patch machineconfig --patch @missing.yaml`,
 		},

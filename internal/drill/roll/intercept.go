@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/shim"
@@ -18,6 +20,7 @@ type PendingCall struct {
 	talosctl.Call
 	hosts       []string        // the names and addresses of the call's nodes; nil if unknown
 	args        []string        // identifies a repetition of the call; see talosctl.Operation
+	inlined     []string        // like args, with the content of each patch file
 	deadline    time.Time       // see findDeadline
 	isDivisible bool            // the shim can make the call once for each node
 	ctx         context.Context // done when the call has ended; see shim.Handler
@@ -81,6 +84,7 @@ func handleCall(ctx context.Context, invocation shim.Invocation, own talosContex
 	}
 	pending := newPendingCall(ctx, call, resolveHosts(ctx, call, selected))
 	pending.args = talosctl.Operation(invocation.Args)
+	pending.inlined = talosctl.Operation(inlinePatches(invocation))
 	pending.deadline = findDeadline(child.Ancestors(invocation.PID))
 	pending.isDivisible = len(parts) > 1 && len(parts) == len(nodes)
 
@@ -93,6 +97,24 @@ func handleCall(ctx context.Context, invocation shim.Invocation, own talosContex
 		plan.Replacements = [][]string{args}
 	}
 	return plan, v.refusal
+}
+
+// inlinePatches returns the arguments of a call, with the content of each @FILE as "$(cat FILE)" would pass it.
+func inlinePatches(invocation shim.Invocation) []string {
+	args := slices.Clone(invocation.Args)
+	for i, arg := range args {
+		if file, isFile := strings.CutPrefix(arg, "@"); isFile {
+			if content, err := readInput(invocation.Directory, file); err == nil {
+				args[i] = strings.TrimRight(string(content), "\n")
+			}
+		}
+	}
+	return args
+}
+
+// isSameOperation reports whether two calls do the same to each of their nodes.
+func (c *PendingCall) isSameOperation(other *PendingCall) bool {
+	return slices.Equal(c.args, other.args) || (c.inlined != nil && slices.Equal(c.inlined, other.inlined))
 }
 
 // submit passes a call to the roll, and waits for the verdict.

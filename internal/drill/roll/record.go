@@ -74,16 +74,20 @@ func (r *Roll) digestInputs(n *cluster.Node) map[string]string {
 	}
 	digests := map[string]string{}
 	for _, file := range files {
-		path := file
-		if !filepath.IsAbs(path) {
-			path = filepath.Join(r.Directory, path)
-		}
-		if userfile.Check(path, maxInputSize) != nil { // an inline patch is not a file, and a pipe must keep its content
-			continue
-		}
-		if content, err := userfile.Read(path, maxInputSize); err == nil {
+		if content, err := readInput(r.Directory, file); err == nil { // an inline patch is not a file
 			digests[file] = fmt.Sprintf("%x", sha256.Sum256(content))
 		}
 	}
 	return digests
+}
+
+// readInput reads a regular file of the command. It does not read a pipe, whose content the command needs.
+func readInput(directory, path string) ([]byte, error) {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(directory, path)
+	}
+	if err := userfile.Check(path, maxInputSize); err != nil {
+		return nil, err
+	}
+	return userfile.Read(path, maxInputSize)
 }

@@ -39,7 +39,7 @@ func (u unfinishedCalls) finish(call *PendingCall) (remaining unfinishedCalls) {
 		isRepetition := func(later unfinishedCall) bool {
 			return later.call == call && later.node == entry.node && !later.isSplit
 		}
-		isRepeated := slices.Equal(entry.call.args, call.args) && slices.ContainsFunc(u[i:], isRepetition)
+		isRepeated := entry.call.isSameOperation(call) && slices.ContainsFunc(u[i:], isRepetition)
 		if entry.call != call && !isRepeated {
 			remaining = append(remaining, entry)
 		}

@@ -6,8 +6,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// connectionFlags select the nodes of a call, and the way to reach them.
-var connectionFlags = []string{"nodes", "endpoints", "talosconfig", "context", "cluster", "siderov1-keys-dir", "insecure", "cert-fingerprint"}
+// deliveryFlags select the nodes of a call, the way to reach them, and the way to apply a change.
+var deliveryFlags = []string{
+	"nodes", "endpoints", "talosconfig", "context", "cluster", "siderov1-keys-dir", "insecure", "cert-fingerprint", "mode", "timeout",
+}
 
 // Operation returns the arguments that determine what a call does to each of its nodes, in a canonical form. The result is for
 // comparisons only, and can contain secrets.
@@ -21,7 +23,7 @@ func Operation(args []string) []string {
 	_ = flags.Parse(rest) // see parseFlags
 	operation := append([]string{string(verb)}, flags.Args()...)
 	flags.Visit(func(flag *pflag.Flag) {
-		if !slices.Contains(connectionFlags, flag.Name) {
+		if !slices.Contains(deliveryFlags, flag.Name) {
 			operation = append(operation, "--"+flag.Name+"="+flag.Value.String())
 		}
 	})

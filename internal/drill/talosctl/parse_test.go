@@ -133,7 +133,7 @@ func TestOperation(t *testing.T) {
 		"patch --nodes=b mc --mode=staged --patch @one":        true,
 		"-e c --talosconfig file patch mc -p @one -m staged":   true,
 		"-n a,b patch mc -p @two -m staged":                    false,
-		"-n a,b patch mc -p @one":                              false,
+		"-n a,b patch mc -p @one":                              true,
 		"-n a,b patch mc -p @one -m staged --dry-run":          false,
 		"-n a,b apply-config mc --config-patch @one -m staged": false,
 	} {
