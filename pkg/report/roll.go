@@ -20,7 +20,7 @@ type Roll struct {
 	Done []string `json:"done"`
 	Left []string `json:"left"`
 	// Skipped has the selected nodes that may lack the change, and that the roll will not process. Such a node is also
-	// in Done if an earlier run has processed it, and nothing shows that it lacks the change.
+	// in Done if an earlier run has processed it, but the change may have been edited since.
 	Skipped []SkippedNode `json:"skipped,omitempty"`
 	// Versions has an entry for each node after which the cluster recovered.
 	Versions []NodeVersions `json:"versions,omitempty"`
@@ -45,7 +45,11 @@ func (r *Roll) skippedLines() (lines []string) {
 		return nil
 	}
 	for _, s := range r.Skipped {
-		lines = append(lines, "Skipped: "+s.Reason)
+		label := "Skipped: "
+		if slices.Contains(r.Done, s.Node) {
+			label = "Not repeated: "
+		}
+		lines = append(lines, label+s.Reason)
 	}
 	return lines
 }

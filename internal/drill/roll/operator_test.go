@@ -301,7 +301,7 @@ func TestObedientOperator(t *testing.T) {
 			name := pick(w, slices.Sorted(maps.Keys(mistakes))...)
 			m, command := mistakes[name], pick(w, patchFile, patchFile, stageFile, patchScript, patchAndReboot)
 			pickStop := func() stop {
-				o.delay = pick[time.Duration](w, 1050, 1500, 4000, 9000, 15000, 30000, 80000) * time.Millisecond
+				o.delay = time.Duration(pick(w, 1050, 1500, 4000, 9000, 15000, 30000, 80000)) * time.Millisecond
 				return pick(w, atPrompt, atPrompt, byCtrlC, byTwoCtrlC, byKill, byUntilFlag)
 			}
 			how, isRepaired, rest := pickStop(), w.oneIn(2), pick(w, 0, 10*time.Minute)
@@ -328,8 +328,8 @@ func TestObedientOperator(t *testing.T) {
 				t.Errorf("%q lack the corrected change, but the result does not name them", unnamed)
 			}
 			isVerifiable := (command == patchFile || command == stageFile) && m.corrected["obsolete"] == "" && how != byKill && how != byTwoCtrlC
-			if isVerifiable && len(o.skipped()) > 0 {
-				t.Errorf("the roll skipped nodes that it could have repeated: %+v", o.roll.Skipped)
+			if isVerifiable && len(o.roll.Problems()) > 0 {
+				t.Errorf("the roll has left a problem that it could have repaired: %s", describeProblems(o.roll))
 			}
 			seen[name]++
 			seen[string(how)]++
@@ -384,6 +384,25 @@ func TestResumeRepeatsNoNodeThatHasTheChange(t *testing.T) {
 			}
 			if acted := strings.Join(c.acted, " "); acted != allNodes || len(o.skipped()) > 0 {
 				t.Errorf("acted on %q, and skipped %q; want each node once", acted, o.skipped())
+			}
+		})
+	}
+}
+
+// A script that worked with an earlier release may generate its files for each run, or change a node that is done.
+func TestResumeOnlyNamesAHealthyNodeThatIsDone(t *testing.T) {
+	for name, between := range map[string]func(*operator){
+		"edited patch":  func(o *operator) { o.writePatch(machineConfig{"label": "job 2"}) },
+		"a later value": func(o *operator) { o.configs[2]["label"] = "hotfix" },
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			o := newOperator(t, c)
+			o.delay = 5 * time.Second
+			o.writePatch(machineConfig{"label": "job 1"})
+			o.start(patchFile, byCtrlC)
+			between(o)
+			if !o.pasteResume(noStop) || strings.Join(c.acted, " ") != allNodes || !slices.Equal(o.skipped(), []string{"cp-2"}) {
+				t.Errorf("acted on %q, and named %q; want each node once, and cp-2 named", c.acted, o.skipped())
 			}
 		})
 	}

@@ -53,7 +53,7 @@ func (r *Roll) resume(ctx context.Context) error {
 		case r.isInterrupted(n):
 			// A reboot without a repair would stop what still works, so the command must have been edited unless the node is down.
 			e := r.examine(ctx, n)
-			if e.isConfigChange && (e.lack != "" || r.latest.downComponent(n) != "") {
+			if e.isConfigChange && (e.isEdited || r.latest.downComponent(n) != "") {
 				r.repaired = n.Name
 			}
 		case r.isDone(n), change != nil && change.HasSucceeded:

@@ -7,71 +7,92 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // A node is done only while it has the roll's change. Between two runs, the user can undo that change or edit its files, so a
 // continued roll reviews each node for which the command has succeeded.
+//
+// An edit alone does not repeat a node that is done and healthy. A job may generate the files anew for each run, and a repeated
+// patch appends its list items again. The result names such a node instead.
 
 // evidence is what a roll knows about its change on one node.
 type evidence struct {
-	isConfigChange bool   // the command may change the configuration
-	isCurrent      bool   // the node is known to have the change
-	lack           string // why the node lacks the change, or "" if nothing shows that
-	harm           string // why the command must not run again, or ""
+	isConfigChange bool // the command may change the configuration
+	isVerified     bool // the roll knows the command's files and the node's configuration, both then and now
+	isEdited       bool // a file of the command has changed
+	isUndone       bool // a setting or the Talos version is as it was before the command
+	isOverwritten  bool // a setting has neither its earlier value nor that of the command
+	// harm states why the command must not run again. It is "" if the command can be repeated.
+	harm string
+}
+
+func (e evidence) isCurrent() bool {
+	return e.isVerified && !e.isEdited && !e.isUndone && !e.isOverwritten
+}
+
+// describe completes a sentence whose subject is the node.
+func (e evidence) describe() string {
+	switch {
+	case e.isOverwritten:
+		return "has settings that were changed again after the command"
+	case e.isUndone:
+		return "no longer has the change"
+	case e.isEdited:
+		return "received the change before its files were edited"
+	}
+	return "received the change in an earlier run, and vipctl cannot verify that the change is still the same"
 }
 
 // review decides whether a node is done, must be repeated, or is left to the user.
 func (r *Roll) review(ctx context.Context, n *cluster.Node, j *journal) {
-	e, wasDone := r.examine(ctx, n), r.isDone(n)
+	e := r.examine(ctx, n)
+	isKnownToLack := e.isUndone || e.isEdited
+	needsRepetition := !e.isCurrent()
+	if r.isDone(n) {
+		needsRepetition = !e.isOverwritten && (e.isUndone || (e.isEdited && r.hasNewProblem(n)))
+	}
 	switch {
-	case e.lack != "" && e.harm != "":
+	case needsRepetition && e.harm == "":
+		if r.reopen(n); isKnownToLack {
+			j.show(n.Name + " " + e.describe() + ", so the roll repeats that node.")
+		}
+	case needsRepetition && isKnownToLack:
 		r.unlist(n)
-		r.skip(n.Name, "lacks the change, because "+e.lack+". The roll did not repeat the command, which "+e.harm+
-			". Apply the rest of the change to that node")
-	case e.lack != "":
-		j.show(n.Name + " is not done, because " + e.lack + ".")
-		r.reopen(n)
-	case !e.isCurrent && !wasDone && e.harm == "":
-		r.reopen(n)
-	case !e.isCurrent && e.isConfigChange:
+		r.skip(n.Name, e.describe()+". Repeating the command "+e.harm+", so apply the rest of the change to that node yourself")
+	case e.isConfigChange && !e.isCurrent():
 		r.markDone(n)
-		r.skip(n.Name, "was changed by an earlier run, and vipctl cannot verify that the change is still the same. "+
-			"If you have edited or undone it, that node needs a roll of its own")
+		r.skip(n.Name, e.describe()+". If that node lacks a correction, it needs a roll of its own")
 	default:
 		r.markDone(n)
 	}
 }
 
 // examine compares a node and the command's files with the node's record. A roll of an earlier release has no records.
-func (r *Roll) examine(ctx context.Context, n *cluster.Node) (e evidence) {
+func (r *Roll) examine(ctx context.Context, n *cluster.Node) evidence {
 	if len(r.Command) == 0 {
-		return e
+		return evidence{}
 	}
 	var change runstate.Change
 	if recorded := r.changeOf(n); recorded != nil {
 		change = *recorded
 	}
-	calls := callList(slices.Concat(change.Calls, r.task().planned))
+	calls := slices.Concat(callList(change.Calls), r.task().planned)
 	now, inputs := r.readSettings(ctx, n), r.digestInputs(n)
 	effect := change.Settings
 	if effect.After == nil { // vipctl was killed during the turn
 		effect.After = now
 	}
-
-	e.isConfigChange = r.NoReboot || calls.has(talosctl.Call.ChangesConfig) || effect.HasEffect()
-	isRolledBack := r.isRolledBack(n)
-	switch {
-	case isRolledBack:
-		e.lack = "its upgrade was rolled back"
-	case hasEditedFile(change.Inputs, inputs):
-		e.lack = "the command's files have been edited"
-	case effect.IsUndoneIn(now):
-		e.lack = "its configuration change was undone"
-	default:
-		hasSameInputs := change.Inputs != nil && inputs != nil && maps.Equal(change.Inputs, inputs)
-		e.isCurrent = hasSameInputs && change.Settings.IsKnown() && now != nil
+	areInputsKnown := change.Inputs != nil && inputs != nil && len(change.Inputs) == len(inputs)
+	e := evidence{
+		isConfigChange: r.NoReboot || calls.has(talosctl.Call.ChangesConfig) || effect.HasEffect(),
+		isVerified:     areInputsKnown && change.Settings.IsKnown() && now != nil,
+		isEdited:       areInputsKnown && !maps.Equal(change.Inputs, inputs),
+		isUndone:       effect.IsUndoneIn(now) || r.isRolledBack(n),
+		isOverwritten:  effect.IsOverwrittenIn(now),
 	}
 	switch {
 	case calls.does(talosctl.Upgrade) && r.hasNewImage(n):
@@ -82,13 +103,8 @@ func (r *Roll) examine(ctx context.Context, n *cluster.Node) (e evidence) {
 	return e
 }
 
-func hasEditedFile(before, now map[string]string) bool {
-	for path, digest := range before {
-		if now[path] != "" && now[path] != digest {
-			return true
-		}
-	}
-	return false
+func (r *Roll) hasNewProblem(n *cluster.Node) bool {
+	return slices.ContainsFunc(r.latest.problems, func(p regression.Problem) bool { return p.Harm != diagnosis.Harmless && p.Affects(n.Name) })
 }
 
 // isRolledBack reports whether the roll has upgraded a node that now runs its earlier version.

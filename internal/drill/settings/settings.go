@@ -85,9 +85,14 @@ func (c Change) IsKnown() bool { return c.Before != nil && c.After != nil }
 // HasEffect reports whether the command has set or deleted a value.
 func (c Change) HasEffect() bool { return c.IsKnown() && !maps.Equal(c.Before, c.After) }
 
-// IsUndoneIn reports whether a value that the command has set or deleted is different in a later configuration.
+// IsUndoneIn reports whether a later configuration has reverted a value that the command has set or deleted.
 func (c Change) IsUndoneIn(now Digests) bool {
-	return c.hasPath(now, func(path string) bool { return c.Before[path] != c.After[path] && now[path] != c.After[path] })
+	return c.hasPath(now, func(path string) bool { return now[path] == c.Before[path] })
+}
+
+// IsOverwrittenIn reports whether a later configuration has a third value where the command has set or deleted one.
+func (c Change) IsOverwrittenIn(now Digests) bool {
+	return c.hasPath(now, func(path string) bool { return now[path] != c.Before[path] && now[path] != c.After[path] })
 }
 
 // HasDeletionIn reports whether a later configuration still lacks a value that the command has deleted.
@@ -95,14 +100,14 @@ func (c Change) HasDeletionIn(now Digests) bool {
 	return c.hasPath(now, func(path string) bool { return c.After[path] == "" && now[path] == "" })
 }
 
-// hasPath reports whether a path of Before or After matches.
+// hasPath reports whether a path that the command has changed matches.
 func (c Change) hasPath(now Digests, matches func(path string) bool) bool {
 	if !c.IsKnown() || now == nil {
 		return false
 	}
 	for _, digests := range []Digests{c.Before, c.After} {
 		for path := range digests {
-			if matches(path) {
+			if c.Before[path] != c.After[path] && matches(path) {
 				return true
 			}
 		}
