@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/settle"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -255,7 +256,11 @@ func (t *turn) requireNoLoss(n *cluster.Node) *condition {
 // awaitReboot returns the condition of a target that has not rebooted. If the command has succeeded a while ago, the user has
 // probably forgotten --no-reboot, and one Ctrl-C ends the wait.
 func (t *turn) awaitReboot(n *cluster.Node) *condition {
-	err := usererr.WithHint(errors.New(n.Name+" has not rebooted"), "if the command is not meant to reboot the node, start a new roll with --no-reboot")
+	log := runstate.CommandLogPath(t.runDirectory, t.node.Name)
+	err := errors.New(n.Name + " has not rebooted")
+	if len(t.command) > 0 {
+		err = usererr.WithHint(err, "if the command is not meant to reboot the node, start a new roll with --no-reboot. Otherwise, read its output in %s", log)
+	}
 	hasExitedLongAgo := len(t.command) > 0 && !t.exitedAt.IsZero() && t.now.Sub(t.exitedAt) >= explainAfter
 	switch {
 	case !hasExitedLongAgo || t.noReboot || !t.isUndisrupted(n):
@@ -264,7 +269,7 @@ func (t *turn) awaitReboot(n *cluster.Node) *condition {
 		return &condition{err: err}
 	}
 	stage := "The command has exited, but " + n.Name + " is not rebooting. " +
-		"If no reboot is intended, press Ctrl-C and start a new roll with --no-reboot"
+		"If no reboot is intended, press Ctrl-C and start a new roll with --no-reboot. Otherwise, read the command's output in " + log
 	return &condition{stage: stage, err: err}
 }
 

@@ -407,3 +407,30 @@ func TestResumeOnlyNamesAHealthyNodeThatIsDone(t *testing.T) {
 		})
 	}
 }
+
+func TestResultNamesANodeWithAnUncorrectedImage(t *testing.T) {
+	otherSchematic := func(i int) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) { n.Schematic = cluster.Got("other") })
+	}
+	for name, tt := range map[string]struct {
+		first, second func(int) snap.Change
+		wantNamed     []string
+	}{
+		"same image":        {first: release("v1.14.1"), second: release("v1.14.1")},
+		"another version":   {first: release("v1.14.1"), second: release("v1.14.2"), wantNamed: []string{"cp-2"}},
+		"no upgrade":        {first: noChange, second: release("v1.14.2"), wantNamed: []string{"cp-2"}},
+		"another schematic": {first: otherSchematic, second: noChange, wantNamed: []string{"cp-2"}},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			c.command = rebootsInto(tt.first)
+			c.run(ctx, c.newRoll("./upgrade {}"))
+			c.command = rebootsInto(tt.second)
+			o := operator{roll: c.continuedRoll(t)}
+			if result, err := c.run(t.Context(), o.roll); result != chaos.ResultPass || !slices.Equal(o.skipped(), tt.wantNamed) {
+				t.Errorf("result = %s, %v, which names %q; want a pass that names %q", result, err, o.skipped(), tt.wantNamed)
+			}
+		})
+	}
+}

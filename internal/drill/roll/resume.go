@@ -60,6 +60,7 @@ func (r *Roll) resume(ctx context.Context) error {
 			r.review(ctx, n, &j)
 		}
 	}
+	r.reviewImages()
 	r.inherited = r.latest.problems
 	return nil
 }

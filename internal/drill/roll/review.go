@@ -19,6 +19,8 @@ import (
 // An edit alone does not repeat a node that is done and healthy. A job may generate the files anew for each run, and a repeated
 // patch appends its list items again. The result names such a node instead.
 
+const rollAgain = "If you have corrected the change since, start a new roll of that node"
+
 // evidence is what a roll knows about its change on one node.
 type evidence struct {
 	isConfigChange bool // the command may change the configuration
@@ -65,7 +67,7 @@ func (r *Roll) review(ctx context.Context, n *cluster.Node, j *journal) {
 		r.skip(n.Name, e.describe()+". Repeating the command "+e.harm+", so apply the rest of the change to that node yourself")
 	case e.isConfigChange && !e.isCurrent():
 		r.markDone(n)
-		r.skip(n.Name, e.describe()+". If that node lacks a correction, it needs a roll of its own")
+		r.skip(n.Name, e.describe()+". "+rollAgain)
 	default:
 		r.markDone(n)
 	}
@@ -125,14 +127,44 @@ func (r *Roll) hasRemovedVIP(n *cluster.Node) bool {
 	return was != nil && len(r.latest.findVIPsRemovedFrom(was, n)) > 0
 }
 
+// reviewImages names the nodes of a continued roll that have ended up with another image than the most recent node. The user may
+// have corrected the image in a script, whose files the roll does not know.
+func (r *Roll) reviewImages() {
+	last := r.lastDone()
+	if !r.Continue || last == nil {
+		return
+	}
+	for _, n := range r.latest.Snapshot.Each() {
+		if r.isDone(n) && (r.hasNewImage(n) || r.hasNewImage(last)) && r.haveImagesDiverged(n, last) {
+			r.skip(n.Name, "runs another Talos image than "+last.Name+". "+rollAgain)
+		}
+	}
+}
+
+// haveImagesDiverged reports whether two nodes run different versions, or have lost their common schematic.
+func (r *Roll) haveImagesDiverged(a, b *cluster.Node) bool {
+	if a.Version.Known() && b.Version.Known() && a.Version.Value.Tag != b.Version.Value.Tag {
+		return true
+	}
+	wasA, wasB := r.inBaseline(a), r.inBaseline(b)
+	hadSameSchematic := wasA != nil && wasB != nil && wasA.Schematic == wasB.Schematic
+	return hadSameSchematic && a.Schematic.Known() && b.Schematic.Known() && a.Schematic.Value != b.Schematic.Value
+}
+
+// lastDone returns the most recent node that is done, or nil.
+func (r *Roll) lastDone() *cluster.Node {
+	for _, n := range r.latest.Snapshot.Each() {
+		if len(r.Done) > 0 && slices.Contains(r.namesOf(n), r.Done[len(r.Done)-1]) {
+			return n
+		}
+	}
+	return nil
+}
+
 // reopenDeclined makes the most recent node remain if the user has declined its configuration change.
 func (r *Roll) reopenDeclined() {
-	for _, n := range r.latest.Snapshot.Each() {
-		isMostRecent := len(r.Done) > 0 && slices.Contains(r.namesOf(n), r.Done[len(r.Done)-1])
-		if change := r.changeOf(n); isMostRecent && change != nil && change.Settings.HasEffect() {
-			r.reopen(n)
-			return
-		}
+	if n := r.lastDone(); n != nil && r.changeOf(n) != nil && r.changeOf(n).Settings.HasEffect() {
+		r.reopen(n)
 	}
 }
 

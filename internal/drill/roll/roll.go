@@ -51,6 +51,8 @@ type Env struct {
 	// World provides what a roll shares with a drill: Start, Talos, ArmRecovery, Observe and Journal.
 	World chaos.World
 	VIPs  []netip.Addr
+	// RunDirectory has the output of the command.
+	RunDirectory string
 	// Roles are those of the talosconfig that the command receives.
 	Roles []string
 	// Collect queries the cluster. The VIP need not have an owner. With chaos.ErrSplitBrain, it can also return a state.
@@ -126,6 +128,7 @@ func (r *Roll) Run(ctx context.Context) error {
 			r.Restarts = append(r.Restarts, checks.Restart{Node: name, From: begun, To: time.Now()})
 			r.LongestTurn = max(r.LongestTurn, time.Since(begun).Seconds())
 			r.skipUnlistedNodes()
+			r.reviewImages()
 		}
 		err := r.save()
 		r.Env.OnOutcome(s.out, s.caveats)

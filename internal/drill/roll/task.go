@@ -13,23 +13,25 @@ import (
 
 // task is what a roll does to a node, with the user's settings.
 type task struct {
-	command  []string // empty for a plain reboot
-	noReboot bool
-	timeout  time.Duration
-	accept   []string
-	accepted checks.Scope // the blockers that accept covers
-	roles    []string
-	vips     []netip.Addr
-	restarts []checks.Restart // the turns of the finished nodes
-	repaired string           // the node that the command may repair, although it would not return from a reboot
-	planned  callList         // the calls that are written in the command
-	observed callList         // the calls that have run for the node in progress
+	command      []string // empty for a plain reboot
+	runDirectory string
+	noReboot     bool
+	timeout      time.Duration
+	accept       []string
+	accepted     checks.Scope // the blockers that accept covers
+	roles        []string
+	vips         []netip.Addr
+	restarts     []checks.Restart // the turns of the finished nodes
+	repaired     string           // the node that the command may repair, although it would not return from a reboot
+	planned      callList         // the calls that are written in the command
+	observed     callList         // the calls that have run for the node in progress
 }
 
 func (r *Roll) task() task {
 	t := task{
 		command: r.Command, noReboot: r.NoReboot, timeout: r.NodeTimeout, accept: r.Accept, accepted: r.Overrides.Scope,
-		roles: r.Env.Roles, vips: r.Env.VIPs, restarts: r.Restarts, repaired: r.repaired, planned: talosctl.Find(r.Command),
+		runDirectory: r.Env.RunDirectory,
+		roles:        r.Env.Roles, vips: r.Env.VIPs, restarts: r.Restarts, repaired: r.repaired, planned: talosctl.Find(r.Command),
 	}
 	if r.Attempt != nil {
 		t.observed = r.Attempt.Calls

@@ -24,7 +24,8 @@ func (r *Roll) checkChangeWindow(node string, now time.Time) error {
 	if r.WindowEnd.IsZero() || !now.Add(estimate).After(r.WindowEnd) {
 		return nil
 	}
-	late := fmt.Errorf("%s would not be back by %s, because %s %s", node, r.WindowEnd.Local().Format("15:04"), why, text.ApproximateDuration(estimate))
+	end := r.WindowEnd.Local().Format("15:04")
+	late := fmt.Errorf("%s would not be back by %s, because %s %s", node, end, why, text.ApproximateDuration(estimate))
 	return usererr.WithCommandHint(WindowError{late},
-		"to resume in the next window, run", r.ResumeCommand().WithArgs([]string{"--until", "TIME"}).Text())
+		"to resume in the next window, run", r.ResumeCommand().WithArgs([]string{"--until", end}).Text())
 }

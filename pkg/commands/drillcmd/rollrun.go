@@ -81,6 +81,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 		Confirm:        d.confirmProblems,
 		World:          d.newWorld(),
 		VIPs:           d.env.AllVIPs(),
+		RunDirectory:   d.run.Path,
 		Roles:          d.env.Observer.Talosconfig.Roles(),
 		Collect:        d.env.CollectState,
 		ReadConfig:     d.env.Observer.Talos.MachineConfig,
