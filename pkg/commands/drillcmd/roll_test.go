@@ -26,6 +26,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/report"
+	"github.com/vipctl/vipctl/pkg/runs"
 )
 
 func TestRollUsage(t *testing.T) {
@@ -190,6 +192,29 @@ func TestReleasedRollKeepsItsObservedCalls(t *testing.T) {
 			t.Errorf("call = %+v; want an upgrade of 10.5.0.3 to %s with a reboot", call, image)
 		}
 	})
+}
+
+// A continued roll can prompt before its first node.
+func TestDeclinedRollPrintsTheRepairWithoutAnOutcome(t *testing.T) {
+	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+	xdg.StateHome = t.TempDir()
+	h := newHarness(t)
+	h.F.Flags.Output = report.Table
+	run, err := runs.Begin()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer run.Close()
+	doc := report.NewDrillReport(factorytest.TheVIP, run.ID, run.Path, false, report.Anchor{})
+	doc.Roll = &report.Roll{
+		Left: []string{"cp-2"}, ResumeCommand: "vipctl roll --continue ID",
+		NewProblems: []report.RollProblem{{Message: "broken", Fix: []report.FixStep{{Text: "talosctl edit machineconfig", IsCommand: true}}}},
+	}
+	err = finishDrills(h.F, run, doc, roll.ErrDeclined)
+	output := h.Out.String()
+	if cli.CodeOf(err) != cli.ExitProblemFound || !strings.Contains(output, "talosctl edit") || !strings.Contains(output, "--continue ID") {
+		t.Errorf("error = %v, output = %s; want the repair and the command that resumes", err, output)
+	}
 }
 
 // loadReleasedRoll loads the roll of a release as --continue does. It changes xdg.StateHome.
