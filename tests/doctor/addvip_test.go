@@ -31,8 +31,8 @@ func runSetCluster() int {
 	return 0
 }
 
+// This test is not parallel. Its lab and client need most of two cores, and a request that times out counts as downtime.
 func TestClientKeepsTheAPIWhileDoctorAddsAVIP(t *testing.T) {
-	t.Parallel()
 	o := newOperator(t, "--no-vip", "--lease-ttl", "5s", "--kubelet-delay", "2s")
 	kubectl, err := exec.LookPath("kubectl")
 	if err != nil {
