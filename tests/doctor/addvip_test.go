@@ -33,7 +33,8 @@ func runSetCluster() int {
 
 // This test is not parallel. Its lab and client need most of two cores, and a request that times out counts as downtime.
 func TestClientKeepsTheAPIWhileDoctorAddsAVIP(t *testing.T) {
-	o := newOperator(t, "--no-vip", "--lease-ttl", "5s", "--kubelet-delay", "2s")
+	// If the owner is the first node of a roll, the handover follows the patch. This kubelet leaves it at least 1s, and a real one 2s.
+	o := newOperator(t, "--no-vip", "--lease-ttl", "5s", "--kubelet-delay", "11s")
 	kubectl, err := exec.LookPath("kubectl")
 	if err != nil {
 		kubectl = e2etest.ProgramPath(t, "kubectl")
