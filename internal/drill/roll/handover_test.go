@@ -168,8 +168,9 @@ func TestInterruptDuringHandover(t *testing.T) {
 		if !strings.Contains(strings.Join(c.progress, "\n"), "Interrupted") {
 			t.Errorf("progress = %q; want the first Ctrl-C acknowledged", c.progress)
 		}
-		if owner := c.outcomes[2].NewOwner; owner != "cp-2" || !strings.Contains(err.Error(), "cp-2") || !strings.Contains(usererr.HintOf(err), "vipctl failover") {
-			t.Errorf("owner = %q, error = %v, hint = %q; want the dead VIP on cp-2, and its repair", owner, err, usererr.HintOf(err))
+		owner, hint := c.outcomes[2].NewOwner, usererr.HintOf(err)
+		if owner != "cp-2" || !strings.Contains(err.Error(), "cp-2") || !strings.Contains(hint, "vipctl failover") {
+			t.Errorf("owner = %q, error = %v, hint = %q; want the dead VIP on cp-2, and its repair", owner, err, hint)
 		}
 	})
 	simulate(t, "a second Ctrl-C does not wait for the request", func(t *testing.T, c *simulation) {

@@ -108,6 +108,7 @@ func TestContinuedRoll(t *testing.T) {
 
 func TestResumeWaitsOnlyWhileWaitingCanHelp(t *testing.T) {
 	upgraded, broken := together(newBoot(2), release("v1.14.1")(2)), together(newBoot(2), snap.EtcdStopped(2))
+	booting := together(broken, snap.SetUptimeOnAll(time.Second), snap.SetStage(2, cluster.Stage{Stage: "booting"}))
 	const timeout = 40 * time.Second
 	for name, tt := range map[string]struct {
 		command                string
@@ -121,7 +122,7 @@ func TestResumeWaitsOnlyWhileWaitingCanHelp(t *testing.T) {
 		"dry run":                     {command: reboot, change: snap.PoweredOff(2), isDryRun: true},
 		"broken since an old boot":    {command: reboot, change: broken, wantWait: statusDelay},
 		"broken by a patch":           {command: patch, change: broken},
-		"still booting":               {command: reboot, change: together(newBoot(2), snap.SetUptimeOnAll(time.Second), snap.SetStage(2, cluster.Stage{Stage: "booting"}), snap.EtcdStopped(2)), wantWait: timeout + pollInterval},
+		"still booting":               {command: reboot, change: booting, wantWait: timeout + pollInterval},
 		"shutdown hangs":              {command: reboot, change: shuttingDown(2), wantWait: timeout + pollInterval},
 		"upgraded by talosctl":        {command: upgrade, change: upgraded, wantDone: true},
 		"upgraded by a script":        {command: "sh -c " + upgrade, change: upgraded},
