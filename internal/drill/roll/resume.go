@@ -126,7 +126,7 @@ func (r *Roll) awaitVerification(ctx context.Context, t *turn, j *journal) (*clu
 		if t.waitingFor = t.evaluateInterrupted(n); t.waitingFor == nil {
 			return n, nil
 		}
-		if !analysis.TalosAPIResponds(n) || t.latest.nodes.IsRestarting(n) || t.latest.isUnobserved(n) {
+		if t.latest.isInTransition(n) {
 			restartedAt = t.now
 		}
 		isOverdue := t.now.After(t.deadline)
@@ -141,6 +141,12 @@ func (r *Roll) awaitVerification(ctx context.Context, t *turn, j *journal) (*clu
 			return nil, err
 		}
 	}
+}
+
+// isInTransition reports whether the state of a node may change without a repair. A reboot can also end a crash loop.
+func (s *state) isInTransition(n *cluster.Node) bool {
+	isDownOrGoingDown := !analysis.TalosAPIResponds(n) || analysis.IsShuttingDown(n)
+	return isDownOrGoingDown || s.nodes.IsRestarting(n) || s.isUnobserved(n)
 }
 
 // evaluateInterrupted is like evaluate, but ignores the other nodes. They may have changed since, and Plan checks them.

@@ -109,6 +109,7 @@ func TestContinuedRoll(t *testing.T) {
 func TestResumeWaitsOnlyWhileWaitingCanHelp(t *testing.T) {
 	upgraded, broken := together(newBoot(2), release("v1.14.1")(2)), together(newBoot(2), snap.EtcdStopped(2))
 	booting := together(broken, snap.SetUptimeOnAll(time.Second), snap.SetStage(2, cluster.Stage{Stage: "booting"}))
+	crashesInShutdown := together(shuttingDown(2), podCrashLooping(2, apiServerPod))
 	const timeout = 40 * time.Second
 	for name, tt := range map[string]struct {
 		command                string
@@ -124,6 +125,7 @@ func TestResumeWaitsOnlyWhileWaitingCanHelp(t *testing.T) {
 		"broken by a patch":           {command: patch, change: broken},
 		"still booting":               {command: reboot, change: booting, wantWait: timeout + pollInterval},
 		"shutdown hangs":              {command: reboot, change: shuttingDown(2), wantWait: timeout + pollInterval},
+		"crashes during a shutdown":   {command: patch, change: crashesInShutdown, wantWait: timeout + pollInterval},
 		"upgraded by talosctl":        {command: upgrade, change: upgraded, wantDone: true},
 		"upgraded by a script":        {command: "sh -c " + upgrade, change: upgraded},
 		"upgraded by someone else":    {command: reboot, change: upgraded},
