@@ -129,7 +129,7 @@ func (o Outcome) describeARPDelay() string {
 	if o.NewOwner == "" || added == 0 || connects < added {
 		return ""
 	}
-	found := cmp.Or(firstEventTime(o.Moments, NeighbourMoved, o.NewOwner), connects)
+	found := cmp.Or(firstEventTime(o.Moments, NeighbourMoved, o.NewOwner), o.firstRefusalBetween(added, connects), connects)
 	if found-added < lateDiscoveryThreshold {
 		return ""
 	}
@@ -142,4 +142,16 @@ func (o Outcome) describeARPDelay() string {
 		return delay + " Another node received the gratuitous ARP. Likely cause: this host missed the ARP packet."
 	}
 	return delay + " No gratuitous ARP was observed. Likely cause: the ARP packet was lost."
+}
+
+// firstRefusalBetween returns when the VIP first refused a connection within a period, or 0. A refusal proves that this host has
+// reached the owner, whose kube-apiserver is down.
+func (o Outcome) firstRefusalBetween(from, to time.Duration) time.Duration {
+	tcp, _ := vipProbes(o.Probes)
+	for _, s := range tcp.Samples {
+		if s.Result == outage.Refused && s.Sent >= from && s.Done <= to {
+			return s.Done
+		}
+	}
+	return 0
 }

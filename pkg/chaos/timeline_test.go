@@ -15,11 +15,16 @@ func TestCause(t *testing.T) {
 	at := func(what, node string, seconds float64) Moment {
 		return Moment{What: what, Node: node, At: fault + time.Duration(seconds*float64(time.Second))}
 	}
+	refusedAt := func(seconds float64) []outage.Sample {
+		sent := at("", "", seconds).At
+		return []outage.Sample{{Sent: sent, Done: sent + time.Millisecond, Result: outage.Refused}}
+	}
 	added, connects := at(AddressAdded, "cp-2", 4), at(TCPConnects, "", 6)
 	for _, tt := range []struct {
 		name      string
 		moments   []Moment
 		unwatched map[string]string
+		samples   []outage.Sample
 		want      string
 	}{
 		{name: "VIP reachable immediately", moments: []Moment{added, at(TCPConnects, "", 4.1)}},
@@ -51,13 +56,22 @@ func TestCause(t *testing.T) {
 			name:    "neighbor entry updated immediately, slow kube-apiserver",
 			moments: []Moment{added, at(NeighbourMoved, "cp-2", 4), connects},
 		},
+		{name: "the new owner refuses connections", moments: []Moment{added, connects}, samples: refusedAt(4.1)},
+		{
+			name:    "the old owner refused connections",
+			moments: []Moment{added, connects},
+			samples: refusedAt(3),
+			want: "cp-2 acquired the VIP after 4s, but this host reached the VIP only 2s later. " +
+				"No gratuitous ARP was observed. Likely cause: the ARP packet was lost.",
+		},
 		{
 			name:    "another node acquired the VIP first",
 			moments: []Moment{at(AddressAdded, "cp-3", 1), added, at(TCPConnects, "", 4.1)},
 		},
 		{name: "no outage observed", moments: []Moment{added, at(NeighbourMoved, "cp-2", 12)}},
 	} {
-		if got := (Outcome{NewOwner: "cp-2", FaultAt: fault, Moments: tt.moments, Unwatched: tt.unwatched}).Cause(); got != tt.want {
+		o := Outcome{NewOwner: "cp-2", FaultAt: fault, Moments: tt.moments, Unwatched: tt.unwatched, Probes: []Probe{{Samples: tt.samples}}}
+		if got := o.Cause(); got != tt.want {
 			t.Errorf("%s: Cause = %q; want %q", tt.name, got, tt.want)
 		}
 	}
