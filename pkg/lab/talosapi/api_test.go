@@ -32,10 +32,19 @@ import (
 type fakeNode struct {
 	kubelets  int
 	installed string
+	server    *Server
 }
 
-func (f *fakeNode) Reboot(mode machine.RebootRequest_Mode) string { return "reboot-" + mode.String() }
-func (f *fakeNode) Shutdown(bool) string                          { return "shutdown" }
+// Reboot stops the server before it responds, as a forced reboot can on a busy machine.
+func (f *fakeNode) Reboot(mode machine.RebootRequest_Mode) string {
+	if mode == machine.RebootRequest_FORCE {
+		go f.server.Stop()
+		time.Sleep(10 * flushTime)
+	}
+	return "reboot-" + mode.String()
+}
+
+func (f *fakeNode) Shutdown(bool) string { return "shutdown" }
 func (f *fakeNode) Reset(req *machine.ResetRequest) string {
 	return fmt.Sprintf("reset-%v", req.GetGraceful())
 }
@@ -117,6 +126,7 @@ func (c *fleet) serve(addr string, ln net.Listener) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	n.server = s
 	go func() {
 		if err := s.Serve(ln); err != nil {
 			c.t.Errorf("Serve = %v; want nil after Stop", err)

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	cosiv1alpha1 "github.com/cosi-project/runtime/api/v1alpha1"
@@ -140,6 +141,8 @@ type Server struct {
 	machined *grpc.Server
 	inner    *bufconn.Listener
 	router   *router
+	// reboots is read-locked while apid handles a Reboot call.
+	reboots sync.RWMutex
 }
 
 // New creates a Server. Call Serve to start it.
@@ -159,6 +162,7 @@ func New(cfg Config) (*Server, error) {
 		grpc.Creds(cfg.Faults.serverCredentials(cfg.ServerTLS)),
 		grpc.ForceServerCodecV2(cfg.Faults.wrapCodec(proxy.Codec())),
 		grpc.MaxRecvMsgSize(constants.GRPCMaxMessageSize),
+		grpc.StreamInterceptor(s.trackReboots),
 		grpc.UnknownServiceHandler(proxy.TransparentHandler(s.router.selectBackends, proxy.WithStreamedDetector(isServerStreaming))),
 	)
 	return s, nil
@@ -196,8 +200,23 @@ func (s *Server) Serve(ln net.Listener) error {
 	return errors.Join(err, <-inner)
 }
 
-// Stop immediately terminates all calls and connections and closes the listener.
+// trackReboots makes Stop wait for the response to a Reboot call, because a forced reboot stops the server at once.
+func (s *Server) trackReboots(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	if info.FullMethod == machine.MachineService_Reboot_FullMethodName {
+		s.reboots.RLock()
+		defer s.reboots.RUnlock()
+	}
+	return handler(service, stream)
+}
+
+// flushTime is how long the connections stay open so that the final events and responses can reach the clients.
+const flushTime = 20 * time.Millisecond
+
+// Stop responds to a pending Reboot call. It then terminates all other calls and connections, and closes the listener.
 func (s *Server) Stop() {
+	s.reboots.Lock()
+	defer s.reboots.Unlock()
+	time.Sleep(flushTime)
 	s.apid.Stop()
 	s.machined.Stop()
 	s.router.close()

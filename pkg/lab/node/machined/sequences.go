@@ -22,9 +22,6 @@ import (
 // v1.13.9 internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer_tasks.go).
 const finalizersTimeout = 30 * time.Second
 
-// flushTime is how long the API stays open so that the final events can reach the clients.
-const flushTime = 20 * time.Millisecond
-
 // Reboot starts the reboot sequence and returns its actor ID.
 func (m *machine) Reboot(mode machineapi.RebootRequest_Mode) string {
 	if mode == machineapi.RebootRequest_FORCE && !m.Config.HasChange(node.Force) {
@@ -184,6 +181,5 @@ func (m *machine) closeAPI() {
 	const restart = 0x1234567 // LINUX_REBOOT_CMD_RESTART of reboot(2)
 	m.events.Publish(&machineapi.RestartEvent{Cmd: restart}, "")
 	m.Services.MarkFinished("apid")
-	time.Sleep(flushTime)
 	m.api.stop()
 }
