@@ -2,23 +2,28 @@ package labtest
 
 import (
 	"errors"
-	"fmt"
 	"net"
-	"os"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 )
 
-// acquireLabLock waits until no other package of this "go test" run uses labs. This process holds the lock until it exits.
+// AwaitOtherLabs waits until no other test process on this machine uses labs. This process then holds the lock until it exits.
 //
 // A package runs one test per CPU, and a lab with its clients needs most of a CPU. With more labs, the nodes respond so
 // slowly that requests time out, and vipctl correctly refuses to act.
-//
-// The lock is an abstract Unix socket that is named after the parent process, so a killed test leaves nothing behind.
+func AwaitOtherLabs(t testing.TB) {
+	t.Helper()
+	if _, err := acquireLabLock(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// acquireLabLock listens on an abstract Unix socket, so a killed test leaves nothing behind.
 var acquireLabLock = sync.OnceValues(func() (net.Listener, error) {
 	for {
-		lock, err := net.Listen("unix", fmt.Sprintf("@vipctl-lab-tests-%d", os.Getppid()))
+		lock, err := net.Listen("unix", "@vipctl-lab-tests")
 		if !errors.Is(err, syscall.EADDRINUSE) {
 			return lock, err
 		}

@@ -55,7 +55,7 @@ func InNamespace(t *testing.T, f func(*testing.T)) {
 }
 
 // RequireLab skips the test if labs cannot run on this machine, as SkipUnavailable does, or with -short. Otherwise it
-// waits until the lab tests of other packages have finished.
+// calls AwaitOtherLabs.
 func RequireLab(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -64,9 +64,7 @@ func RequireLab(t testing.TB) {
 	if err := isolatedCommand("/bin/true").Run(); err != nil {
 		SkipUnavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
 	}
-	if _, err := acquireLabLock(); err != nil {
-		t.Fatal(err)
-	}
+	AwaitOtherLabs(t)
 }
 
 // isolatedCommand returns a command that runs in a new network namespace. Without root, the command also runs
