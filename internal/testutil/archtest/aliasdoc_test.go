@@ -5,6 +5,7 @@ import (
 	"go/doc"
 	"go/parser"
 	"go/token"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -14,7 +15,10 @@ import (
 
 // go doc shows no members for an alias of an internal type, so the comment of the alias must list them.
 func TestAliasesDocumentTheirMembers(t *testing.T) {
-	api := readFile(t, "internal/testutil/archtest/testdata/exported.txt")
+	api, err := os.ReadFile("testdata/exported.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
 	listItem := regexp.MustCompile(`(?m)^  - (\w+)`)
 	for _, dir := range []string{"pkg/checks", "pkg/chaos"} {
 		for _, typ := range readPackageDoc(t, dir).Types {
@@ -23,7 +27,7 @@ func TestAliasesDocumentTheirMembers(t *testing.T) {
 				continue
 			}
 			member := regexp.MustCompile(dir + `: (?:type ` + typ.Name + ` struct,|method \(\*?` + typ.Name + `\)) ([A-Z]\w*)`)
-			if got, want := sortedCaptures(listItem, typ.Doc), sortedCaptures(member, api); !slices.Equal(got, want) {
+			if got, want := sortedCaptures(listItem, typ.Doc), sortedCaptures(member, string(api)); !slices.Equal(got, want) {
 				t.Errorf("%s: the comment of %s lists %q; want %q", dir, typ.Name, got, want)
 			}
 		}
