@@ -3,7 +3,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [slow, integration]
+  build-tags: [slow, integration, timing]
 
 linters:
   default: none

@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [packages, rules, cli, doctor, incidents, can-i, drill, interrupts, roll, scripts, invariants, failover, monitor, deploy, lab, race, release]
+        part: [packages, rules, cli, doctor, incidents, can-i, drill, interrupts, roll, scripts, invariants, failover, monitor, deploy, lab, timing, race, release]
     runs-on: ubuntu-24.04
     timeout-minutes: 60 # includes building the tools
     steps:

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
@@ -78,7 +79,7 @@ func checkFailoverEvents(t *testing.T, m failoverRecord, all []truth.Event) {
 			kept, m.began, expired, deleted, m.to, elected, added)
 	}
 	if apart := (expired - deleted).Abs(); apart > 1500*time.Millisecond {
-		t.Errorf("the lease expired at %v and its key was deleted at %v; want both at the same time", expired, deleted)
+		testenv.TimingErrorf(t, "the lease expired at %v and its key was deleted at %v; want both at the same time", expired, deleted)
 	}
 	if n := len(slices.DeleteFunc(slices.Clone(all), func(e truth.Event) bool {
 		return e.Kind != truth.KeyDeleted || !strings.Contains(e.Detail, lease)

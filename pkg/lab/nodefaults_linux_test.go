@@ -20,6 +20,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/v1alpha1"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
@@ -138,22 +139,28 @@ func (w *watcher) checkEtcdRestarts(node string) {
 	}
 	killed, _ := w.lastKillAndStart(node, "etcd")
 	w.awaitFailover(node)
-	if released := lastEventTime(events(w.t, w.lab), node, truth.AddressRemoved); released < killed || released > killed+3*time.Second {
-		w.t.Errorf("%s released the VIP %v after etcd was killed; want an immediate release", node, released-killed)
-	}
+	released := lastEventTime(events(w.t, w.lab), node, truth.AddressRemoved)
+	w.checkDelay("the release of the VIP", released-killed, 0, 3*time.Second)
 	eventually(w.t, "etcd of "+node+" is running again", func() bool {
 		s := w.service(node, "etcd")
 		return s.GetState() == "Running" && s.GetHealth().GetHealthy()
 	})
-	if took := w.awaitRestart(node, "etcd"); took < 5*time.Second || took > 20*time.Second {
-		w.t.Errorf("etcd was started %v after it was killed; want 5s", took)
+	w.checkDelay("the restart of etcd", w.awaitRestart(node, "etcd"), 5*time.Second, 20*time.Second)
+}
+
+// checkDelay checks how long after the kill of a process an event happened.
+func (w *watcher) checkDelay(event string, delay, shortest, longest time.Duration) {
+	w.t.Helper()
+	if delay < shortest {
+		w.t.Errorf("%s followed the kill after %v; want at least %v", event, delay, shortest)
+	}
+	if delay > longest {
+		testenv.TimingErrorf(w.t, "%s followed the kill after %v; want at most %v", event, delay, longest)
 	}
 }
 
 func (w *watcher) checkAPIServerRestarts(node string) {
-	if took := w.awaitRestart(node, "apiserver"); took < time.Second || took > 4*time.Second {
-		w.t.Errorf("the apiserver was started %v after it was killed; want 1s", took)
-	}
+	w.checkDelay("the restart of the kube-apiserver", w.awaitRestart(node, "apiserver"), time.Second, 4*time.Second)
 	eventually(w.t, "the apiserver is running again", func() bool { return w.apiserverResponds(w.addrs[node]) })
 	if !w.hasAddress(node, "10.5.0.50/32") {
 		w.t.Errorf("%s released the VIP because its apiserver crashed; want it to keep the VIP", node)

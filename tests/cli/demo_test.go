@@ -56,7 +56,6 @@ func (d *demo) checkNothingIsLeft(t *testing.T) {
 // checkDemoOutput checks the commands that the demo printed, and the table at its end.
 func checkDemoOutput(t *testing.T, r e2etest.Result, lease time.Duration) {
 	t.Helper()
-	// A busy machine can make a drill inconclusive.
 	if r.Code != 0 && r.Code != int(cli.ExitInconclusive) {
 		t.Fatal(r)
 	}
@@ -77,6 +76,7 @@ func checkDemoOutput(t *testing.T, r e2etest.Result, lease time.Duration) {
 	for i, row := range lines[len(lines)-3:] {
 		if strings.HasSuffix(row, " INCONCLUSIVE") {
 			inconclusive = true
+			testenv.TimingErrorf(t, "row %q: want a pass", row)
 			continue
 		}
 		m := passed.FindStringSubmatch(row)
@@ -85,7 +85,7 @@ func checkDemoOutput(t *testing.T, r e2etest.Result, lease time.Duration) {
 		}
 		seconds, err := strconv.ParseFloat(m[1], 64)
 		if err != nil || (seconds > lease.Seconds()/2) != waitedForLease[i] {
-			t.Errorf("row %q: want a wait for the %s lease: %t\n%s", row, lease, waitedForLease[i], r)
+			testenv.TimingErrorf(t, "row %q: want a wait for the %s lease: %t\n%s", row, lease, waitedForLease[i], r)
 		}
 	}
 	if inconclusive != (r.Code != 0) {

@@ -23,7 +23,7 @@ func TestLab(t *testing.T) {
 	t.Run("healthy cluster", func(t *testing.T) { testHealthy(t, lab.ForSubtest(t), owner) })
 	t.Run("snapshot contains no secrets", func(t *testing.T) { testNoSecret(t, lab.ForSubtest(t)) })
 	t.Run("completion lists the nodes", func(t *testing.T) { testCompletion(t, lab.ForSubtest(t)) })
-	t.Run("graceful and hard drills", func(t *testing.T) { testGracefulAndHardDrills(t, lab.ForSubtest(t)) })
+	t.Run("hard drill", func(t *testing.T) { testHardDrill(t, lab.ForSubtest(t)) })
 }
 
 func testHealthy(t *testing.T, lab *e2etest.Lab, owner string) {

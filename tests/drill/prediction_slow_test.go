@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
@@ -43,7 +44,7 @@ func TestDowntimeMatchesPrediction(t *testing.T) {
 		earliest, latest := before+e2etest.Seconds(now.LowerSeconds), cut+e2etest.Seconds(now.UpperSeconds)
 		t.Logf("down for %v; predicted %+v", acquired-cut, now)
 		if acquired < earliest-e2etest.EarlyTolerance || acquired > latest+e2etest.LateTolerance {
-			t.Errorf("the VIP was down for %v; want %v to %v, as predicted: %+v", acquired-cut, earliest-cut, latest-cut, v.Election.Predicted)
+			testenv.TimingErrorf(t, "the VIP was down for %v; want %v to %v, as predicted: %+v", acquired-cut, earliest-cut, latest-cut, now)
 		}
 		lab.Fault("undo", "--all")
 	}

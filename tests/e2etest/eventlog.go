@@ -8,11 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
-// These tolerances cover the imprecision of the lab's event log on a busy machine.
+// These tolerances cover the imprecision of the lab's event log.
 const (
 	EarlyTolerance = 200 * time.Millisecond
 	LateTolerance  = 1500 * time.Millisecond
@@ -56,8 +57,11 @@ func (l *Lab) VerifyAgainstEventLog(doc report.DrillReport) {
 		}
 		isEarly := longest < d.Predicted.LowerSeconds-EarlyTolerance.Seconds()
 		isLate := longest > d.Predicted.UpperSeconds+LateTolerance.Seconds()
-		if isEarly || isLate || d.Predicted.Basis == "" {
-			l.T.Errorf("%s: predicted %+v; the truth is %.3fs", d.Mode, d.Predicted, longest)
+		if isEarly || isLate {
+			testenv.TimingErrorf(l.T, "%s: predicted %+v; the truth is %.3fs", d.Mode, d.Predicted, longest)
+		}
+		if d.Predicted.Basis == "" {
+			l.T.Errorf("%s: the prediction %+v has no basis", d.Mode, d.Predicted)
 		}
 		if want := cmp.Or(l.Resolution, 220*time.Millisecond).Seconds(); d.ResolutionSeconds != want {
 			l.T.Errorf("resolution %v s; want %v, an interval and a timeout", d.ResolutionSeconds, want)
@@ -100,13 +104,17 @@ func ActualOutage(events []truth.Event, mode, owner, vip string, fault, until ti
 	return lost, firstResponses[by], by
 }
 
+// EventsBetween returns the events of one kind in a period.
+func (l *Lab) EventsBetween(kind truth.Kind, from, until time.Duration) []truth.Event {
+	l.T.Helper()
+	return slices.DeleteFunc(l.EventLog(), func(e truth.Event) bool { return e.Kind != kind || e.At <= from || e.At > until })
+}
+
 // Acquirers returns the nodes that acquired the VIP after since.
 func (l *Lab) Acquirers(since time.Duration) (nodes []string) {
 	l.T.Helper()
-	for _, e := range l.EventLog() {
-		if e.At > since && e.Kind == truth.AddressAdded {
-			nodes = append(nodes, e.Node)
-		}
+	for _, e := range l.EventsBetween(truth.AddressAdded, since, truth.Now()) {
+		nodes = append(nodes, e.Node)
 	}
 	return nodes
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
@@ -190,7 +191,7 @@ func assertSingleOwner(l *e2etest.Lab, since time.Duration) {
 			}
 		}
 		if len(owners) != 1 {
-			l.T.Errorf("%v after %s had taken the VIP, it was on %v: %v", e2etest.LateTolerance, taken.Node, owners, events)
+			testenv.TimingErrorf(l.T, "%v after %s had taken the VIP, it was on %v: %v", e2etest.LateTolerance, taken.Node, owners, events)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/tests/e2etest"
@@ -52,19 +53,21 @@ var rollScenarios = []rollScenario{
 func TestRollScenarios(t *testing.T) {
 	t.Parallel()
 	for _, s := range rollScenarios {
-		t.Run(s.name, func(t *testing.T) {
-			t.Parallel()
-			l := newRollLab(t, s.spec)
-			r := s.run(l)
-			defer func() {
-				if t.Failed() {
-					compact := strings.Join(strings.Fields(r.Stdout), " ")
-					t.Logf("%s\n%v\n--- stderr\n%s--- stdout\n%s", r.Args[0], l.expand("A=$A B=$B OWNER=$OWNER"), r.Stderr, compact)
-				}
-			}()
-			s.verify(l, r)
-		})
+		t.Run(s.name, s.test)
 	}
+}
+
+func (s rollScenario) test(t *testing.T) {
+	t.Parallel()
+	l := newRollLab(t, s.spec)
+	r := s.run(l)
+	defer func() {
+		if t.Failed() {
+			compact := strings.Join(strings.Fields(r.Stdout), " ")
+			t.Logf("%s\n%v\n--- stderr\n%s--- stdout\n%s", r.Args[0], l.expand("A=$A B=$B OWNER=$OWNER"), r.Stderr, compact)
+		}
+	}()
+	s.verify(l, r)
 }
 
 func (s rollScenario) run(l *rollLab) rollResult {
@@ -155,9 +158,11 @@ func checkHandover(l *rollLab, r rollResult) {
 		t.Errorf("new owner = %q; want %s", got, move.Node)
 	}
 	for _, d := range r.Drills {
-		// The upper bound depends on the load of this machine.
-		if d.Downtime == nil || d.Downtime.UpperSeconds == nil || d.Downtime.LowerSeconds >= 1 {
-			t.Errorf("%s: downtime = %+v; want a measured downtime of less than 1s", d.Target, d.Downtime)
+		if d.Downtime == nil || d.Downtime.UpperSeconds == nil {
+			t.Fatalf("%s: downtime = %+v; want a measured downtime", d.Target, d.Downtime)
+		}
+		if d.Downtime.LowerSeconds >= 1 {
+			testenv.TimingErrorf(t, "%s: downtime = %+v; want less than 1s", d.Target, d.Downtime)
 		}
 	}
 }

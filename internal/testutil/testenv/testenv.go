@@ -129,3 +129,14 @@ func Count(required, nightly int) int {
 	}
 	return required
 }
+
+// TimingErrorf reports a duration that is outside its limits. A busy machine can cause that, so the test fails only as a
+// subtest of TestTiming, which has the build tag timing and runs alone.
+func TimingErrorf(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if !strings.HasPrefix(t.Name(), "TestTiming/") {
+		t.Logf("ignored outside TestTiming: "+format, args...)
+		return
+	}
+	t.Errorf(format, args...)
+}

@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/etcd/client/v3/concurrency"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
@@ -140,9 +141,9 @@ func checkExpiry(t *testing.T, log *truth.Log, name, lease, key string, orphan f
 	// Etcd's lessor checks for expired leases every half second.
 	age := expired[0].At - kept[len(kept)-1].At
 	if age < ttl-100*time.Millisecond || age > ttl+2*time.Second {
-		t.Errorf("the lease of %s expired %v after it was kept alive; want %v and up to a second more", name, age, ttl)
+		testenv.TimingErrorf(t, "the lease of %s expired %v after it was kept alive; want %v and up to a second more", name, age, ttl)
 	}
 	if deleted := gone()[0]; deleted.At > expired[0].At+time.Second || expired[0].At > deleted.At+time.Second {
-		t.Errorf("the lease of %s expired at %v, its key was deleted at %v; want both at the same time", name, expired[0].At, deleted.At)
+		testenv.TimingErrorf(t, "the lease of %s expired at %v, its key was deleted at %v; want the same time", name, expired[0].At, deleted.At)
 	}
 }

@@ -82,6 +82,6 @@ func TestTakeoverAfterOwnerIsKilled(t *testing.T) {
 	// every half second.
 	waited := successor.log.at(truth.AddressAdded) - at
 	if waited < ttl/2 || waited > ttl+4*time.Second {
-		t.Errorf("takeover %v after the owner was killed; want the rest of a lease of %v", waited, ttl)
+		testenv.TimingErrorf(t, "takeover %v after the owner was killed; want the rest of a lease of %v", waited, ttl)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/etcd"
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/pkg/lab/operator"
@@ -226,7 +227,7 @@ func TestOwnerWithoutLeaseRemovesAddressFirst(t *testing.T) {
 	// s to fail.
 	lasted := owner.log.at(truth.AddressRemoved) - cut
 	if lasted < ttl/2 || lasted > ttl+4*time.Second {
-		t.Errorf("address removed %v after the cut; want the rest of a lease of %v", lasted, ttl)
+		testenv.TimingErrorf(t, "address removed %v after the cut; want the rest of a lease of %v", lasted, ttl)
 	}
 	cable.mend()
 	await(t, "cp-1 is back in the queue", func() bool { return owner.log.count(truth.LeaseGranted) == 2 })
