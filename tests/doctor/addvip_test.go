@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,8 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
+	"github.com/vipctl/vipctl/pkg/lab/truth"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
@@ -31,9 +34,9 @@ func runSetCluster() int {
 	return 0
 }
 
-// This test is not parallel. Its lab and client need most of two cores, and a request that times out counts as downtime.
+// This test is not parallel. Its lab and client need most of two cores.
 func TestClientKeepsTheAPIWhileDoctorAddsAVIP(t *testing.T) {
-	// If the owner is the first node of a roll, the handover follows the patch. This kubelet leaves it at least 1s, and a real one 2s.
+	// This kubelet leaves the handover at least 1s after a patch, and a real one 2s.
 	o := newOperator(t, "--no-vip", "--lease-ttl", "5s", "--kubelet-delay", "11s")
 	kubectl, err := exec.LookPath("kubectl")
 	if err != nil {
@@ -47,13 +50,42 @@ func TestClientKeepsTheAPIWhileDoctorAddsAVIP(t *testing.T) {
 		if client.Command.Code != 0 {
 			t.Fatalf("%s\n%s", script, client.Command)
 		}
-		t.Logf("lost the API for %s during: %s\n%s", client.Lost, script, client.Command)
-		total += client.Lost
+		lost := verifyRequests(o.Lab, client.Requests)
+		t.Logf("lost the API for %s during: %s\n%s", lost, script, client.Command)
+		total += lost
 	}
 	if total >= 500*time.Millisecond {
-		t.Errorf("the client lost the API for %s; want less than 0.5s", total)
+		testenv.TimingErrorf(t, "the client lost the API for %s; want less than 0.5s", total)
 	}
 	o.WaitForNoProblems()
+}
+
+// verifyRequests checks that requests failed only while the VIP moved, and returns how long the client lost the API. A request
+// during a move can hang on its connection to the old owner, so it counts only until the next request.
+//
+// If the owner is the first node of a roll, its move starts with the patch. On a busy machine, the kube-apiserver can stop first.
+func verifyRequests(l *e2etest.Lab, requests []*e2etest.ClientRequest) (lost time.Duration) {
+	l.T.Helper()
+	const slowRequest = 900 * time.Millisecond // a SYN is retransmitted after 1s
+	between := func(kind truth.Kind) []truth.Event { return l.EventsBetween(kind, requests[0].Sent, truth.Now()) }
+	releases, patches, responses := between(truth.AddressRemoved), between(truth.ConfigApplied), between(truth.Answered)
+	for _, r := range requests {
+		overlapsMove := func(release truth.Event) bool {
+			wasPatched := slices.ContainsFunc(patches, func(e truth.Event) bool { return e.Node == release.Node && e.At < r.Done })
+			hadMoved := slices.ContainsFunc(responses, func(e truth.Event) bool { return e.At > release.At && e.At < r.Sent })
+			return (wasPatched || release.At <= r.Done) && !hadMoved
+		}
+		switch {
+		case r.Error == "" && r.Done-r.Sent < slowRequest:
+		case slices.ContainsFunc(releases, overlapsMove):
+			lost += e2etest.ClientInterval
+		case r.Error == "":
+			lost += r.Done - r.Sent
+		default:
+			l.T.Fatalf("a request failed while the VIP did not move: %+v\nreleases: %v", *r, releases)
+		}
+	}
+	return lost
 }
 
 // awaitChanges waits until doctor prints a roll for a check, and returns the commands that change a cluster without workers.

@@ -24,9 +24,10 @@ func TestDowntimeIsThatOfAVerifyingClient(t *testing.T) {
 			client := lab.RunBesideClient("https://10.5.0.50:6443", "sleep 1; vipctl "+strings.Join(e2etest.QuickFlags, " ")+" --mode soft")
 			drill := lab.CheckReport(0, client.Command).Drills[0]
 			lower, upper := e2etest.Seconds(drill.Downtime.LowerSeconds), e2etest.Seconds(*drill.Downtime.UpperSeconds)
-			t.Logf("vipctl: %s to %s, client: %s to %s", lower, upper, client.Lower, client.Upper)
-			if client.Lower > upper || client.Upper < lower {
-				t.Errorf("the downtime is %s to %s; the client measured %s to %s", lower, upper, client.Lower, client.Upper)
+			clientLower, clientUpper := client.LongestOutage()
+			t.Logf("vipctl: %s to %s, client: %s to %s", lower, upper, clientLower, clientUpper)
+			if clientLower > upper || clientUpper < lower {
+				t.Errorf("the downtime is %s to %s; the client measured %s to %s", lower, upper, clientLower, clientUpper)
 			}
 			if drill.HasRejectedCertificate != tt.isRejected {
 				t.Errorf("hasRejectedCertificate = %t; want %t", drill.HasRejectedCertificate, tt.isRejected)

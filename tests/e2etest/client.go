@@ -3,8 +3,10 @@
 package e2etest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"os"
 	"os/exec"
@@ -15,18 +17,43 @@ import (
 
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/vipctl/vipctl/pkg/lab/truth"
 )
 
 // clientProgram runs a shell command beside a client of the kubeconfig, and prints a ClientReport.
 const clientProgram = "with-client"
 
+// ClientInterval is the time between two requests of that client.
+const ClientInterval = 20 * time.Millisecond
+
 // ClientReport is the experience of a client that verifies certificates, as kubectl does.
 type ClientReport struct {
-	// Lost is the total time of the failed requests.
-	Lost time.Duration
-	// The longest outage lasted between Lower and Upper.
-	Lower, Upper time.Duration
-	Command      Result
+	Requests []*ClientRequest
+	Command  Result
+}
+
+// ClientRequest is one request on a new connection. Its times are those of the lab's event log.
+type ClientRequest struct {
+	Sent, Done time.Duration
+	Error      string
+}
+
+// LongestOutage bounds each outage by the requests around it. A request shows the state at some instant of its duration.
+func (c ClientReport) LongestOutage() (lower, upper time.Duration) {
+	lastSuccess, failures := c.Requests[0], []*ClientRequest(nil)
+	for _, r := range c.Requests {
+		if r.Error != "" {
+			failures = append(failures, r)
+			continue
+		}
+		if len(failures) > 0 {
+			firstFailure := slices.MinFunc(failures, func(a, b *ClientRequest) int { return cmp.Compare(a.Done, b.Done) })
+			lower = max(lower, failures[len(failures)-1].Sent-firstFailure.Done)
+		}
+		upper, lastSuccess, failures = max(upper, r.Done-lastSuccess.Sent), r, nil
+	}
+	return lower, upper
 }
 
 // RunBesideClient runs a shell command in the lab while a client sends requests. server replaces the kubeconfig's server,
@@ -35,12 +62,6 @@ func (l *Lab) RunBesideClient(server, command string) (client ClientReport) {
 	l.T.Helper()
 	l.Run(ProgramPath(l.T, clientProgram), server, command).Decode(l.T, &client)
 	return client
-}
-
-type clientRequest struct {
-	sent, done time.Time
-	interval   time.Duration // since the previous request
-	hasFailed  bool
 }
 
 // runBesideClient sends overlapping requests, because a connection that is open when the VIP moves hangs although the new
@@ -55,22 +76,25 @@ func runBesideClient() int {
 		_ = command.Run() // the report has the exit code
 	}()
 	var (
-		requests []*clientRequest
-		pending  sync.WaitGroup
+		report  ClientReport
+		pending sync.WaitGroup
 	)
 	for isRunning := true; isRunning; {
-		previous := time.Now()
 		select {
 		case <-done:
 			isRunning = false
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(ClientInterval):
 		}
-		r := &clientRequest{sent: time.Now(), interval: time.Since(previous)}
-		requests = append(requests, r)
-		pending.Go(func() { r.hasFailed, r.done = isAPIDown(os.Args[1]), time.Now() })
+		r := &ClientRequest{Sent: truth.Now()}
+		report.Requests = append(report.Requests, r)
+		pending.Go(func() {
+			if err := requestReadyz(os.Args[1]); err != nil {
+				r.Error = err.Error()
+			}
+			r.Done = truth.Now()
+		})
 	}
 	pending.Wait()
-	report := summarizeRequests(requests)
 	report.Command = Result{Stdout: stdout.String(), Stderr: stderr.String(), Code: command.ProcessState.ExitCode()}
 	if json.NewEncoder(os.Stdout).Encode(report) != nil {
 		return 1
@@ -78,37 +102,23 @@ func runBesideClient() int {
 	return 0
 }
 
-// summarizeRequests bounds each outage by the requests around it. A request shows the state at some instant of its duration.
-func summarizeRequests(requests []*clientRequest) (report ClientReport) {
-	lastSuccess, failures := requests[0], []*clientRequest(nil)
-	for _, r := range requests {
-		if r.hasFailed {
-			report.Lost, failures = report.Lost+r.interval, append(failures, r)
-			continue
-		}
-		if len(failures) > 0 {
-			firstFailure := slices.MinFunc(failures, func(a, b *clientRequest) int { return a.done.Compare(b.done) })
-			report.Lower = max(report.Lower, failures[len(failures)-1].sent.Sub(firstFailure.done))
-		}
-		report.Upper, lastSuccess, failures = max(report.Upper, r.done.Sub(lastSuccess.sent)), r, nil
-	}
-	return report
-}
-
-// isAPIDown loads the kubeconfig and opens a verified connection, as each kubectl call does.
-func isAPIDown(server string) bool {
+// requestReadyz loads the kubeconfig and opens a verified connection, as each kubectl call does.
+func requestReadyz(server string) error {
 	config, err := clientcmd.BuildConfigFromFlags(server, os.Getenv("KUBECONFIG"))
 	if err != nil {
-		return true
+		return err
 	}
-	config.Timeout = 900 * time.Millisecond // a SYN that is retransmitted after 1s would hide an outage
+	config.Timeout = 10 * time.Second       // only a request that hangs takes this long
 	client, _ := rest.HTTPClientFor(config) // the lab's credentials are valid
 	request, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, config.Host+"/readyz", nil)
 	request.Close = true
 	response, err := client.Do(request)
 	if err != nil {
-		return true
+		return err
 	}
 	defer response.Body.Close()
-	return response.StatusCode != http.StatusOK
+	if response.StatusCode != http.StatusOK {
+		return errors.New(response.Status)
+	}
+	return nil
 }
