@@ -294,6 +294,20 @@ func (w *Watchdog) allNodesServing() bool {
 	return true
 }
 
+// awaitMove returns the first action of any watchdog. The action must have revoked the lease of cp-1 because of the fault.
+func (c *fakeCluster) awaitMove(t *testing.T, fault failover.Fault, watchdogs ...chan Action) Action {
+	t.Helper()
+	hasAction := func(actions chan Action) bool { return len(actions) > 0 }
+	waitFor(t, "a watchdog acts", func() bool { return slices.ContainsFunc(watchdogs, hasAction) })
+	action := <-watchdogs[slices.IndexFunc(watchdogs, hasAction)]
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if action.Host != "cp-1" || action.Fault != fault || action.Err != nil || len(c.keys) != 2 || string(c.keys[0].Value) != "cp-2" {
+		t.Fatalf("action = %+v, election = %v; want only the lease of cp-1 revoked, for the fault %v", action, c.keys, fault)
+	}
+	return action
+}
+
 // The owner becomes unreachable while two watchdogs are running.
 // A watchdog whose request timed out cannot tell who revoked the lease, so two watchdogs may report the same revocation.
 func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
@@ -307,16 +321,7 @@ func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
 	c.waitUntilHealthy(t, other)
 	c.nodes["cp-1"].RejectForwardedRequests()
 	c.disconnectOwner(t)
-	var action Action
-	select {
-	case action = <-actions:
-	case action = <-others:
-	case <-time.After(30 * time.Second):
-		t.Fatalf("the VIP was not moved: %s", w.ReasonNotMoved(c.VIPs[0]))
-	}
-	if action.Host != "cp-1" || action.Fault != failover.Unreachable || action.Err != nil {
-		t.Errorf("action = %+v; want the lease of cp-1 revoked", action)
-	}
+	action := c.awaitMove(t, failover.Unreachable, actions, others)
 	waitFor(t, "the VIP is reachable", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -371,7 +376,7 @@ func TestOwnerFailsWithoutTalosProxying(t *testing.T) {
 		n.RejectForwardedRequests()
 	}
 	c.disconnectOwner(t)
-	waitFor(t, "the VIP is moved", func() bool { return len(actions) > 0 })
+	c.awaitMove(t, failover.Unreachable, actions)
 }
 
 // The other nodes are so busy that the first rounds of indirect probes end without a result.
@@ -387,7 +392,7 @@ func TestOwnerFailsWhileOtherNodesAreSlow(t *testing.T) {
 	}
 	c.nodes["cp-1"].SetResponseHook(talostest.Hang)
 	c.disconnectOwner(t)
-	waitFor(t, "the VIP is moved", func() bool { return len(actions) > 0 })
+	c.awaitMove(t, failover.Unreachable, actions)
 }
 
 // The other nodes still reach the owner, but cannot confirm that if they reject the talosconfig, for example
@@ -430,14 +435,7 @@ func TestRevocationWithLostResponse(t *testing.T) {
 	c.waitUntilHealthy(t, w)
 	c.nodes["cp-1"].RejectForwardedRequests()
 	c.disconnectOwner(t)
-	select {
-	case action := <-actions:
-		if action.Host != "cp-1" || action.Err != nil {
-			t.Errorf("action = %+v; want the lease of cp-1 revoked", action)
-		}
-	case <-time.After(30 * time.Second):
-		t.Error("the revocation was not reported")
-	}
+	c.awaitMove(t, failover.Unreachable, actions)
 }
 
 func TestEtcdBlockedByFirewall(t *testing.T) {
@@ -542,20 +540,19 @@ func TestFormerOwnerReconnectsWithVIP(t *testing.T) {
 	old.AcquireVIP(vip)
 	old.RejectForwardedRequests()
 	c.disconnectOwner(t)
-	waitFor(t, "the VIP is moved", func() bool { return len(actions) == 1 })
+	c.awaitMove(t, failover.Unreachable, actions)
 	for _, p := range []*port{c.api["cp-1"], c.kube["cp-1"], c.etcd["cp-1"]} {
 		p.acceptConnections(t)
 	}
 	waitFor(t, "kubelet is restarted on the former owner", func() bool { return slices.Equal(old.RequestedActions(), []string{"restart kubelet"}) })
 	old.ReleaseVIP(vip)
-	waitFor(t, "the VIP is announced again", func() bool { return len(actions) == 3 })
+	waitFor(t, "the VIP is announced again", func() bool { return len(actions) == 2 })
 	for _, want := range []failover.Decision{
-		{Host: "cp-1", Fault: failover.Unreachable},
 		{Host: "cp-1", Fault: failover.StaleNeighbors, Restart: true},
 		{Host: "cp-2", Fault: failover.StaleNeighbors},
 	} {
-		action := (<-actions).Decision
-		if action.Reason, action.Lease = "", ""; action != want {
+		action := <-actions
+		if action.Reason, action.Lease = "", ""; action.Decision != want || action.Err != nil {
 			t.Errorf("action = %+v; want %+v", action, want)
 		}
 	}
@@ -696,10 +693,7 @@ func TestOwnerEtcdExits(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.vip.dropConnections(t)
-	waitFor(t, "the VIP is moved", func() bool { return len(actions) > 0 })
-	if got := <-actions; got.Host != "cp-1" || got.Fault != failover.EtcdDown {
-		t.Errorf("action = %+v; want the lease of cp-1 revoked because etcd is down", got)
-	}
+	c.awaitMove(t, failover.EtcdDown, actions)
 }
 
 func TestRoundWithoutPeersEndsWhenAPeerReturns(t *testing.T) {
