@@ -1,3 +1,5 @@
+//go:build integration || slow || race
+
 package arp
 
 import (
@@ -15,7 +17,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -62,7 +63,6 @@ func macs(hosts ...*host) []string {
 }
 
 func TestSegment(t *testing.T) {
-	testenv.OnlyIntegration(t)
 	hosts := newSegment(t, 3)
 	local, b, c := hosts[0], hosts[1], hosts[2]
 	b.addAddresses("eth0", "10.9.0.50/32", "fd00:9::50/128")

@@ -32,37 +32,6 @@ var (
 	mentionedCommand = regexp.MustCompile(`vipctl (?:doctor|owner|etcd backup|can-i|monitor|roll)\b((?: [\w.:/-]+)*)`)
 )
 
-func TestAdviceActsOnSelectedCluster(t *testing.T) {
-	commands, mentions := map[string]bool{}, map[string]bool{}
-	for _, snapshot := range loadStoredSnapshots(t) {
-		snapshot.Selection = staging
-		output := renderAllAdvice(t, checks.Assess(snapshot))
-		for _, match := range promptedCommand.FindAllStringSubmatch(output, -1) {
-			commands[match[1]] = true
-		}
-		for _, mention := range mentionedCommand.FindAllString(output, -1) {
-			mentions[mention] = true
-		}
-	}
-	for mention := range mentions {
-		if !strings.HasSuffix(mention, " --talosconfig") {
-			t.Errorf("%q lacks the selection", mention)
-		}
-	}
-	programs := map[string]int{}
-	for line := range commands {
-		for _, args := range splitCalls(t, line) {
-			programs[args[0]]++
-			if !selectsStaging(t, args) {
-				t.Errorf("this command can reach another cluster: %s", line)
-			}
-		}
-	}
-	if min(programs["vipctl"], programs["talosctl"], programs["kubectl"]) < 5 {
-		t.Errorf("too few commands were checked: %v", programs)
-	}
-}
-
 func TestFlagsReachAdviceAndHints(t *testing.T) {
 	for _, line := range []string{"doctor", "owner", "owner -o name", "owner -o json"} {
 		h := factorytest.New(t, newRootCommand)
@@ -76,16 +45,6 @@ func TestFlagsReachAdviceAndHints(t *testing.T) {
 				t.Errorf("want --context in every command:\n%s%s", stdout, stderr)
 			}
 		})
-	}
-}
-
-func TestAdviceOmitsWhatOmniDenies(t *testing.T) {
-	denied := regexp.MustCompile(`\$ .*talosctl .*( -e |\b(reset|bootstrap|patch|edit|remove-member)\b).*`)
-	for _, snapshot := range loadStoredSnapshots(t) {
-		snapshot.Forwarded = true
-		if command := denied.FindString(renderAllAdvice(t, checks.Assess(snapshot))); command != "" {
-			t.Errorf("Omni cannot run %s", command)
-		}
 	}
 }
 

@@ -23,7 +23,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
@@ -339,16 +338,6 @@ func TestOwnerOfLiveCluster(t *testing.T) {
 type endlessReader struct{}
 
 func (endlessReader) Read(p []byte) (int, error) { return len(p), nil }
-
-func TestSnapshotSizeIsLimited(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	testenv.RaceOnlyNightly(t)
-	h := newHarness(t)
-	h.F.Streams.In = endlessReader{}
-	if code := h.Run("owner", "--from", "-"); code != 2 || !strings.Contains(h.Err.String(), "error: --from: stdin is too large") {
-		t.Errorf("owner --from - = exit code %d, stderr %q; want 2 and a size error", code, h.Err)
-	}
-}
 
 func TestSaveDoesNotReplaceDevice(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "null")

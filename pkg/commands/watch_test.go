@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/netip"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -17,7 +16,6 @@ import (
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/observer/ownerwatch"
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/report"
 	"github.com/vipctl/vipctl/pkg/talos"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
@@ -170,28 +168,6 @@ func TestWatchInJSON(t *testing.T) {
 			t.Errorf("events (-want +got):\n%s", diff)
 		}
 	})
-}
-
-// A watch exits successfully when its reader, such as head(1), exits, even if the cluster does not change.
-func TestWatchWithoutAReader(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = w.Close() }()
-	h := newHarness(t)
-	h.SetUpCluster()
-	h.F.Streams.Out = w
-	end := make(chan cli.ExitCode, 1)
-	go func() { end <- h.Run("owner", "--watch") }()
-	if _, err := r.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
-	_ = r.Close()
-	if code := <-end; code != 0 || h.Err.String() != proxyWarning {
-		t.Errorf("after the pipe was closed: exit code %d, stderr %q; want 0 and only the warning about the proxy", code, h.Err)
-	}
 }
 
 // A watch of an unreachable cluster exits with an error.

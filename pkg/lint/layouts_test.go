@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package lint
 
 import (
@@ -7,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // network is a control plane network setup with the VIP 10.5.0.50, written both as a
@@ -487,7 +487,6 @@ spec:
 // TestAcceptsValidLayouts checks that valid configurations cause no errors or warnings and that their VIP is
 // detected.
 func TestAcceptsValidLayouts(t *testing.T) {
-	testenv.OnlyIntegration(t)
 	for _, p := range layouts {
 		for _, w := range networks {
 			_, result := lintAndFormat(t, p.make(w))

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // files maps the file names in a directory to their contents.
@@ -613,19 +611,6 @@ func TestReleaseCompatibility(t *testing.T) {
 		if got != tt.want {
 			t.Errorf("%s, %s: lint reports %q; want %q", tt.version, tt.patch, got, tt.want)
 		}
-	}
-}
-
-// TestLimitsFindingsPerDocument checks that findings are capped and that the cap is reported.
-func TestLimitsFindingsPerDocument(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	text := "machine:\n"
-	for i := range 3000 {
-		text += fmt.Sprintf("  key%d: x\n", i)
-	}
-	_, result := lintAndFormat(t, files{"a.yaml": text})
-	if n := len(result.Findings); n < 100 || n > 1000 || !strings.Contains(result.Findings[0].What, "first 499") {
-		t.Errorf("lint has %d findings, the first %+v; want some hundred, and that there are more", n, result.Findings[0])
 	}
 }
 

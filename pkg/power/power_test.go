@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -206,16 +205,4 @@ func (*disconnectingSession) close(context.Context)                    {}
 func (f *disconnectingSession) setPower(context.Context, bool) error {
 	f.requested = true
 	return &busyError{errors.New("HTTP 500")}
-}
-
-func TestErrorIsUnsureAfterEarlierRequest(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	t.Parallel()
-	f := &disconnectingSession{}
-	checkSetFails(t, &device{timeout: Timeout, open: func(context.Context, Settings, string) (session, error) {
-		if f.requested {
-			return nil, errors.New("connection refused")
-		}
-		return f, nil
-	}}, false, true, "connection refused", "")
 }

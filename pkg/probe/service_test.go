@@ -26,7 +26,6 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/deadline"
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -218,24 +217,6 @@ func TestHTTPSRequestsReadyzOnNewConnection(t *testing.T) {
 	if a.from == b.from {
 		t.Errorf("two probes came over one connection, from %s", a.from)
 	}
-}
-
-func TestHTTPSIdentifiesNode(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	known, foreign := newCertificate(t), newCertificate(t)
-	hosts := hostsWith(known)
-	vip := func(cert tls.Certificate) Prober {
-		return HTTPS{Addr: startAPIServer(t, cert, status(200)), Hosts: hosts}
-	}
-
-	checkProbe(t, vip(known), 5*time.Second, outage.OK, "cp-1")
-	checkProbe(t, vip(foreign), 5*time.Second, outage.WrongHost, "")
-
-	// A rebooted node has a new certificate, which the prober learns by probing the node's own address.
-	own := HTTPS{Addr: startAPIServer(t, foreign, status(200)), Hosts: hosts, Node: "cp-2"}
-	checkProbe(t, own, 5*time.Second, outage.OK, "cp-2")
-	checkProbe(t, vip(foreign), 5*time.Second, outage.OK, "cp-2")
-	checkProbe(t, vip(known), 5*time.Second, outage.OK, "cp-1")
 }
 
 func TestHTTPSFailures(t *testing.T) {

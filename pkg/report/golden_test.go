@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/golden"
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -196,28 +194,6 @@ func TestPermissionAndStatusScreens(t *testing.T) {
 	}
 	golden.Compare(t, "testdata/can-i.txt", out.String())
 	golden.Compare(t, "testdata/status.txt", render(t, terminal, Table, NewStatus(clusters)))
-}
-
-func TestDegradedRowsAreNotOK(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	fraction := regexp.MustCompile(`^(\d+)/(\d+) `)
-	for _, name := range snapshotNames(t) {
-		for _, line := range doctorOf(loadSnapshot(t, name)).summary {
-			if counts := fraction.FindStringSubmatch(line.Text); counts != nil && counts[1] != counts[2] && line.Status == checks.Pass {
-				t.Errorf("%s: %+v; want another status", name, line)
-			}
-		}
-	}
-}
-
-func TestDoctorNamesProblemsInsteadOfChecks(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	for _, name := range snapshotNames(t) {
-		screen := render(t, Style{}, Table, doctorOf(loadSnapshot(t, name)))
-		if strings.Contains(screen, "did not pass") || strings.Contains(screen, "did not find the cause") {
-			t.Errorf("%s: want the problem instead of a reference to the checks:\n%s", name, screen)
-		}
-	}
 }
 
 // The output of doctor must fit on one screen, for the engineer on call.

@@ -1,3 +1,5 @@
+//go:build integration || slow || race
+
 package hostlock
 
 import (
@@ -7,13 +9,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // Release deletes the lock file and the next Acquire creates a new one. The lock must stay exclusive throughout.
 func TestLockIsExclusive(t *testing.T) {
-	testenv.OnlyIntegration(t)
 	name := fmt.Sprint(t.Name(), os.Getpid())
 	var (
 		holders atomic.Int32
@@ -39,7 +38,6 @@ func TestLockIsExclusive(t *testing.T) {
 
 // A dry run or a waiting drill checks the lock. That check must not cause another process to be refused.
 func TestIsLockedDoesNotMakeAcquireFail(t *testing.T) {
-	testenv.OnlyIntegration(t)
 	name := fmt.Sprint(t.Name(), os.Getpid())
 	path := lockPath(name)
 	defer func() { _ = os.Remove(path) }()

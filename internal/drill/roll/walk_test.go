@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package roll
 
 import (
@@ -236,7 +238,6 @@ func (w *walk) apply(v verdict) {
 }
 
 func TestRandomWalkKeepsTheInvariants(t *testing.T) {
-	testenv.RaceOnlyNightly(t)
 	results, sent := map[chaos.Result]int{}, map[string]int{}
 	for seed := range uint64(testenv.Count(200, 3000)) {
 		simulate(t, fmt.Sprint("seed ", seed), func(t *testing.T, c *simulation) {

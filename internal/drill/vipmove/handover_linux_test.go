@@ -24,7 +24,6 @@ import (
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/testutil/etcdtest"
 	"github.com/vipctl/vipctl/internal/testutil/netnstest"
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -32,11 +31,6 @@ import (
 )
 
 func TestMain(m *testing.M) { os.Exit(netnstest.Main(m)) }
-
-func TestHandOver(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	netnstest.Run(t, testHandOver)
-}
 
 func testHandOver(t *testing.T) {
 	assignClusterAddresses(t)

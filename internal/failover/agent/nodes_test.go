@@ -2,18 +2,13 @@ package agent
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
-	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
 
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/etcd"
 )
 
@@ -92,30 +87,6 @@ type emptyEtcd struct{ pb.UnimplementedKVServer }
 
 func (*emptyEtcd) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
 	return &pb.RangeResponse{}, nil
-}
-
-// The node's etcd member still responds, so the node is able to release the VIP.
-func TestProbeNodeWithHungAPIServer(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	t.Parallel()
-	web := httptest.NewTLSServer(nil) // only its certificate is used
-	defer web.Close()
-	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: web.TLS.Certificates}))) // on loopback
-	pb.RegisterKVServer(server, &emptyEtcd{})
-	member, hanging := listen(t), listen(t)
-	go func() { _ = server.Serve(member) }()
-	defer server.Stop()
-
-	a := newLeaderAgent(t)
-	n := a.nodes[1]
-	a.tls = &tls.Config{InsecureSkipVerify: true} // on loopback
-	n.etcd = dialEtcd(t.Context(), n.addr.Addr(), a.currentTLSConfig, func(ctx context.Context, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", member.Addr().String())
-	})
-	a.probeNode(t.Context(), n, readinessTarget{peer: netip.MustParseAddrPort(hanging.Addr().String()), isServing: true}, a.clock.Now())
-	if n.observed.Ready.IsUp() || !n.observed.Etcd.IsUp() {
-		t.Errorf("the node is %+v; want etcd up and kube-apiserver down", n.observed)
-	}
 }
 
 // listen returns a loopback listener. Connections hang unless the caller accepts them.

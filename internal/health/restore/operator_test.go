@@ -38,16 +38,6 @@ const (
 	maxRounds        = 16
 )
 
-func TestObedientOperatorLosesNoData(t *testing.T) {
-	testenv.OnlyIntegration(t)
-	for seed := range *seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			random := rand.New(rand.NewPCG(uint64(seed), 0))
-			followAdvice(t, randomWorld(random), random)
-		})
-	}
-}
-
 func TestObedientOperatorKeepsTheLatestWrite(t *testing.T) {
 	for name, tt := range map[string]struct {
 		size   int

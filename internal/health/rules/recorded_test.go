@@ -1,3 +1,5 @@
+//go:build integration || slow
+
 package rules_test
 
 import (
@@ -16,14 +18,12 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules"
-	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // A symptom that neither the lab nor a public report has shown is a guess. Save a snapshot of the fault, or delete the
 // symptom.
 func TestEverySymptomHasSavedSnapshot(t *testing.T) {
-	testenv.OnlyIntegration(t)
 	triggered := triggeredSymptomTypes(t)
 	declared := declaredSymptomTypes(t)
 	for _, name := range slices.Sorted(maps.Keys(declared)) {

@@ -1,7 +1,6 @@
 package archtest
 
 import (
-	"bytes"
 	"go/build"
 	"os"
 	"path/filepath"
@@ -26,28 +25,6 @@ func TestEveryPackageIsolatesItsTests(t *testing.T) {
 			}
 			if len(files) > 0 && !slices.ContainsFunc(files, isolates) {
 				t.Errorf("%s with the tags %q needs a TestMain that calls testenv.Run", name, tags)
-			}
-		}
-	}
-}
-
-// .ci/run would never select a test that calls testenv.OnlyIntegration anywhere else.
-func TestOnlyIntegrationIsTheFirstLineOfATest(t *testing.T) {
-	call := regexp.MustCompile(`(?m)^(.*)\n\t*testenv\.OnlyIntegration\(`)
-	for name := range readImportTable(t) {
-		files, _ := filepath.Glob(filepath.Join(root, name, "*.go"))
-		for _, file := range files {
-			source, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if !bytes.Contains(source, []byte("OnlyIntegration")) {
-				continue
-			}
-			for _, m := range call.FindAllSubmatch(source, -1) {
-				if !bytes.HasPrefix(m[1], []byte("func Test")) {
-					t.Errorf("%s calls testenv.OnlyIntegration after %q", file, m[1])
-				}
 			}
 		}
 	}

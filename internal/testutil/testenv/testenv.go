@@ -96,15 +96,6 @@ func Go(t testing.TB, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// OnlyIntegration skips the test in the default tier, unless the race detector is enabled. Use it for a test that waits for a
-// real timeout or crosses many inputs. The call must be the first line of a test function, where .ci/run finds it.
-func OnlyIntegration(t testing.TB) {
-	t.Helper()
-	if !isIntegration && !isRace {
-		t.Skip("runs with -tags integration")
-	}
-}
-
 // OnlyNightly skips the test without the build tag slow. Use it for a further combination of mechanisms that required tests cover.
 func OnlyNightly(t testing.TB) {
 	t.Helper()
