@@ -6,7 +6,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -15,14 +14,84 @@ import (
 
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/util/pause"
+	"github.com/vipctl/vipctl/pkg/etcd"
+	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
+
+// newParallelCluster is like newFakeCluster, for a parallel test that depends on the watchdog's real timeouts.
+func newParallelCluster(t *testing.T) *fakeCluster {
+	t.Helper()
+	t.Parallel()
+	labtest.AwaitOtherLabs(t)
+	return newFakeCluster(t)
+}
+
+// watchHealthyCluster returns a cluster whose VIP becomes reachable after a move, and the actions of its watchdog.
+func watchHealthyCluster(t *testing.T) (*fakeCluster, chan Action) {
+	t.Helper()
+	c := newParallelCluster(t)
+	c.onNewOwner = func() { c.vip.acceptConnections(t) }
+	w, actions := c.watch(t, 0)
+	c.waitUntilHealthy(t, w)
+	return c, actions
+}
+
+// disconnectOwner makes the VIP and its owner, cp-1, unreachable from this host.
+func (c *fakeCluster) disconnectOwner(t *testing.T) {
+	t.Helper()
+	for _, p := range []*port{c.vip, c.api["cp-1"], c.kube["cp-1"], c.etcd["cp-1"]} {
+		p.dropConnections(t)
+	}
+}
+
+// waitUntilHealthy waits until the watchdog has found every node serving. It reads the election from all nodes,
+// because an idle watchdog reads from a random node and takes seconds to reach each one.
+func (c *fakeCluster) waitUntilHealthy(t *testing.T, w *Watchdog) {
+	t.Helper()
+	waitFor(t, "all nodes serve", func() bool {
+		w.mu.Lock()
+		v, conns := w.vips[c.VIPs[0]], map[*node]*etcd.Conn{}
+		for _, n := range w.selectNodesToQuery(true) {
+			conns[n] = n.etcd
+		}
+		w.mu.Unlock()
+		for n, conn := range conns {
+			w.reconcile(t.Context(), v, n, conn)
+		}
+		return w.allNodesServing()
+	})
+}
+
+func (w *Watchdog) allNodesServing() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, n := range w.nodes {
+		if !n.observed.Ready.IsUp() || !n.observed.Etcd.IsUp() {
+			return false
+		}
+	}
+	return true
+}
+
+// awaitMove returns the first action of any watchdog. The action must have revoked the lease of cp-1 because of the fault.
+func (c *fakeCluster) awaitMove(t *testing.T, fault failover.Fault, watchdogs ...chan Action) Action {
+	t.Helper()
+	hasAction := func(actions chan Action) bool { return len(actions) > 0 }
+	waitFor(t, "a watchdog acts", func() bool { return slices.ContainsFunc(watchdogs, hasAction) })
+	action := <-watchdogs[slices.IndexFunc(watchdogs, hasAction)]
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if action.Host != "cp-1" || action.Fault != fault || action.Err != nil || len(c.keys) != 2 || string(c.keys[0].Value) != "cp-2" {
+		t.Fatalf("action = %+v, election = %v; want only the lease of cp-1 revoked, for the fault %v", action, c.keys, fault)
+	}
+	return action
+}
 
 // The owner becomes unreachable while two watchdogs are running.
 // A watchdog whose request timed out cannot tell who revoked the lease, so two watchdogs may report the same revocation.
 func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
-	t.Parallel()
-	c := newFakeCluster(t)
+	c := newParallelCluster(t)
 	c.onNewOwner = func() { c.vip.acceptConnections(t) }
 	w, actions := c.watch(t, 0)
 	other, others := c.watch(t, 0)
@@ -45,19 +114,15 @@ func TestTwoWatchdogsMoveVIPOnce(t *testing.T) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.keys) != 2 || string(c.keys[0].Value) != "cp-2" {
-		t.Errorf("election = %v; want only the lease of cp-1 revoked", c.keys)
+	if len(c.keys) != 2 {
+		t.Errorf("election = %v; want no second revocation", c.keys)
 	}
 }
 
 // The owner becomes unreachable in a cluster whose firewalls prevent the nodes from proxying requests to each
 // other.
 func TestOwnerFailsWithoutTalosProxying(t *testing.T) {
-	t.Parallel()
-	c := newFakeCluster(t)
-	c.onNewOwner = func() { c.vip.acceptConnections(t) }
-	w, actions := c.watch(t, 0)
-	c.waitUntilHealthy(t, w)
+	c, actions := watchHealthyCluster(t)
 	for _, n := range c.nodes {
 		n.RejectForwardedRequests()
 	}
@@ -67,11 +132,7 @@ func TestOwnerFailsWithoutTalosProxying(t *testing.T) {
 
 // The other nodes are so busy that the first rounds of indirect probes end without a result.
 func TestOwnerFailsWhileOtherNodesAreSlow(t *testing.T) {
-	t.Parallel()
-	c := newFakeCluster(t)
-	c.onNewOwner = func() { c.vip.acceptConnections(t) }
-	w, actions := c.watch(t, 0)
-	c.waitUntilHealthy(t, w)
+	c, actions := watchHealthyCluster(t)
 	for _, n := range c.nodes {
 		n.SetResponseHook(func(ctx context.Context, _ string) error { return pause.For(ctx, 350*time.Millisecond) })
 	}
@@ -86,8 +147,7 @@ func TestOwnerUnreachableOnlyFromWatchdog(t *testing.T) {
 	t.Parallel()
 	for name, isRejected := range map[string]bool{"with a valid talosconfig": false, "with a rejected talosconfig": true} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := newFakeCluster(t)
+			c := newParallelCluster(t)
 			c.onNewOwner = func() {}
 			w, actions := c.watch(t, 0)
 			c.waitUntilHealthy(t, w)
@@ -110,8 +170,7 @@ func TestOwnerUnreachableOnlyFromWatchdog(t *testing.T) {
 
 // etcd revokes the owner's lease, but the response never arrives.
 func TestRevocationWithLostResponse(t *testing.T) {
-	t.Parallel()
-	c := newFakeCluster(t)
+	c := newParallelCluster(t)
 	c.dropsResponses = true
 	c.onNewOwner = func() { c.vip.acceptConnections(t) }
 	w, actions := c.watch(t, 0)
@@ -122,8 +181,7 @@ func TestRevocationWithLostResponse(t *testing.T) {
 }
 
 func TestEtcdBlockedByFirewall(t *testing.T) {
-	t.Parallel()
-	c := newFakeCluster(t)
+	c := newParallelCluster(t)
 	for _, p := range c.etcd {
 		p.dropConnections(t)
 	}
@@ -142,8 +200,7 @@ func TestEtcdBlockedByFirewall(t *testing.T) {
 
 // The cluster is rebuilt with new certificates.
 func TestReconnectsAfterClusterRebuild(t *testing.T) {
-	t.Parallel()
-	c := newFakeCluster(t)
+	c := newParallelCluster(t)
 	current, old := map[*talostest.Node][]resource.Resource{}, talostest.NewCA(t)
 	for _, n := range c.nodes {
 		for _, r := range etcdCredentials(t, old) {
@@ -168,11 +225,7 @@ func TestReconnectsAfterClusterRebuild(t *testing.T) {
 
 // The owner is partitioned for a while and still has the address when it reconnects.
 func TestFormerOwnerReconnectsWithVIP(t *testing.T) {
-	t.Parallel()
-	c := newFakeCluster(t)
-	c.onNewOwner = sync.OnceFunc(func() { c.vip.acceptConnections(t) })
-	w, actions := c.watch(t, 0)
-	c.waitUntilHealthy(t, w)
+	c, actions := watchHealthyCluster(t)
 	old, vip := c.nodes["cp-1"], c.VIPs[0].String()
 	old.AcquireVIP(vip)
 	old.RejectForwardedRequests()
@@ -196,8 +249,7 @@ func TestFormerOwnerReconnectsWithVIP(t *testing.T) {
 }
 
 func TestRetriesEtcdCredentials(t *testing.T) {
-	t.Parallel()
-	c := newFakeCluster(t)
+	c := newParallelCluster(t)
 	c.failFirstRequest(secrets.EtcdRootType)
 	w, _ := c.watch(t, 0)
 	waitFor(t, "all nodes serve", w.allNodesServing)
@@ -205,11 +257,7 @@ func TestRetriesEtcdCredentials(t *testing.T) {
 
 // The owner is reachable, has removed the address, and refuses connections to etcd.
 func TestOwnerEtcdExits(t *testing.T) {
-	t.Parallel()
-	c := newFakeCluster(t)
-	c.onNewOwner = sync.OnceFunc(func() { c.vip.acceptConnections(t) })
-	w, actions := c.watch(t, 0)
-	c.waitUntilHealthy(t, w)
+	c, actions := watchHealthyCluster(t)
 	if err := c.etcd["cp-1"].Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/etcd"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/probe"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -244,14 +243,6 @@ func runUntilTestEnds(t *testing.T, w *Watchdog) {
 	t.Cleanup(running.Wait)
 }
 
-// disconnectOwner makes the VIP and its owner, cp-1, unreachable from this host.
-func (c *fakeCluster) disconnectOwner(t *testing.T) {
-	t.Helper()
-	for _, p := range []*port{c.vip, c.api["cp-1"], c.kube["cp-1"], c.etcd["cp-1"]} {
-		p.dropConnections(t)
-	}
-}
-
 // waitFor waits for a condition.
 func waitFor(t *testing.T, description string, condition func() bool) {
 	t.Helper()
@@ -260,49 +251,6 @@ func waitFor(t *testing.T, description string, condition func() bool) {
 			t.Fatal("timed out waiting until: " + description)
 		}
 	}
-}
-
-// waitUntilHealthy waits until the watchdog has found every node serving. It reads the election from all nodes,
-// because an idle watchdog reads from a random node and takes seconds to reach each one.
-func (c *fakeCluster) waitUntilHealthy(t *testing.T, w *Watchdog) {
-	t.Helper()
-	waitFor(t, "all nodes serve", func() bool {
-		w.mu.Lock()
-		v, conns := w.vips[c.VIPs[0]], map[*node]*etcd.Conn{}
-		for _, n := range w.selectNodesToQuery(true) {
-			conns[n] = n.etcd
-		}
-		w.mu.Unlock()
-		for n, conn := range conns {
-			w.reconcile(t.Context(), v, n, conn)
-		}
-		return w.allNodesServing()
-	})
-}
-
-func (w *Watchdog) allNodesServing() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, n := range w.nodes {
-		if !n.observed.Ready.IsUp() || !n.observed.Etcd.IsUp() {
-			return false
-		}
-	}
-	return true
-}
-
-// awaitMove returns the first action of any watchdog. The action must have revoked the lease of cp-1 because of the fault.
-func (c *fakeCluster) awaitMove(t *testing.T, fault failover.Fault, watchdogs ...chan Action) Action {
-	t.Helper()
-	hasAction := func(actions chan Action) bool { return len(actions) > 0 }
-	waitFor(t, "a watchdog acts", func() bool { return slices.ContainsFunc(watchdogs, hasAction) })
-	action := <-watchdogs[slices.IndexFunc(watchdogs, hasAction)]
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if action.Host != "cp-1" || action.Fault != fault || action.Err != nil || len(c.keys) != 2 || string(c.keys[0].Value) != "cp-2" {
-		t.Fatalf("action = %+v, election = %v; want only the lease of cp-1 revoked, for the fault %v", action, c.keys, fault)
-	}
-	return action
 }
 
 func TestRevocationIsReportedOnce(t *testing.T) {
