@@ -29,7 +29,6 @@ type faultCase struct {
 	checkID       string // the check ID of the first problem, or "" if the fault is undetectable
 	reason        string // why the fault is undetectable, or why the suggested commands do not fix it
 	truncateAfter string // where to cut off the documented message, if the rest varies between runs
-	mayReport     string // the start of a correct diagnosis whose evidence is present only in some runs
 }
 
 var faultCases = []faultCase{
@@ -114,12 +113,7 @@ var faultCases = []faultCase{
 	{fault: "slow-disk NODE --pause 50ms", reason: "etcd tolerates pauses of this length."},
 	{fault: "rename NODE", reason: "The node rejoins the VIP election under its new hostname."},
 	{fault: "apiserver-firewall NODE", reason: "Only connections between nodes are affected."},
-	{
-		fault: "etcd-firewall",
-		reason: "Established connections keep etcd working until a member restarts. " +
-			"Doctor reports the blocked port only while etcd is retrying connections.",
-		mayReport: "new connections to port 2380 on ",
-	},
+	{fault: "etcd-firewall NODE", reason: "Established connections keep etcd working until a member restarts."},
 	{fault: "ghost NODE", reason: "`vipctl owner --election` shows the stale key."},
 	{fault: "kubelet-slow NODE", reason: "The fault only takes effect when the kubelet is restarted."},
 	{fault: "upgrade-rollback NODE", reason: "The fault only takes effect during an upgrade."},
@@ -215,6 +209,24 @@ func TestRemedies(t *testing.T) {
 	}
 }
 
+// Doctor reports a firewall on several nodes only while etcd is dialing them, which happens in about one of ten runs.
+func TestEtcdFirewallOnTwoNodes(t *testing.T) {
+	t.Parallel()
+	l := e2etest.NewLab(t)
+	l.WaitForNoProblems()
+	_, leader, _ := l.Roles()
+	blocked := slices.DeleteFunc([]string{"cp-1", "cp-2", "cp-3"}, func(node string) bool { return node == leader })
+	for _, node := range blocked {
+		l.Fault("inject", "etcd-firewall", node)
+	}
+	namesWrongNodes := func(p checks.Problem) bool { return p.ID == "etcd-peers-connected" && !slices.Equal(p.Nodes, blocked) }
+	for range 40 {
+		if r, doc := l.RunDoctor(); slices.ContainsFunc(doc.Problems, namesWrongNodes) {
+			t.Fatalf("want only %q to be named\n%s", blocked, r)
+		}
+	}
+}
+
 // normalizeProblems removes what varies between runs. The order of node names depends on the VIP owner. A node with
 // an invalid certificate stays reachable through another node if that node already has a connection to it.
 func normalizeProblems(s string) string {
@@ -270,11 +282,8 @@ func testRemedy(o operator, x faultCase) string {
 		o.paste("talosctl -n " + l.Address(in.Replace("NODE")) + " " + x.trigger)
 	}
 	if x.checkID == "" {
-		isInjectedFault := func(p checks.Problem) bool { return x.mayReport != "" && strings.HasPrefix(p.What, x.mayReport) }
 		for range 3 {
-			r, doc := l.RunDoctor()
-			doc.Problems = slices.DeleteFunc(doc.Problems, isInjectedFault)
-			if !l.IsHealthy(doc) {
+			if r, doc := l.RunDoctor(); !l.IsHealthy(doc) {
 				l.T.Errorf("%s; want no problem\n%s", doc.Problems[0].What, r)
 			}
 		}
