@@ -13,9 +13,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/secrets"
 
 	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/etcd"
-	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
@@ -23,7 +23,7 @@ import (
 func newParallelCluster(t *testing.T) *fakeCluster {
 	t.Helper()
 	t.Parallel()
-	labtest.AwaitOtherLabs(t)
+	testenv.AwaitOtherLabs(t)
 	return newFakeCluster(t)
 }
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // inNamespaceEnv is the environment variable that marks a test binary as running in its own namespace.
@@ -55,7 +57,7 @@ func InNamespace(t *testing.T, f func(*testing.T)) {
 }
 
 // RequireLab skips the test if labs cannot run on this machine, as SkipUnavailable does, or with -short. Otherwise it
-// calls AwaitOtherLabs.
+// calls testenv.AwaitOtherLabs.
 func RequireLab(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -64,7 +66,7 @@ func RequireLab(t testing.TB) {
 	if err := isolatedCommand("/bin/true").Run(); err != nil {
 		SkipUnavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
 	}
-	AwaitOtherLabs(t)
+	testenv.AwaitOtherLabs(t)
 }
 
 // isolatedCommand returns a command that runs in a new network namespace. Without root, the command also runs
