@@ -2,10 +2,10 @@
 package etcdfile
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -53,10 +53,14 @@ func DatabaseWithMembers(t testing.TB, revisions int64, memberIDs map[int]uint64
 		put("meta", []byte("consistent_index"), binary.BigEndian.AppendUint64(nil, uint64(revisions+10)))
 		return nil
 	}))
+	// On Windows, bbolt pads the file to the size of its memory map. WriteTo omits that padding, as in a snapshot of etcd.
+	var data bytes.Buffer
+	check(db.View(func(tx *bbolt.Tx) error {
+		_, err := tx.WriteTo(&data)
+		return err
+	}))
 	check(db.Close())
-	data, err := os.ReadFile(path)
-	check(err)
-	return data
+	return data.Bytes()
 }
 
 // PageSize is the size of the pages of Database, in bytes.
