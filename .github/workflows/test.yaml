@@ -34,6 +34,7 @@ jobs:
 
   others:
     strategy:
+      fail-fast: false
       matrix:
         os: [macos-15, windows-2025]
     runs-on: ${{ matrix.os }}
