@@ -15,8 +15,11 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
-// To record a release, check it out and run go test ./pkg/commands -run Promise -record v0.1.0. The directory
-// testdata/releases/v0.1.0/snapshots holds the snapshots that its commands saved in a lab.
+// surfaceFile lists every element of the interface that any release has provided.
+const surfaceFile = releases + "surface.txt"
+
+// To record a release, check it out, and put the snapshots that its commands saved in a lab in testdata/releases/v0.1.0/snapshots.
+// Then run go test ./pkg/commands -run Promise -record v0.1.0, which extends surfaceFile and saves the output for each snapshot.
 var record = flag.String("record", "", "record the CLI surface and JSON output of this version under the given release name")
 
 // compatibilityAdvice explains how to restore an element that a release provides and this version does not.
@@ -36,18 +39,16 @@ var compatibilityAdvice = map[string]string{
 // etcd member IDs keep their leading zeros, and owner exits with 3 if the VIP has an owner but is
 // unreachable.
 var intentionalChanges = map[string]string{
-	"flag --talos-version of vipctl lab run":      "the default tracks Talos releases",
-	"flag --talos-version of vipctl lab up":       "the default tracks Talos releases",
-	"field snapshot.nodes[].peers.value[].local":  "the value was always a string, and the schema was wrong",
-	"field snapshot.nodes[].peers.value[].remote": "the value was always a string, and the schema was wrong",
-	"doubtful":            "these members are indispensable if the unreachable member is confirmed to be down",
-	"vip-witnesses-agree": "apid's certificate contains its node's address, which identifies the responding node",
+	"flag --talos-version of vipctl lab run":        "the default tracks Talos releases",
+	"flag --talos-version of vipctl lab up":         "the default tracks Talos releases",
+	"doubtful":                                      "these members are indispensable if the unreachable member is confirmed to be down",
+	"vip-witnesses-agree":                           "apid's certificate contains its node's address, which identifies the responding node",
 	"97fb248/output/doctor-one-node-off.owner.json": "apid's certificate identifies the node that has acquired the VIP",
-	"sightings":                     "a node that responds on the VIP may have just acquired it from an unreachable owner, which is not a conflict",
-	"dropped internal Raft message": "etcd logs this line whenever a peer reboots",
-	"logLines of etcd-alarms":       "the alarm is the cause, so no line is quoted",
-	"logLines of kubelet-runs":      "the quoted line only repeated the service status",
-	"apiserver-certificate":         "the check covers the certificate served on the VIP, not the certificate of a powered-off node",
+	"sightings":                                     "a node that responds on the VIP may have just acquired it from an unreachable owner, which is not a conflict",
+	"dropped internal Raft message":                 "etcd logs this line whenever a peer reboots",
+	"logLines of etcd-alarms":                       "the alarm is the cause, so no line is quoted",
+	"logLines of kubelet-runs":                      "the quoted line only repeated the service status",
+	"apiserver-certificate":                         "the check covers the certificate served on the VIP, not the certificate of a powered-off node",
 }
 
 // TestPromise checks that this version provides the interface of every release, so that scripts and unit
@@ -58,56 +59,35 @@ func TestPromise(t *testing.T) {
 		return
 	}
 	t.Setenv("VIPCTL_LAB", "") // CI sets it, and it is the default of a flag
-	if *record != "" {
-		recordSurface(t, releases+*record+"/surface.txt")
+	data, err := os.ReadFile(surfaceFile)
+	if err != nil {
+		t.Fatal(err)
 	}
-	now, reported := currentSurface(t, true), []string{}
-	for _, file := range globReleases(t, "surface.txt") {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(string(data)) {
-			name, was, _ := strings.Cut(strings.TrimSpace(line), " = ")
-			is, exists := now[name]
-			isDescription := strings.HasPrefix(name, "exit code ") // scripts rely on the number, and TestExitCodes covers its meaning
-			isCompatible := exists && (isDescription || is == was || strings.HasPrefix(is, was+", "))
-			if isCompatible || intentionalChanges[name] != "" {
-				continue
-			}
-			if isPartOf(name, reported) || acceptsValue(t, name) {
-				continue
-			}
-			reported = append(reported, name)
-			kind, _, _ := strings.Cut(name, " ")
-			change, advice := "was removed", compatibilityAdvice[kind]
-			if exists {
-				change, advice = fmt.Sprintf("is %q, and was %q", is, was), "restore it, and give the new behavior a new name"
-			}
-			t.Errorf("%s %s; scripts have relied on it since %s: %s", name, change, strings.Split(file, "/")[2], advice)
-		}
-	}
-}
-
-// recordSurface saves the elements of this version's interface that no other release has recorded.
-func recordSurface(t *testing.T, path string) {
-	t.Helper()
-	added := currentSurface(t, false)
-	for _, file := range globReleases(t, "surface.txt") {
-		if file == path {
+	released, now, reported := cliSurface{}, currentSurface(t, true), []string{}
+	for line := range strings.Lines(string(data)) {
+		name, was, _ := strings.Cut(strings.TrimSpace(line), " = ")
+		released[name] = was
+		is, exists := now[name]
+		isDescription := strings.HasPrefix(name, "exit code ") // scripts rely on the number, and TestExitCodes covers its meaning
+		isCompatible := exists && (isDescription || is == was || strings.HasPrefix(is, was+", "))
+		if isCompatible || intentionalChanges[name] != "" {
 			continue
 		}
-		data, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
+		if isPartOf(name, reported) || acceptsValue(t, name) {
+			continue
 		}
-		for line := range strings.Lines(string(data)) {
-			if name, was, _ := strings.Cut(strings.TrimSpace(line), " = "); added[name] == was {
-				delete(added, name)
-			}
+		reported = append(reported, name)
+		kind, _, _ := strings.Cut(name, " ")
+		change, advice := "was removed", compatibilityAdvice[kind]
+		if exists {
+			change, advice = fmt.Sprintf("is %q, and was %q", is, was), "restore it, and give the new behavior a new name"
 		}
+		t.Errorf("%s %s; scripts rely on it: %s", name, change, advice)
 	}
-	save(t, path, added.String())
+	if *record != "" && !t.Failed() { // an incompatible change must not replace what a release provided
+		maps.Copy(released, currentSurface(t, false))
+		save(t, surfaceFile, released.String())
+	}
 }
 
 // TestPromiseOfAnswers evaluates the snapshots of each release and compares the results with those of that
