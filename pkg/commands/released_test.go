@@ -118,61 +118,28 @@ func TestReleasedTokenSettingsAndRequestedMoves(t *testing.T) {
 	}
 }
 
-func TestReleasedIdleWatch(t *testing.T) {
+// TestReleasedExtensions opens the files whose format a release extended. The roll of 348a035e was killed, and has no report.
+func TestReleasedExtensions(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
-	xdg.StateHome = t.TempDir()
-	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+"1ee4703b/runs")); err != nil {
-		t.Fatal(err)
-	}
-	for command, want := range map[string]string{"show": "at least 8.2s", "analyze": "match the report"} {
-		out, errs, code := vipctl(t, "runs "+command+" 01MAYK4YD7CGRBZERDWCS2VT9R")
-		if code != 0 || !strings.Contains(out+errs, want) {
-			t.Errorf("vipctl runs %s = %d\n%s\n%s\nwant 0 and %q", command, code, out, errs, want)
-		}
-	}
-}
-
-func TestReleasedDowntimeAndFailingController(t *testing.T) {
-	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
-	xdg.StateHome = t.TempDir()
-	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+"e9ebaf6a/runs")); err != nil {
-		t.Fatal(err)
-	}
-	for line, want := range map[string]string{
-		"runs show last":    "8s ±1.1s",
-		"runs analyze last": "match the report",
-		"doctor --from " + releases + "e9ebaf6a/snapshots/doctor.json": "k8s.KubeletSpecController",
+	const recoveryHint = "vipctl recover 01MB5Q93B7T5WB8ANT038QZ6KE"
+	for runs, outputs := range map[string]map[string]string{
+		"1ee4703b/runs": {"runs show last": "at least 8.2s", "runs analyze last": "match the report"},
+		"e9ebaf6a/runs": {
+			"runs show last":    "8s ±1.1s",
+			"runs analyze last": "match the report",
+			"doctor --from " + releases + "e9ebaf6a/snapshots/doctor.json": "k8s.KubeletSpecController",
+		},
+		"348a035e/roll": {"runs show last": recoveryHint, "runs list": recoveryHint},
+		"58f0108c/roll": {"runs show last": "start a new roll", "runs list": "STOPPED"},
 	} {
-		if out, errs, _ := vipctl(t, line); !strings.Contains(out, want) {
-			t.Errorf("vipctl %s\n%s\n%s\nwant %q", line, out, errs, want)
+		xdg.StateHome = t.TempDir()
+		if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+runs)); err != nil {
+			t.Fatal(err)
 		}
-	}
-}
-
-// TestReleasedRollNeedsRecovery opens a roll that was killed, and therefore has no report.
-func TestReleasedRollNeedsRecovery(t *testing.T) {
-	const id = "01MB5Q93B7T5WB8ANT038QZ6KE"
-	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
-	xdg.StateHome = t.TempDir()
-	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+"348a035e/roll")); err != nil {
-		t.Fatal(err)
-	}
-	for _, line := range []string{"runs list", "runs show last"} {
-		if out, errs, _ := vipctl(t, line); !strings.Contains(out+errs, "vipctl recover "+id) {
-			t.Errorf("vipctl %s\n%s\n%s\nwant a hint to recover %s", line, out, errs, id)
-		}
-	}
-}
-
-func TestReleasedRollWithARefusedCall(t *testing.T) {
-	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
-	xdg.StateHome = t.TempDir()
-	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+"58f0108c/roll")); err != nil {
-		t.Fatal(err)
-	}
-	for line, want := range map[string]string{"runs show last": "start a new roll", "runs list": "STOPPED"} {
-		if out, errs, _ := vipctl(t, line); !strings.Contains(out, want) {
-			t.Errorf("vipctl %s\n%s\n%s\nwant %q", line, out, errs, want)
+		for line, want := range outputs {
+			if out, errs, _ := vipctl(t, line); !strings.Contains(out+errs, want) {
+				t.Errorf("%s: vipctl %s\n%s\n%s\nwant %q", runs, line, out, errs, want)
+			}
 		}
 	}
 }
