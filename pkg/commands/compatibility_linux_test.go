@@ -12,7 +12,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/report"
 )
 
 // surfaceFile lists every element of the interface that any release has provided.
@@ -117,6 +120,31 @@ func TestPromiseOfAnswers(t *testing.T) {
 			if regression := findRegression(was, is, "the document"); regression != "" && !isIntentional {
 				t.Errorf("vipctl %s -o json --from %s: %s; scripts rely on it: %s", command, snapshot, regression, compatibilityAdvice["field"])
 			}
+		}
+	}
+}
+
+// TestPromiseOfStoredFields checks that decoding the files of each release loses no field, even if no output depends on the field.
+func TestPromiseOfStoredFields(t *testing.T) {
+	testenv.RaceOnlyNightly(t)
+	checkRoundTrip[cluster.Snapshot](t, "snapshots/*.json")
+	checkRoundTrip[runstate.Progress](t, "roll/*/roll.json")
+	checkRoundTrip[report.DrillReport](t, "roll/*/report.json")
+}
+
+func checkRoundTrip[Document any](t *testing.T, pattern string) {
+	t.Helper()
+	for _, file := range globReleases(t, pattern) {
+		var document Document
+		var was, is any
+		data, err := os.ReadFile(file)
+		err = cmp.Or(err, json.Unmarshal(data, &was), json.Unmarshal(data, &document))
+		encoded, encodeErr := json.Marshal(document)
+		if err := cmp.Or(err, encodeErr, json.Unmarshal(encoded, &is)); err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+		if regression := findRegression(was, is, "the document"); regression != "" {
+			t.Errorf("%s: after decoding, %s", file, regression)
 		}
 	}
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
-	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -93,28 +92,6 @@ func TestReleasedLogs(t *testing.T) {
 				t.Errorf("%s:\n%s\n%s\nwant %q in the timeline", snapshot, out, errs, want)
 			}
 		}
-	}
-}
-
-// The output for a healthy cluster does not depend on these facts, so TestPromiseOfAnswers cannot detect their loss.
-func TestReleasedTokenSettingsAndRequestedMoves(t *testing.T) {
-	data, err := os.ReadFile(releases + "364b2da0/snapshots/doctor.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	snapshot, err := cluster.Parse(data)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if moves := snapshot.VIPs[0].RequestedMoves; len(moves) != 1 {
-		t.Errorf("requested moves = %v; want one", moves)
-	}
-	n, endpoint := snapshot.Nodes[0], []string{"https://10.5.0.50:6443"}
-	if diff := cmp.Diff(cluster.TokenSettings{Issuers: endpoint, Audiences: endpoint}, n.Tokens.Value); diff != "" {
-		t.Errorf("token settings (-want +got):\n%s", diff)
-	}
-	if !n.EtcdDatabase.Value {
-		t.Errorf("etcd database = %+v; want true", n.EtcdDatabase)
 	}
 }
 
