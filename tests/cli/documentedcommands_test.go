@@ -10,16 +10,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
-// TestDocumentedCommands runs the documented commands in a healthy lab. A command with documented output must print that
-// output, apart from numbers and node names. All other commands must succeed. TestGuides covers the transcripts in docs/.
+// TestDocumentedCommands runs the documented commands in a healthy lab. Each command must succeed, and print its
+// documented output. TestGuides covers the transcripts in docs/.
 func TestDocumentedCommands(t *testing.T) {
 	t.Parallel()
 	lab := e2etest.NewLab(t, "--lease-ttl", "5s")
+	lab.WaitForNoProblems()
 	dir := t.TempDir()
 	for name, source := range map[string]string{
 		"controlplane.yaml": "controlplane", "worker.yaml": "worker", "clusterconfig/cp-1.yaml": "controlplane", "talos/cp-1.yaml": "controlplane",
@@ -55,17 +55,7 @@ func TestDocumentedCommands(t *testing.T) {
 				continue
 			}
 			done[p.line] = true
-			for end := time.Now().Add(30 * time.Second); ; time.Sleep(200 * time.Millisecond) {
-				r := lab.Shell(at + p.line)
-				missing := p.missingLines(strings.ReplaceAll(r.Stdout+r.Stderr, lab.Name, "default"))
-				if len(missing) == 0 && (r.Code == 0 || p.output != "") {
-					break
-				}
-				if time.Now().After(end) {
-					t.Errorf("%s has %q, and below it other lines, if any: %q\n%s", p.where, p.line, missing, r)
-					break
-				}
-			}
+			step{documentedCommand: p}.check(lab, at)
 		}
 	}
 	for _, e := range unused {
@@ -74,14 +64,3 @@ func TestDocumentedCommands(t *testing.T) {
 		}
 	}
 }
-
-// missingLines returns the documented output lines that the command did not print. The documentation wraps long lines.
-func (p documentedCommand) missingLines(output string) []string {
-	printed := reduceNumbers(strings.Join(normalizeLines(output), " "))
-	return slices.DeleteFunc(normalizeLines(p.output), func(want string) bool { return strings.Contains(printed, reduceNumbers(want)) })
-}
-
-var numbers = regexp.MustCompile(`\b(at most )?N( (at most )?N| [KM]iB)*\b`)
-
-// reduceNumbers removes the difference between the forms of a size or duration, such as "at most 1s" and "0.4s ±0.2s".
-func reduceNumbers(normalized string) string { return numbers.ReplaceAllString(normalized, "N") }

@@ -16,8 +16,7 @@ import (
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
-// TestDocumentedLabRuns runs each "vipctl lab run" command in the documentation verbatim. Only the last line of
-// the documented output must appear, because the earlier lines vary between runs.
+// TestDocumentedLabRuns runs each "vipctl lab run" command in the documentation verbatim.
 func TestDocumentedLabRuns(t *testing.T) {
 	t.Parallel()
 	labtest.RequireLab(t)
@@ -41,8 +40,7 @@ func TestDocumentedLabRuns(t *testing.T) {
 			shell.Path, shell.Args[0] = "/bin/sh", "sh"
 			shell.Env = append(shell.Env, "PATH="+bin+":"+os.Getenv("PATH"))
 			r := e2etest.RunCommand(t, shell)
-			shown, printed := normalizeLines(p.output), normalizeLines(r.Stdout+r.Stderr)
-			if r.Code != 0 || (len(shown) > 0 && !slices.Contains(printed, shown[len(shown)-1])) {
+			if r.Code != 0 || matchOutput(p.output, r.Stdout+r.Stderr, []string{"cp-1", "cp-2", "cp-3"}) != nil {
 				t.Errorf("%s has %q, and below it %s\n%s", p.where, p.line, p.output, r)
 			}
 		}

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,8 +13,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
+	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
@@ -27,8 +30,14 @@ var unattended = strings.NewReplacer(
 	"vipctl monitor --", "timeout -s INT 5 vipctl monitor --",
 )
 
-// disruptiveCommand matches the commands that must succeed at the first attempt.
-var disruptiveCommand = regexp.MustCompile(`vipctl (failover-test --mode|roll) |(^|&& )talosctl |kubectl .*(delete|restart) `)
+// query matches the commands that change nothing in the cluster. All other commands must succeed at the first attempt.
+var query = regexp.MustCompile(`^vipctl (owner|etcd|doctor|can-i|power status|monitor report)[^&|]*$|^vipctl .* --dry-run|^(talosctl|kubectl) [^&|]*\bget `)
+
+// queryLimit is how long a query may take to show the documented state. Only a hang should reach this limit.
+const queryLimit = 5 * time.Minute
+
+// testDirectory matches the directory in which the commands run.
+var testDirectory = regexp.MustCompile(`/\S*/Test[^/]*/\d+`)
 
 // nightlyGuides are slow. Required tests in tests/doctor, tests/drill and tests/roll cover their procedures.
 var nightlyGuides = append([]string{"drills.md", "roll.md"}, procedureGuides...)
@@ -45,7 +54,12 @@ type procedure struct {
 	heading  string
 	labFlags []string
 	files    map[string]string
-	steps    []documentedCommand
+	steps    []step
+}
+
+// step is a command that runs in a lab.
+type step struct {
+	documentedCommand
 }
 
 // TestGuides follows the transcripts of each page, and compares the output.
@@ -86,13 +100,16 @@ func parseProcedures(page, text string) []*procedure {
 			current = &procedure{heading: heading, labFlags: strings.Fields(argument), files: map[string]string{}}
 			all = append(all, current)
 		case directive == "test":
-			current.steps = append(current.steps, documentedCommand{where: page, line: argument})
+			current.steps = append(current.steps, step{documentedCommand: documentedCommand{where: page, line: argument}})
 		case directive == "file":
 			file = argument
 		case file != "":
 			current.files[file], file = code, ""
 		case strings.HasPrefix(code, "$ "):
-			current.steps = append(current.steps, parseTranscript(page, code)...)
+			for _, command := range parseTranscript(page, code) {
+				s := step{documentedCommand: command}
+				current.steps = append(current.steps, s)
+			}
 		}
 	}
 	return slices.DeleteFunc(all, func(p *procedure) bool { return len(p.steps) == 0 })
@@ -118,26 +135,46 @@ func (p *procedure) start(t *testing.T) (lab *e2etest.Lab, setUp string) {
 
 func (p *procedure) follow(t *testing.T) {
 	lab, setUp := p.start(t)
-	for _, step := range p.steps {
-		followStep(lab, setUp, step)
+	for _, s := range p.steps {
+		s.line = unattended.Replace(s.line)
+		s.check(lab, setUp)
 	}
 }
 
-// followStep repeats a read-only command until it prints the documented output, because the cluster may still be changing.
-func followStep(lab *e2etest.Lab, setUp string, step documentedCommand) {
+// check runs the command, and compares its exit code and output. It repeats a query until both match, because the cluster
+// may still be changing.
+func (s step) check(lab *e2etest.Lab, setUp string) {
 	t := lab.T
 	t.Helper()
-	runsOnce := step.output == "" || (disruptiveCommand.MatchString(step.line) && !strings.Contains(step.line, "--dry-run"))
-	e2etest.Eventually(t, step.line+" prints the documented output", func() (string, bool) {
-		r := lab.Shell(setUp + unattended.Replace(step.line))
-		missing := step.missingLines(r.Stdout + r.Stderr)
-		problem := fmt.Sprintf("missing lines: %q\n%s", missing, r)
-		if runsOnce && (r.Code != 0 || len(missing) > 0) {
-			t.Fatalf("%s: %s", step.line, problem)
+	for end := time.Now().Add(queryLimit); ; time.Sleep(200 * time.Millisecond) {
+		// One stream keeps the order that a terminal shows.
+		r := lab.Shell(setUp + "exec 2>&1; " + s.line)
+		output := strings.ReplaceAll(testDirectory.ReplaceAllString(r.Stdout, "/root"), lab.Name, "prod")
+		err := matchOutput(s.output, output, runningControlPlanes(lab))
+		if r.Code != 0 && (s.output == "" || !query.MatchString(s.line)) && !strings.HasPrefix(s.line, "timeout ") {
+			err = errors.Join(err, fmt.Errorf("exit code %d; want 0", r.Code))
 		}
-		if len(missing) == 0 {
-			t.Logf("$ %s\n%s%s", step.line, r.Stderr, r.Stdout)
+		if err == nil {
+			t.Logf("$ %s\n%s", s.line, output)
+			return
 		}
-		return problem, len(missing) == 0
-	})
+		if !query.MatchString(s.line) || time.Now().After(end) {
+			t.Fatalf("%s: %s: %v\n%s%s", s.where, s.line, err, output, r.Stderr)
+		}
+	}
+}
+
+// runningControlPlanes returns the nodes that can have won an election.
+func runningControlPlanes(l *e2etest.Lab) (names []string) {
+	l.T.Helper()
+	status, err := l.Status(l.T.Context())
+	if err != nil {
+		l.T.Fatal(err)
+	}
+	for _, n := range status.Nodes {
+		if n.Role == lab.RoleControlPlane && n.Power != lab.PowerOff {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }

@@ -86,19 +86,3 @@ func testNoSecret(t *testing.T, lab *e2etest.Lab) {
 		}
 	}
 }
-
-// normalizeLines returns the lines of text without the values that differ between labs.
-func normalizeLines(text string) (lines []string) {
-	for line := range strings.Lines(text) {
-		words := strings.Fields(line)
-		for i, w := range words {
-			if strings.ContainsAny(w, "0123456789") {
-				words[i] = "N"
-			}
-		}
-		if len(words) > 0 && words[0] != "..." {
-			lines = append(lines, strings.Join(words, " "))
-		}
-	}
-	return lines
-}
