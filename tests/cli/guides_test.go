@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -21,13 +22,13 @@ import (
 )
 
 // guideElement matches a heading, a comment that controls the test, or a code block. See CONTRIBUTING.md.
-var guideElement = regexp.MustCompile(`(?m:^#+ (.*)$)|(?-s:<!-- (lab|test|file): (.*) -->)|` + fence.String())
+var guideElement = regexp.MustCompile(`(?m:^#+ (.*)$)|(?-s:<!-- (lab|test|file|exit): (.*) -->)|` + fence.String())
 
 // unattended replaces the start of a command that would prompt, or take too long.
 var unattended = strings.NewReplacer(
 	"vipctl failover-test --mode ", "vipctl failover-test --yes --baseline 1s --settle 2s --cooldown 0s --interval 100ms --probe-timeout 500ms --mode ",
 	"vipctl roll ", "vipctl roll --yes ",
-	"vipctl monitor --", "timeout -s INT 5 vipctl monitor --",
+	"vipctl monitor --", "start_and_stop_monitor --",
 )
 
 // query matches the commands that change nothing in the cluster. All other commands must succeed at the first attempt.
@@ -47,6 +48,20 @@ const shellFunctions = `create_daemonset() {
 	printf '{"apiVersion":"apps/v1","kind":"DaemonSet","metadata":{"name":"%s"}}' "$1" |
 		kubectl --server https://10.5.0.2:6443 -n kube-system create --validate=false -f -
 }
+start_monitor() {
+	: >monitor.log
+	vipctl monitor "$@" >>monitor.log 2>&1 &
+	until grep -q Watching monitor.log; do
+		kill -0 $! || { cat monitor.log; return 1; }
+		sleep 0.1
+	done
+}
+start_and_stop_monitor() {
+	start_monitor "$@"
+	cat monitor.log
+	kill -INT $!
+	wait $!
+}
 `
 
 // procedure is the part of a guide that runs in one lab.
@@ -57,9 +72,10 @@ type procedure struct {
 	steps    []step
 }
 
-// step is a command that runs in a lab.
+// step is a command with its expected exit code.
 type step struct {
 	documentedCommand
+	exitCode int
 }
 
 // TestGuides follows the transcripts of each page, and compares the output.
@@ -92,6 +108,7 @@ func parseProcedures(page, text string) []*procedure {
 	current := &procedure{heading: "start", files: map[string]string{}}
 	all := []*procedure{current}
 	var heading, file string
+	var exitCodes []string
 	for _, m := range guideElement.FindAllStringSubmatch(text, -1) {
 		switch directive, argument, code := m[2], m[3], dedent(m[5]); {
 		case m[1] != "":
@@ -103,11 +120,17 @@ func parseProcedures(page, text string) []*procedure {
 			current.steps = append(current.steps, step{documentedCommand: documentedCommand{where: page, line: argument}})
 		case directive == "file":
 			file = argument
+		case directive == "exit":
+			exitCodes = strings.Fields(argument)
 		case file != "":
 			current.files[file], file = code, ""
 		case strings.HasPrefix(code, "$ "):
 			for _, command := range parseTranscript(page, code) {
 				s := step{documentedCommand: command}
+				if len(exitCodes) > 0 {
+					s.exitCode, _ = strconv.Atoi(exitCodes[0])
+					exitCodes = exitCodes[1:]
+				}
 				current.steps = append(current.steps, s)
 			}
 		}
@@ -147,12 +170,12 @@ func (s step) check(lab *e2etest.Lab, setUp string) {
 	t := lab.T
 	t.Helper()
 	for end := time.Now().Add(queryLimit); ; time.Sleep(200 * time.Millisecond) {
-		// One stream keeps the order that a terminal shows.
-		r := lab.Shell(setUp + "exec 2>&1; " + s.line)
+		// The options make each command of a loop or pipeline count. One stream keeps the order that a terminal shows.
+		r := lab.Run("bash", "-e", "-o", "pipefail", "-c", setUp+"exec 2>&1; "+s.line)
 		output := strings.ReplaceAll(testDirectory.ReplaceAllString(r.Stdout, "/root"), lab.Name, "prod")
 		err := matchOutput(s.output, output, runningControlPlanes(lab))
-		if r.Code != 0 && (s.output == "" || !query.MatchString(s.line)) && !strings.HasPrefix(s.line, "timeout ") {
-			err = errors.Join(err, fmt.Errorf("exit code %d; want 0", r.Code))
+		if r.Code != s.exitCode {
+			err = errors.Join(err, fmt.Errorf("exit code %d; want %d", r.Code, s.exitCode))
 		}
 		if err == nil {
 			t.Logf("$ %s\n%s", s.line, output)
