@@ -36,6 +36,8 @@ import (
 //   - 58f0108c: a roll that stopped because its command would have rebooted a second node
 //   - 364b2da0: token settings and a requested VIP move in the snapshot, a second snapshot without quorum, and etcd backups
 //     with and without quorum, which were compressed afterward
+//   - b690fd4c: the configuration layout in the snapshot, and a baseline and new problems in a roll, which changed the token issuer
+//     of cp-1 and stopped at cp-2. A second snapshot shows the cluster after that roll. The roll's samples are omitted.
 const releases = "testdata/releases/"
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.
@@ -108,6 +110,7 @@ func TestReleasedExtensions(t *testing.T) {
 		},
 		"348a035e/roll": {"runs show last": recoveryHint, "runs list": recoveryHint},
 		"58f0108c/roll": {"runs show last": "start a new roll", "runs list": "STOPPED"},
+		"b690fd4c/roll": {"runs show last": `"service-account-issuer":"https://10.5.0.50:6443"`, "runs list": "STOPPED"},
 	} {
 		xdg.StateHome = t.TempDir()
 		if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+runs)); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -248,6 +249,26 @@ func TestContinuedRollKeepsItsBaseline(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The clock of cp-3 was wrong before this roll, which then changed the token issuer of cp-1. Only the baseline tells the two apart.
+func TestContinuedRollUsesTheBaselineOfARelease(t *testing.T) {
+	const release = "../../../pkg/commands/testdata/releases/b690fd4c/"
+	simulate(t, "stopped at cp-2", func(t *testing.T, c *simulation) {
+		var err error
+		if c.saved, err = os.ReadFile(release + "roll/01MBDX9QXWNNK8XSW8F4FPAV5P/roll.json"); err != nil {
+			t.Fatal(err)
+		}
+		r, stopped := c.continuedRoll(t), snap.Load(t, release+"snapshots/doctor-stopped-roll.json")
+		r.Env.VIPs = []netip.Addr{stopped.VIPs[0].Addr}
+		r.Env.Collect = func(context.Context) (chaos.State, error) { return chaos.State{Snapshot: stopped, Owner: "cp-3"}, nil }
+		if _, _, err := r.Plan(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if len(r.inherited) != 1 || !strings.Contains(describeProblems(r), `"service-account-issuer":"https://10.5.0.50:6443"`) {
+			t.Errorf("%d new problems: %q; want only the issuer, and the command that restores it", len(r.inherited), describeProblems(r))
+		}
+	})
 }
 
 func TestContinuedRollAddsTheSuccessorsOfANewVIP(t *testing.T) {

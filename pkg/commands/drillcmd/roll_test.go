@@ -125,6 +125,10 @@ func TestReleasedRoll(t *testing.T) {
 				clusterID: "mBqNS6eQaKKTxzV2sO8Ax4IWOQSTr5-LVKIbiCOWeMo=", current: "cp-3", attempt: "cp-3",
 				versions: []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.1"}},
 			},
+			"b690fd4c": {
+				clusterID: "2uwh3qumnfaD7RfNJaRK0dBBuhERgdxIF5clLTtf_78=", attempt: "cp-2",
+				versions: []runstate.NodeVersions{{Node: "cp-1", Before: "v1.12.6", After: "v1.12.6"}, {Node: "cp-2", Before: "v1.12.6", After: "v1.12.6"}},
+			},
 			"d4a542c1": {
 				clusterID: "smmQThCHiLEsHQ8rIuwIdUTDVVLblQcg5x1qozcyJDU=",
 				versions:  []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.2"}},
