@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
@@ -59,7 +60,7 @@ func TestDemoAsDocumented(t *testing.T) {
 	start := time.Now()
 	r := e2etest.RunCommand(t, d.Cmd)
 	if elapsed := time.Since(start); elapsed > limit {
-		t.Errorf("the demo took %s; want at most %s", elapsed, limit)
+		testenv.TimingErrorf(t, "the demo took %s; want at most %s", elapsed, limit)
 	}
 	checkDemoOutput(t, r, time.Minute)
 	d.checkNothingIsLeft(t)
