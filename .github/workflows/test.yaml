@@ -48,4 +48,4 @@ jobs:
           go-version-file: go.mod # the macOS runner has no go in its PATH
       - run: go run ./cmd/vipctl version
       - run: go test ./internal/util/neterror ./internal/backup/...
-      - run: go test ./pkg/commands -run EtcdBackup # file handling and child processes differ between systems
+      - run: go test ./pkg/commands -run 'Etcd(Backup|Verify)' # file handling and child processes differ between systems
