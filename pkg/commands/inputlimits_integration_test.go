@@ -3,6 +3,7 @@
 package commands
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
@@ -16,5 +17,13 @@ func TestSnapshotOfALargeClusterOpens(t *testing.T) {
 	loaded, err := readSnapshot(t.Context(), nil, path)
 	if err != nil || len(loaded.Nodes[2].Discovery.Value) != 5000 {
 		t.Fatalf("the workers were not loaded: %v", err)
+	}
+}
+
+func TestSnapshotSizeIsLimited(t *testing.T) {
+	h := newHarness(t)
+	h.F.Streams.In = endlessReader{}
+	if code := h.Run("owner", "--from", "-"); code != 2 || !strings.Contains(h.Err.String(), "error: --from: stdin is too large") {
+		t.Errorf("owner --from - = exit code %d, stderr %q; want 2 and a size error", code, h.Err)
 	}
 }

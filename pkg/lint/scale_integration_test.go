@@ -4,6 +4,7 @@ package lint
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
@@ -43,5 +44,17 @@ func TestMistakesAreFoundAmongManyFiles(t *testing.T) {
 		if len(findings) != 1 || findings[0].ID != tt.want {
 			t.Errorf("%s with %s: got %+v, want only %s", tt.kind, tt.file.Name, findings, tt.want)
 		}
+	}
+}
+
+// TestLimitsFindingsPerDocument checks that findings are capped and that the cap is reported.
+func TestLimitsFindingsPerDocument(t *testing.T) {
+	text := "machine:\n"
+	for i := range 3000 {
+		text += fmt.Sprintf("  key%d: x\n", i)
+	}
+	_, result := lintAndFormat(t, files{"a.yaml": text})
+	if n := len(result.Findings); n < 100 || n > 1000 || !strings.Contains(result.Findings[0].What, "first 499") {
+		t.Errorf("lint has %d findings, the first %+v; want some hundred, and that there are more", n, result.Findings[0])
 	}
 }

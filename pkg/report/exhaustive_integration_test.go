@@ -4,11 +4,13 @@ package report
 
 import (
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -47,6 +49,26 @@ func TestNothingIsWiderThanTheTerminal(t *testing.T) {
 			if got := stripColor(render(t, Style{Width: 80, Color: true}, Table, doc)); got != narrow {
 				t.Errorf("%s, %T in color:\n%s\nwant the text\n%s", name, doc, got, narrow)
 			}
+		}
+	}
+}
+
+func TestDegradedRowsAreNotOK(t *testing.T) {
+	fraction := regexp.MustCompile(`^(\d+)/(\d+) `)
+	for _, name := range snapshotNames(t) {
+		for _, line := range doctorOf(loadSnapshot(t, name)).summary {
+			if counts := fraction.FindStringSubmatch(line.Text); counts != nil && counts[1] != counts[2] && line.Status == checks.Pass {
+				t.Errorf("%s: %+v; want another status", name, line)
+			}
+		}
+	}
+}
+
+func TestDoctorNamesProblemsInsteadOfChecks(t *testing.T) {
+	for _, name := range snapshotNames(t) {
+		screen := render(t, Style{}, Table, doctorOf(loadSnapshot(t, name)))
+		if strings.Contains(screen, "did not pass") || strings.Contains(screen, "did not find the cause") {
+			t.Errorf("%s: want the problem instead of a reference to the checks:\n%s", name, screen)
 		}
 	}
 }

@@ -3,7 +3,12 @@
 package roll
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -447,4 +452,85 @@ func TestRollRepairsACluster(t *testing.T) {
 			want: pass, wantActed: allNodes, wantCaveat: "new member",
 		},
 	})
+}
+
+func TestRollChecksEachCall(t *testing.T) {
+	for name, tt := range gateTests {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			if tt.fault != nil {
+				c.during(0, forever, tt.fault)
+			}
+			s := &script{simulation: c, calls: make(chan *PendingCall, maxQueuedCalls)}
+			r := c.newRoll("./script {}", tt.accept...)
+			r.All, r.Left, r.NoReboot, r.Env.Calls = false, []string{"cp-2"}, tt.noReboot, s.calls
+			r.Env.StartCommand = func(ctx context.Context, _ cluster.Node) (<-chan error, error) {
+				s.ctx = ctx
+				exited := make(chan error, 1)
+				go func() {
+					tt.run(s)
+					exited <- ctx.Err()
+				}()
+				return exited, nil
+			}
+			result, err := c.run(t.Context(), r)
+
+			if got := strings.Join(s.ran, " "); got != tt.wantRan {
+				t.Errorf("calls that ran = %q; want %q", got, tt.wantRan)
+			}
+			if tt.wantError == "" && result != chaos.ResultPass {
+				t.Errorf("result = %s, %v; want a pass", result, err)
+			}
+			if tt.wantError != "" && (result != cmp.Or(tt.wantFailure, chaos.ResultStopped) || !strings.Contains(err.Error(), tt.wantError) || r.Current != nil) {
+				t.Errorf("result = %s, %v; want a stop with %q, and an incomplete action", result, err, tt.wantError)
+			}
+			caveats := strings.Join(c.caveats, "\n")
+			if !strings.Contains(caveats, tt.wantCaveat) || (tt.wantCaveat == "" && strings.Contains(caveats, "in advance")) {
+				t.Errorf("caveats = %q; want %q", caveats, tt.wantCaveat)
+			}
+			isWarning := func(line string) bool { return strings.HasPrefix(line, "warning: the command also changes") }
+			if slices.ContainsFunc(c.progress, isWarning) != strings.Contains(tt.wantCaveat, "also changed") {
+				t.Errorf("progress = %q; want a warning only for a change of other nodes", c.progress)
+			}
+			if saved := c.continuedRoll(t).Attempt; saved != nil && tt.wantRan == "patch" && len(saved.Calls) != 1 {
+				t.Errorf("saved calls = %+v; want only the call that ran", saved.Calls)
+			}
+		})
+	}
+}
+
+func TestTimeoutsPauseARoll(t *testing.T) {
+	for name, timeouts := range timeoutPatterns {
+		for when, start := range map[string]time.Duration{"plan": 0, "check": pollInterval / 2, "command": 3 * time.Second, "verification": 13 * time.Second} {
+			simulate(t, name+" during the "+when, func(t *testing.T, c *simulation) {
+				end := start + time.Minute
+				c.during(start, end, timeouts)
+				c.commandTime, c.command = 10*time.Second, func(*simulation, int) error {
+					if isNow([2]time.Duration{start, end}) {
+						t.Error("the command ran while the nodes could not be observed")
+					}
+					return nil
+				}
+				r := c.newRoll(patch)
+				r.All, r.Left = false, []string{"cp-2"}
+				if result, err := c.run(t.Context(), r); result != chaos.ResultPass {
+					t.Errorf("result = %s, %v; want a pass", result, err)
+				}
+				c.expectNoAccusation(t)
+			})
+		}
+	}
+}
+
+func TestLastingTimeoutsStopARoll(t *testing.T) {
+	for when, start := range map[string]time.Duration{"check": pollInterval / 2, "command": 3 * time.Second} {
+		simulate(t, when, func(t *testing.T, c *simulation) {
+			c.during(start, forever, timeoutPatterns["every node"])
+			c.commandTime, c.command = 10*time.Second, rebootsInto(noChange)
+			result, err := c.run(t.Context(), c.newRoll(reboot))
+			if result == chaos.ResultPass || len(c.acted) > 0 || !strings.Contains(fmt.Sprint(err), "could not observe") {
+				t.Errorf("result = %s, %v after %q; want no action, because the nodes could not be observed", result, err, c.acted)
+			}
+			c.expectNoAccusation(t)
+		})
+	}
 }

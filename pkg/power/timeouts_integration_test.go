@@ -3,8 +3,10 @@
 package power
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -16,6 +18,17 @@ import (
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
+
+func TestErrorIsUnsureAfterEarlierRequest(t *testing.T) {
+	t.Parallel()
+	f := &disconnectingSession{}
+	checkSetFails(t, &device{timeout: Timeout, open: func(context.Context, Settings, string) (session, error) {
+		if f.requested {
+			return nil, errors.New("connection refused")
+		}
+		return f, nil
+	}}, false, true, "connection refused", "")
+}
 
 // The fake Tasmota follows https://tasmota.github.io/docs/Commands/, and takes its web password as an argument.
 func TestRecipeForTasmota(t *testing.T) {
