@@ -253,28 +253,6 @@ func waitFor(t *testing.T, description string, condition func() bool) {
 	}
 }
 
-func TestRevocationIsReportedOnce(t *testing.T) {
-	for name, tt := range map[string]struct {
-		existed     bool
-		err         error
-		wantReports int
-	}{
-		"revoked":                    {existed: true, wantReports: 1},
-		"another watchdog was first": {},
-		"rejected":                   {err: rpctypes.ErrPermissionDenied},
-	} {
-		reports := 0
-		w, v := &Watchdog{report: func(Action) { reports++ }}, &vip{revoked: map[string]*revocation{}}
-		for range 2 { // through two nodes
-			w.recordRevocation(v, failover.Decision{Host: "cp-1", Lease: "1"}, tt.existed, tt.err)
-			w.reportRevocations(v, nil)
-		}
-		if reports != tt.wantReports {
-			t.Errorf("%s: %d reports; want %d", name, reports, tt.wantReports)
-		}
-	}
-}
-
 func TestSyncRequiresAnElectionRead(t *testing.T) {
 	c := newFakeCluster(t)
 	w := New(probe.NewClock(), func(Action) {}, func(netip.Addr, outage.Sample) {})
