@@ -3,11 +3,15 @@ package testenv
 import (
 	"errors"
 	"net"
+	"os"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 )
+
+// lockedVariable marks the process that holds the lock, and its children, which would otherwise wait for their parent.
+const lockedVariable = "VIPCTL_TEST_LAB_LOCK"
 
 // AwaitOtherLabs waits until no other test process on this machine uses labs. This process then holds the lock until it exits.
 //
@@ -15,6 +19,9 @@ import (
 // slowly that requests time out, and vipctl correctly refuses to act.
 func AwaitOtherLabs(t testing.TB) {
 	t.Helper()
+	if os.Getenv(lockedVariable) != "" {
+		return
+	}
 	if _, err := acquireLabLock(); err != nil {
 		t.Fatal(err)
 	}
@@ -24,8 +31,11 @@ func AwaitOtherLabs(t testing.TB) {
 var acquireLabLock = sync.OnceValues(func() (net.Listener, error) {
 	for {
 		lock, err := net.Listen("unix", "@vipctl-lab-tests")
+		if err == nil {
+			return lock, os.Setenv(lockedVariable, "yes")
+		}
 		if !errors.Is(err, syscall.EADDRINUSE) {
-			return lock, err
+			return nil, err
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
