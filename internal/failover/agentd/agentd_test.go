@@ -86,4 +86,7 @@ func TestQueryReadiness(t *testing.T) {
 	stop()
 	<-ended
 	expect(false, "no agent")
+
+	first.serve(ctx, socket, t.Errorf) // an agent that is stopped as it starts
+	expect(false, "no agent")
 }

@@ -36,7 +36,8 @@ func newState() *state {
 
 func (s *state) set(now agentlog.State) { s.current.Store(&now) }
 
-// serve writes the state to every client that connects to the socket, until ctx is canceled.
+// serve writes the state to every client that connects to the socket, until ctx is canceled. The socket is closed
+// when serve returns.
 func (s *state) serve(ctx context.Context, socket string, log func(format string, args ...any)) {
 	if runtime.GOOS != "linux" {
 		return // other systems have no abstract sockets and would create a file
@@ -51,7 +52,12 @@ func (s *state) serve(ctx context.Context, socket string, log func(format string
 		}
 		l, err = net.Listen("unix", socket)
 	}
-	context.AfterFunc(ctx, func() { _ = l.Close() })
+	go s.respond(ctx, l)
+	<-ctx.Done()
+	_ = l.Close()
+}
+
+func (s *state) respond(ctx context.Context, l net.Listener) {
 	for ctx.Err() == nil {
 		c, err := l.Accept()
 		if err != nil {
