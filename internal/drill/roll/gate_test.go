@@ -52,7 +52,7 @@ func (s *script) talosctl(args string, effects ...func()) {
 		pending.deadline, _ = ctx.Deadline()
 	}
 	runCall(s.calls, pending, func() {
-		if call.ChangesConfig() && s.changeTime > 0 && pause.For(ctx, s.changeTime) != nil {
+		if call.ChangesConfig() && s.changeTime > 0 && pause.For(pending.ctx, s.changeTime) != nil {
 			return
 		}
 		s.mu.Lock()

@@ -480,7 +480,8 @@ func TestRollChecksEachCall(t *testing.T) {
 			if tt.wantError == "" && result != chaos.ResultPass {
 				t.Errorf("result = %s, %v; want a pass", result, err)
 			}
-			if tt.wantError != "" && (result != cmp.Or(tt.wantFailure, chaos.ResultStopped) || !strings.Contains(err.Error(), tt.wantError) || r.Current != nil) {
+			failure := cmp.Or(tt.wantFailure, chaos.ResultStopped)
+			if tt.wantError != "" && (result != failure || !strings.Contains(err.Error(), tt.wantError) || r.Current != nil) {
 				t.Errorf("result = %s, %v; want a stop with %q, and an incomplete action", result, err, tt.wantError)
 			}
 			caveats := strings.Join(c.caveats, "\n")
