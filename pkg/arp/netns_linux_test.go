@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"runtime"
-	"syscall"
 	"testing"
 	"time"
 
@@ -15,37 +13,13 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/vipctl/vipctl/internal/testutil/netnstest"
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // TestMain runs the tests again in new user and network namespaces, so that
 // they do not require root or change the host's network.
-func TestMain(m *testing.M) {
-	const inside = "VIPCTL_TEST_INSIDE"
-	if os.Getenv(inside) != "" {
-		os.Exit(testenv.Run(m.Run))
-	}
-	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
-	cmd.Env = append(os.Environ(), inside+"=yes")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	if os.Geteuid() != 0 {
-		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
-		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Geteuid(), Size: 1}}
-		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getegid(), Size: 1}}
-	}
-	if err := cmd.Start(); err != nil {
-		os.Exit(testenv.Run(m.Run)) // newHost explains the failure
-	}
-	err := cmd.Wait()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		os.Exit(exit.ExitCode())
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-}
+func TestMain(m *testing.M) { os.Exit(testenv.Run(func() int { return netnstest.RunAll(m) })) }
 
 // host is a network namespace with an interface eth0.
 type host struct {
@@ -65,17 +39,11 @@ func newHost(t *testing.T) *host {
 		h.ns, err = netns.New()
 		created <- err
 	}()
-	err := <-created
-	switch {
-	case err == nil:
-		t.Cleanup(func() { _ = h.ns.Close() })
-		return h
-	case os.Getenv("VIPCTL_LAB") == "required":
-		t.Fatalf("VIPCTL_LAB=required, but network namespaces cannot be created: %v", err)
-	default:
-		t.Skipf("network namespaces cannot be created here: %v", err)
+	if err := <-created; err != nil {
+		testenv.SkipUnavailable(t, fmt.Errorf("failed to create a network namespace: %w", err))
 	}
-	return nil
+	t.Cleanup(func() { _ = h.ns.Close() })
+	return h
 }
 
 // do runs f in the namespace, on a thread that is discarded afterward. An

@@ -24,6 +24,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
@@ -242,8 +243,8 @@ func TestPod(t *testing.T) {
 // helm runs helm and returns its output.
 func helm(t *testing.T, args ...string) string {
 	t.Helper()
-	if _, err := exec.LookPath("helm"); err != nil && os.Getenv("VIPCTL_LAB") != "required" {
-		t.Skip(err)
+	if _, err := exec.LookPath("helm"); err != nil {
+		testenv.SkipUnavailable(t, err)
 	}
 	r := e2etest.RunCommand(t, exec.CommandContext(t.Context(), "helm", args...))
 	if r.Code != 0 {

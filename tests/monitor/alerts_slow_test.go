@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
@@ -22,10 +23,7 @@ import (
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("prometheus"); err != nil {
-		if os.Getenv("VIPCTL_LAB") == "required" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		testenv.SkipUnavailable(t, err)
 	}
 	lab := e2etest.NewLab(t, "--lease-ttl", "7s")
 	monitorRun := lab.Start("", "monitor", "--look-every", "3s", "--listen", "127.0.0.1:9633")

@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/vipctl/vipctl/internal/testutil/netnstest"
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // TestSYNACKResetsOnlyStaleConnections also sends packets to healthy connections, which the resetter would
@@ -64,7 +64,7 @@ func TestFormerOwnerClosesLocalClientsAndCannotSend(t *testing.T) {
 		}
 		err = kernel{}.closeSocket(sockets[0])
 		if errors.Is(err, unix.EOPNOTSUPP) {
-			netnstest.SkipUnavailable(t, fmt.Errorf("the kernel lacks CONFIG_INET_DIAG_DESTROY: %w", err))
+			testenv.SkipUnavailable(t, fmt.Errorf("the kernel lacks CONFIG_INET_DIAG_DESTROY: %w", err))
 		}
 		must(t, err)
 		if _, err := local.client.Read([]byte{0}); !errors.Is(err, unix.ECONNABORTED) {

@@ -181,7 +181,7 @@ func findViolations(t *testing.T, rows map[string]row, name, source string) (com
 		imported, _ := strconv.Unquote(spec.Path.Value)
 		ours, isOurs := strings.CutPrefix(imported, module)
 		switch {
-		case ours == "internal/testutil/testenv" && (test || strings.HasSuffix(dir, "test")):
+		case (ours == "internal/testutil/testenv" || ours == "internal/testutil/netnstest") && (test || strings.HasSuffix(dir, "test")):
 		case isOurs && inLab(dir) != inLab(ours) && dir != "pkg/commands/labcmd" && !isDevelopmentOnly:
 			complain("imports %s: only pkg/commands/labcmd knows both vipctl and the lab", ours)
 		case test: // tests may import any other package

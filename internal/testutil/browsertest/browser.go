@@ -17,16 +17,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // SkipWithoutChromium skips the test if Chromium is not installed. With VIPCTL_LAB=required, the test fails instead.
 func SkipWithoutChromium(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("chromium"); err != nil {
-		if os.Getenv("VIPCTL_LAB") == "required" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		testenv.SkipUnavailable(t, err)
 	}
 }
 

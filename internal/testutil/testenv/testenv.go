@@ -131,3 +131,13 @@ func TimingErrorf(t testing.TB, format string, args ...any) {
 	}
 	t.Errorf(format, args...)
 }
+
+// SkipUnavailable skips a test that cannot run on this machine because of err. With VIPCTL_LAB=required, as in
+// CI, the test fails instead.
+func SkipUnavailable(t testing.TB, err error) {
+	t.Helper()
+	if os.Getenv("VIPCTL_LAB") == "required" {
+		t.Fatalf("VIPCTL_LAB=required, but the test cannot run: %v", err)
+	}
+	t.Skipf("the test cannot run here: %v", err)
+}

@@ -6,18 +6,16 @@ package labtest
 import (
 	"fmt"
 	"net"
-	"os"
 	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/testenv"
 )
 
 // SkipUnavailable skips a test that cannot run here because of err. With
 // VIPCTL_LAB=required, as in CI, the test fails instead.
 func SkipUnavailable(t testing.TB, err error) {
 	t.Helper()
-	if os.Getenv("VIPCTL_LAB") == "required" {
-		t.Fatalf("VIPCTL_LAB=required, but the lab cannot run: %v", err)
-	}
-	t.Skipf("the lab cannot run here: %v", err)
+	testenv.SkipUnavailable(t, err)
 }
 
 // FreePort reserves a TCP port on 127.0.0.1 until the test ends.
