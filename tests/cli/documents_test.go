@@ -198,6 +198,7 @@ var procedureGuides = []string{"backups.md", "nodes.md", "recovery.md", "vip.md"
 // TestLinksAreValid checks that relative links point to existing files and headings. Only the syntax of web
 // URLs is checked.
 func TestLinksAreValid(t *testing.T) {
+	t.Parallel()
 	for _, name := range documentPaths(t) {
 		prose := inline.ReplaceAllString(fence.ReplaceAllString(readRepoFile(t, name), ""), "")
 		for _, m := range regexp.MustCompile(`\]\(([^)]*)\)`).FindAllStringSubmatch(prose, -1) {
@@ -226,6 +227,7 @@ func TestLinksAreValid(t *testing.T) {
 
 // TestReferencedPagesExist checks the pages and headings that the binary, the chart and the alert rules refer to.
 func TestReferencedPagesExist(t *testing.T) {
+	t.Parallel()
 	reference := regexp.MustCompile(`(?:\s|/blob/main/)(docs/[a-z-]+\.md)(?:#([a-z0-9-]+))?`)
 	check := func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || !slices.Contains([]string{".go", ".yaml", ".service"}, path.Ext(name)) {
