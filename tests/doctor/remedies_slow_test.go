@@ -209,24 +209,6 @@ func TestRemedies(t *testing.T) {
 	}
 }
 
-// Doctor reports a firewall on several nodes only while etcd is dialing them, which happens in about one of ten runs.
-func TestEtcdFirewallOnTwoNodes(t *testing.T) {
-	t.Parallel()
-	l := e2etest.NewLab(t)
-	l.WaitForNoProblems()
-	_, leader, _ := l.Roles()
-	blocked := slices.DeleteFunc([]string{"cp-1", "cp-2", "cp-3"}, func(node string) bool { return node == leader })
-	for _, node := range blocked {
-		l.Fault("inject", "etcd-firewall", node)
-	}
-	namesWrongNodes := func(p checks.Problem) bool { return p.ID == "etcd-peers-connected" && !slices.Equal(p.Nodes, blocked) }
-	for range 40 {
-		if r, doc := l.RunDoctor(); slices.ContainsFunc(doc.Problems, namesWrongNodes) {
-			t.Fatalf("want only %q to be named\n%s", blocked, r)
-		}
-	}
-}
-
 // normalizeProblems removes what varies between runs. The order of node names depends on the VIP owner. A node with
 // an invalid certificate stays reachable through another node if that node already has a connection to it.
 func normalizeProblems(s string) string {

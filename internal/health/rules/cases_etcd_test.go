@@ -163,6 +163,15 @@ func TestEtcdFaults(t *testing.T) {
 		return snap.EditNode(i, func(n *cluster.Node) { n.Peers = snap.Missing[[]cluster.Connection](cluster.Silent) })
 	}
 	timesOut := func(n *cluster.Node) { n.Reachable.Reason = cluster.Silent }
+	dialsFollowersFrom := func(port uint16) snap.Change {
+		return snap.EditNode(1, func(n *cluster.Node) {
+			for _, follower := range []int{2, 3} {
+				attempt := snap.Connection(1, follower, "SYN_SENT")
+				attempt.Local, attempt.Retransmits = netip.AddrPortFrom(snap.NodeAddr(1), port), 1
+				n.Peers.Value = append(n.Peers.Value, attempt)
+			}
+		})
+	}
 	expectProblems(t, "doctor-etcd.txt", []doctorCase{
 		{
 			name: "power is restored to one node, and only its peer connections reveal the others",
@@ -197,6 +206,13 @@ func TestEtcdFaults(t *testing.T) {
 			name:     "connectivity between two members is unknown",
 			snapshot: snap.Healthy(3, peersUnknown(2), peersUnknown(3)),
 			problems: "warn etcd-peers-connected [cp-2 cp-3]",
+		},
+		{
+			name: "a stateful firewall drops new peer connections on two of three nodes",
+			snapshot: snap.Healthy(3, snap.ForEachNode(snap.PeerTrafficAcknowledged), dialsFollowersFrom(52000), func(s *cluster.Snapshot) {
+				s.Earlier = snap.Healthy(3, snap.ForEachNode(snap.PeerTrafficAcknowledged), dialsFollowersFrom(51000))
+			}),
+			problems: "fail etcd-peers-connected [cp-2 cp-3]",
 		},
 		{
 			name:     "removed members reappear on an upgraded node",
