@@ -64,6 +64,6 @@ func TestMonitorOnLossyNetwork(t *testing.T) {
 	}
 	time.Sleep(10 * time.Second) // gives the monitor time to confirm an outage
 	if record := e2etest.MonitorRecord(t, monitorRun.StateDir); len(record.Outages) > 0 {
-		t.Errorf("the monitor recorded outages\n%s", monitorRun.StderrText())
+		t.Errorf("the monitor recorded outages: %+v\n%s", record.Outages, monitorRun.StderrText())
 	}
 }

@@ -80,7 +80,7 @@ func (od *outageDetector) handleSample(p probeResult) {
 		return
 	}
 	v := od.vips[p.vip]
-	if v == nil {
+	if v == nil || v.untestable != "" { // a probe that was in flight can finish after probing has stopped
 		return
 	}
 	if monitor.IsOverdue(p.sample) {

@@ -191,6 +191,7 @@ func (vr *vipRegistry) setUntestable(v *watchedVIP, why string) {
 		id, since = v.suspect.id, v.suspect.since
 		vr.detector.closeSuspectedOutage(v)
 	}
+	v.samples = nil // the failures belong to the gap, and must not confirm a later outage
 	v.gap = monitor.Event{ID: id, Type: monitor.Gap, VIP: v.addr.String(), StartedAt: new(vr.toWallTime(since)), Reason: why}
 	vr.record(v.gap)
 }

@@ -256,3 +256,38 @@ func TestBootAfterTheRecoveryIsNotTheCause(t *testing.T) {
 		}
 	}
 }
+
+// A poll that began before this machine lost its network can finish afterward. The probes that failed without a route must not
+// confirm an outage when another probe is lost, even if their results arrive after that poll.
+func TestProbesWithoutARouteConfirmNoOutage(t *testing.T) {
+	w := newSimulation()
+	w.tracker.untestable = func(netip.Addr) string {
+		if w.isDisconnected {
+			return "this machine has no route to the VIP"
+		}
+		return ""
+	}
+	loseProbe := func() {
+		w.send(probeResult{vip: theVIP, sample: outage.Sample{Sent: w.now - monitor.Timeout, Done: w.now, Result: outage.Timeout}})
+	}
+	w.run(30 * time.Second)
+	slowPoll := w.poll()
+	w.isDisconnected = true
+	w.run(34 * time.Second)
+	w.send(slowPoll)
+	for range 10 {
+		w.run(w.now + monitor.FastInterval)
+		loseProbe()
+	}
+	w.run(35 * time.Second)
+	w.isDisconnected = false
+	w.run(38 * time.Second)
+	w.send(w.poll())
+	w.run(42 * time.Second)
+	loseProbe()
+	w.run(time.Minute)
+
+	if len(w.outages()) > 0 {
+		t.Errorf("the monitor recorded an outage:\n%s", strings.Join(w.messages, "\n"))
+	}
+}
