@@ -45,6 +45,31 @@ func TestTwoOwnersCrash(t *testing.T) {
 	}
 }
 
+// The owner crashes and boots between two probes, so its watch disconnects before the outage is detected. A poll may already
+// find the new boot time.
+func TestOwnerCrashesBetweenTwoProbes(t *testing.T) {
+	const ms = time.Millisecond
+	for _, pollsFrom := range []time.Duration{0, 32 * time.Second} {
+		w := newSimulation()
+		w.run(30100 * ms)
+		w.owner, w.poweredOff["cp-1"] = "", w.now
+		w.run(30500 * ms)
+		w.pollsFrom = pollsFrom
+		w.boot("cp-1")
+		w.unreachableNode = "cp-1" // the watch has not reconnected yet
+		w.run(30900 * ms)
+		w.owner = "cp-2"
+		w.run(31500 * ms)
+		w.unreachableNode = ""
+		w.run(time.Minute)
+
+		want := []recordedOutage{{From: "cp-1", To: "cp-2", Cause: monitor.Crashed}}
+		if diff := cmp.Diff(want, w.outages()); diff != "" {
+			t.Errorf("polls from %v (-want +got):\n%s", pollsFrom, diff)
+		}
+	}
+}
+
 // recordedOutage holds the owners and the cause of an outage.
 type recordedOutage struct {
 	From, To string

@@ -275,7 +275,8 @@ func (ex *explainer) ownerStateDuringOutage(d *suspectedOutage, downtime monitor
 		NotServing:     ex.planner.path != nil && downtime.APIServerFailed(ex.planner.path.served[d.owner]),
 	}
 	if n := ex.nodes[d.owner]; n != nil {
-		o.Watched = !d.beganBeforeStartup() && n.wasWatchedAt(ex.wall.Add(downtime.Start-ex.now))
+		began := ex.wall.Add(downtime.Start - ex.now) // up to one probe interval after the actual start
+		o.Watched = !d.beganBeforeStartup() && (n.wasWatchedAt(began) || n.wasWatchedAt(began.Add(-monitor.Interval)))
 	}
 	for _, f := range d.findings {
 		if f.at >= downtime.Start && (f.at <= downtime.End || f.cause == monitor.ForeignHost) { // a foreign host can respond intermittently

@@ -42,6 +42,11 @@ func (ot *ownerTracker) handleAddressChange(c eventloop.AddressChange) {
 			v.lostSuccessor = &monitor.OwnershipChange{Node: n.name, Acquired: true, At: v.holders[n.addr]}
 		}
 		ot.updateOwner(v)
+		hasLostOwner := wasReachable && !isReachable && n.name == v.owner
+		if hasLostOwner && v.suspect == nil && v.isProbed {
+			// The owner may have crashed between two probes. Keep its last state, which the next poll replaces.
+			ot.detector.openSuspectedOutage(v, ot.toProbeTime(c.At))
+		}
 	}
 }
 
