@@ -35,6 +35,9 @@ func (b *Boots) DescribeBlockingServices(n *cluster.Node) (which string, left ti
 	return strings.Join(blocking, "; "), left
 }
 
+// ShutdownLimit is how long a node can take to go down. Its pods have minutes to terminate.
+const ShutdownLimit = 10 * time.Minute
+
 // StoppingSince returns the time at which a node began to stop its services, and the ID of a service that is
 // still stopping. Both are zero if the node is not stopping. The kubelet stops first.
 func StoppingSince(n *cluster.Node) (since time.Time, stuckService string) {

@@ -10,11 +10,11 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// DescribeRecentStart returns a sentence about the last start or change that the pods of a node may still be
-// completing. It returns "" if there is none within StartingLimit, or if a component has failed.
-func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
+// RecentStart returns a sentence about the last start or change that the pods of a node may still be completing, and the
+// time since then. The sentence is "" if there is no such start within StartingLimit, or if a component has failed.
+func (s *Nodes) RecentStart(n *cluster.Node) (description string, ago time.Duration) {
 	if len(n.Digests) == 0 { // only the logs distinguish a normal start from one that fails
-		return ""
+		return "", 0
 	}
 	last, ago := "", StartingLimit
 	consider := func(event string, at time.Time) {
@@ -42,9 +42,36 @@ func (s *Nodes) DescribeRecentStart(n *cluster.Node) string {
 		}
 	}
 	if last == "" || s.hasFailedComponent(n) {
-		return ""
+		return "", 0
 	}
-	return fmt.Sprintf("On %s, %s %s ago.", n.Name, last, text.ApproximateDuration(max(0, ago).Round(time.Second)))
+	ago = max(0, ago)
+	return fmt.Sprintf("On %s, %s %s ago.", n.Name, last, text.ApproximateDuration(ago.Round(time.Second))), ago
+}
+
+// IsCompletingStart reports whether RecentStart finds a start.
+func (s *Nodes) IsCompletingStart(n *cluster.Node) bool {
+	description, _ := s.RecentStart(n)
+	return description != ""
+}
+
+// LastAPIServerChange returns the last event after which Talos starts a new kube-apiserver, by the node's clock. It returns
+// the zero time if the pod's manifest is unknown.
+func LastAPIServerChange(n *cluster.Node) time.Time {
+	if !n.StaticPods.Known() {
+		return time.Time{}
+	}
+	changes := []time.Time{Service(n, "etcd").Since, Service(n, "kubelet").Since, StaticPod(n, "kube-apiserver").ChangedAt}
+	return slices.MaxFunc(changes, time.Time.Compare)
+}
+
+// StaticPod returns the node's static pod with the given name, or the zero value.
+func StaticPod(n *cluster.Node, name string) cluster.StaticPod {
+	for _, pod := range n.StaticPods.Value {
+		if pod.Name == name {
+			return pod
+		}
+	}
+	return cluster.StaticPod{}
 }
 
 // bootCompletedAt returns when Talos first reported the node as ready with its current kube-apiserver, or the zero time.

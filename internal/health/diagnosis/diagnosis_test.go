@@ -209,7 +209,7 @@ func TestRebootIsSuggestedOnlyIfEtcdToleratesIt(t *testing.T) {
 	}{
 		{"three healthy members", snap.Healthy(3), []string{"talosctl -n 192.0.2.1 reboot"}},
 		{"another node is powered off", snap.Healthy(3, snap.PoweredOff(3)), []string{"vipctl can-i reboot cp-1"}},
-		{"two members", snap.Healthy(2), []string{"vipctl can-i reboot cp-1"}},
+		{"two members", snap.Healthy(2), nil},
 		{"a single node", snap.Healthy(1), nil},
 	} {
 		d := diagnose(tt.s, func(r *diagnosis.Report) {

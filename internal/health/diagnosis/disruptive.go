@@ -14,7 +14,7 @@ import (
 func (s *Symptom) FirstNode() *cluster.Node { return s.d.Nodes.Node(s.Nodes[0]) }
 
 // AddDisruptiveSteps adds step templates that take the node down, if etcd tolerates the loss of the node. Otherwise it
-// adds advice on what to wait for.
+// adds advice on how to make the reboot safe.
 func (s *Symptom) AddDisruptiveSteps(proof remedy.Proof, templates ...string) {
 	var steps []remedy.Step
 	switch q := s.d.Etcd.Quorum; {
@@ -22,9 +22,11 @@ func (s *Symptom) AddDisruptiveSteps(proof remedy.Proof, templates ...string) {
 		steps = remedy.GuardDisruptiveSteps(proof, quorum.Won, s.ExpandSteps(templates...)...)
 	case len(s.d.Snapshot.Nodes) == 1 && q.Voters.QuorumSize() < 2:
 		steps = s.ExpandSteps("The fix requires a reboot of {node}, the only control plane node. Choose a time when the Kubernetes API can be down.")
+	case len(s.d.Snapshot.Nodes) < quorum.MinVoters && q.VoterCount() == 2: // both members are always needed
+		steps = s.ExpandSteps("The fix requires a reboot of {node}, which etcd needs for quorum. Choose a time when the Kubernetes API can be down.")
 	default:
 		steps = s.ExpandSteps(
-			"The fix requires a reboot of {node}, but etcd may need that node for quorum. Wait until the reboot is safe:",
+			"The fix requires a reboot of {node}, but etcd may need that node for quorum. First fix what makes the reboot unsafe:",
 			"$ vipctl can-i reboot {node}",
 		)
 	}

@@ -58,6 +58,7 @@ func (all Symptoms) merge() (merged Symptoms) {
 		first.lastEvents = append(first.lastEvents, s.lastEvents...)
 		first.Past = append(first.Past, s.Past...)
 		first.Impair(first.impairs|s.impairs, s.impairedNodes...)
+		first.Wait.Elapsed = max(first.Wait.Elapsed, s.Wait.Elapsed)
 		first.Breaks |= s.Breaks
 		first.Needs |= s.Needs
 		if len(first.Steps) == 0 {

@@ -91,7 +91,7 @@ func (s *Symptom) FixSteps() []remedy.Step {
 	if len(templates)+len(s.Steps) == 0 && s.Severity != Note {
 		templates = s.generalFix()
 	}
-	steps := slices.Concat(s.ExpandSteps(templates...), s.Steps, s.Fallback)
+	steps := slices.Concat(s.ExpandSteps(slices.Concat(s.waitSteps(), templates)...), s.Steps, s.Fallback)
 	for _, consequence := range s.Consequences {
 		steps = append(steps, consequence.Fallback...)
 	}

@@ -1,6 +1,6 @@
 package diagnosis
 
-var waitForStartup = []string{"Wait. A normal start takes up to two minutes. Then check again:", "$ vipctl doctor"}
+import "github.com/vipctl/vipctl/internal/health/analysis"
 
 // checkForStartup replaces the fix of a symptom that a recent start explains. Every start logs errors, so only an
 // error that the start cannot overcome keeps the symptom unchanged.
@@ -8,10 +8,11 @@ func (s *Symptom) checkForStartup() {
 	if s.SeverityAtStartup == "" || HasFix(s.Cause) {
 		return
 	}
-	start := s.d.Nodes.DescribeRecentStart(s.FirstNode())
+	start, ago := s.d.Nodes.RecentStart(s.FirstNode())
 	if line := s.selectLogLine(); start == "" || (line != nil && s.Logs.PreventsStart(*line)) {
 		return
 	}
 	s.recentStart, s.Severity, s.Logs, s.Variant = start, s.SeverityAtStartup, nil, "starting"
-	s.Fix, s.FixIfUnexplained = waitForStartup, nil
+	s.Wait = Wait{Reason: "This is normal during a start.", Limit: analysis.StartingLimit, Elapsed: ago}
+	s.Fix, s.FixIfUnexplained = []string{CheckAgain}, nil
 }

@@ -60,6 +60,8 @@ type Type struct {
 	Warning string
 	// BlockReason is the reason that can-i gives, in the form of Summary. It defaults to the summary and the evidence.
 	BlockReason string
+	// Wait is set if the symptom may resolve automatically. The fix then applies after the wait.
+	Wait Wait
 	// Fix lists what to do. A step that starts with "$ " is a command.
 	Fix []string
 	// FixIfUnexplained precedes Fix, unless the failing component's own error is known.

@@ -3,10 +3,12 @@ package restore
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -76,7 +78,7 @@ func (r Request) awaitEvidence() []remedy.Step {
 		return analysis.IsShuttingDown(n) || (r.Nodes.Boots.IsStarting(n) && !hasReachedEtcd)
 	}
 	if nodes := r.nodesMatching(isInTransition); len(nodes) > 0 {
-		return r.retry("Wait for %s to finish booting or shutting down.", names(nodes))
+		return r.await(analysis.ShutdownLimit, "%s must first finish booting or shutting down.", names(nodes))
 	}
 	return nil
 }
@@ -170,6 +172,12 @@ func (r Request) shutDown(nodes []*cluster.Node) []remedy.Step {
 // retry returns the reason why no wipe is safe yet, and the command that repeats the backup.
 func (r Request) retry(format string, args ...any) []remedy.Step {
 	return append([]remedy.Step{instruction("Do not wipe any node. "+format, args...)}, r.repeat()...)
+}
+
+// await is like retry, for a state that should end automatically within the limit.
+func (r Request) await(limit time.Duration, format string, args ...any) []remedy.Step {
+	steps := r.retry(format+" Wait up to "+text.ExactDuration(limit)+".", args...)
+	return append(steps, instruction("If the backup prints these steps again, find the cause:"), doctor)
 }
 
 func (r Request) repeat() []remedy.Step {

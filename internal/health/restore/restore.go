@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -19,7 +20,7 @@ func (r Request) avoidRestore(kept *etcdCluster) []remedy.Step {
 		// A learner keeps reporting a leader that has failed.
 		hasLeader := func(n *cluster.Node) bool { return n.LatestEtcd().Value.Leader != "" && !n.LatestEtcd().Value.Learner }
 		if slices.ContainsFunc(kept.nodes, hasLeader) {
-			return r.retry("etcd has a leader, so it may have quorum. Wait a minute.")
+			return r.await(time.Minute, "etcd has a leader, so it may have quorum.")
 		}
 		if kept.canRegainQuorum() != quorum.Lost && len(r.outdatedPeerAddresses()) == 0 {
 			return r.repair(kept)

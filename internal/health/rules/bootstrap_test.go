@@ -66,7 +66,7 @@ func TestEveryStateOfARestoreHasItsNextStep(t *testing.T) {
 		},
 		"wiped":                  {load("wiped-for-a-restore"), `original secrets.*--recover-from=FILE.*restart the clients`, `dmesg`},
 		"the alarm was restored": {snap.Healthy(1, snap.RaiseAlarm("", cluster.AlarmCorrupt)), `alarm disarm`, `Restore all nodes`},
-		"resetting":              {load("kubelet-1.34-resetting-for-restore"), `Wait for the reset`, `configuration again|any 2 of`},
+		"resetting":              {load("kubelet-1.34-resetting-for-restore"), `Wait up to 10m`, `configuration again|any 2 of`},
 		"wiped long ago":         {load("wiped-40-minutes-ago"), `--recover-from=FILE`, `dmesg`},
 		"never bootstrapped":     {load("bootstrap-forgotten"), `waiting to be bootstrapped.*10.5.0.2 bootstrap`, `dmesg`},
 		"failed restore":         {load("restore-failed-on-1.15"), `missing hash.*--recover-from=FILE`, `empty etcd`},

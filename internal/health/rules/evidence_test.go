@@ -42,16 +42,16 @@ func TestSavedSnapshotsShowFactsAndNoNoise(t *testing.T) {
 		{name: "../causes/second-vip-removed", want: `probably still campaign`, reject: `kubelet restart`},
 		{name: "../causes/firewall-blocks-only-the-vip", want: `firewall.*Keep this kubeconfig`, reject: `talosctl.* kubeconfig`},
 		{name: "../causes/talos-main-first-node-after-power-cut", want: `no quorum`, reject: `requires a reboot`},
-		{name: "../causes/talos-main-quorum-just-returned", want: `do Wait`, reject: `Find out why the kubelet`},
+		{name: "../causes/talos-main-quorum-just-returned", want: `Wait up to`, reject: `Find out why the kubelet`},
 		{name: "../reported/hostname-changed-by-upgrade", want: `whose name no machine uses`, reject: `FORMER-NAME`},
 		{name: "../reported/dead-member-blocks-replacement", want: `cannot join etcd`, reject: `bootstrap`},
 		{name: "../reported/upgraded-talos-writes-no-static-pods", want: `logs controller-runtime`, reject: `logs (-k|--namespace cri)`},
 		{name: "../reported/two-nodes-never-join-etcd", want: `get members`, reject: `Wipe`},
 		{name: "apiservers-fail-after-boot", want: `logs --namespace cri`, reject: `normal start`},
 		{name: "../owners/kubelets-failed", want: `service kubelet\n`, reject: `cannot own the VIP`},
-		{name: "../owners/vip-acquired-during-bootstrap", want: `do Wait`, reject: `another host|is stale`},
-		{name: "kubelet-1.34-apiserver-restarting", want: `do Wait`, reject: `CA bundle|kubelet restart`},
-		{name: "kubelet-1.34-just-bootstrapped", want: `do Wait`, reject: `Unauthorized|deleted|fail nodes`},
+		{name: "../owners/vip-acquired-during-bootstrap", want: `Wait up to`, reject: `another host|is stale`},
+		{name: "kubelet-1.34-apiserver-restarting", want: `Wait up to`, reject: `CA bundle|kubelet restart`},
+		{name: "kubelet-1.34-just-bootstrapped", want: `Wait up to`, reject: `Unauthorized|deleted|fail nodes`},
 		{name: "kubelet-1.34-crashing-kubelet-owns-vip", want: `keeps exiting.*--max-podz`, reject: `cannot own|only be restarting|can-i reboot`},
 		{name: "kubelet-1.34-scheduler-bad-flag", want: `cannot schedule.*kube-scheduler container`, reject: `no cause`},
 	} {
@@ -102,8 +102,8 @@ func TestOnlyErrorsAfterChangeEndNormalStart(t *testing.T) {
 		badFlag.First = badFlag.Last
 		return snap.Healthy(3, changed, snap.SetNodeResponse(2, snap.APIServerResponse(2, 500)), snap.AddLogGroups(2, "kube-apiserver", badFlag))
 	}
-	expectOutput(t, "the change added the flag", restarting(changedAgo/2), "--audit.*edit machineconfig", "do Wait")
-	expectOutput(t, "the change removed the flag", restarting(2*changedAgo), "do Wait", "--audit|machineconfig")
+	expectOutput(t, "the change added the flag", restarting(changedAgo/2), "--audit.*edit machineconfig", "Wait up to")
+	expectOutput(t, "the change removed the flag", restarting(2*changedAgo), "Wait up to", "--audit|machineconfig")
 }
 
 func TestKubeletFailuresAreNotRestarts(t *testing.T) {
@@ -129,7 +129,7 @@ func TestFailedPodIsNotNormalStart(t *testing.T) {
 			n.Stage = cluster.Got(cluster.Stage{Stage: "running", Unmet: []string{"staticPods: kube-system/kube-scheduler-cp-2 not ready"}})
 			n.StaticPods = cluster.Got([]cluster.StaticPod{{Name: "kube-scheduler", ChangedAt: snap.TestTime.Add(-time.Minute), Status: status}})
 		})
-		expectOutput(t, status.Phase, snap.Healthy(3, failed, snap.AddLogGroups(2, "kube-scheduler")), want, "do Wait")
+		expectOutput(t, status.Phase, snap.Healthy(3, failed, snap.AddLogGroups(2, "kube-scheduler")), want, "Wait up to")
 	}
 }
 

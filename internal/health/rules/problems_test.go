@@ -588,7 +588,7 @@ func TestNoFixTakesDownRequiredNode(t *testing.T) {
 			name:     "leftover VIP in a two-node cluster",
 			id:       vips.SourcesID,
 			snapshot: snap.Healthy(2, leftover),
-			want:     "vipctl can-i reboot cp-1",
+			want:     "Choose a time",
 			never:    "talosctl -n 192.0.2.1 reboot",
 		},
 		{

@@ -318,7 +318,7 @@ func defectOfFix(p checks.Problem) string {
 	if i := slices.IndexFunc(p.Commands, adminOnlyPattern.MatchString); i >= 0 && !namesRole {
 		return fmt.Sprintf("does not state that %q requires os:admin", p.Commands[i])
 	}
-	return ""
+	return defectOfWait(p)
 }
 
 // withEmptyLogs returns a copy of a snapshot in which the logs of each reachable node were read and have no errors.

@@ -10,8 +10,8 @@ import (
 // An owner that cannot reach etcd cannot hand over the VIP.
 func TestNoAdviceToHandOverWithoutEtcd(t *testing.T) {
 	for file, want := range map[string]string{
-		"../owners/partitioned-from-etcd":        "Wait up to 60s for its etcd lease to expire",
-		"../owners/partitioned-and-etcd-timeout": "Wait up to 60s for its etcd lease to expire",
+		"../owners/partitioned-from-etcd":        "lease should expire. Wait up to 60s",
+		"../owners/partitioned-and-etcd-timeout": "lease should expire. Wait up to 60s",
 		"../owners/recently-partitioned":         "vipctl etcd",
 		"apiserver-kill-owner":                   "which makes Talos move 10.5.0.50", // etcd is healthy
 	} {

@@ -281,7 +281,7 @@ func TestEachVIPFindingHasFix(t *testing.T) {
 			snapshot: snap.Healthy(3, foreignHost, snap.ServiceWithVIP("web/ingress")),
 			want:     "kubectl -n web get service ingress",
 		},
-		{name: "no owner", snapshot: snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable), want: "vipctl owner"},
+		{name: "no owner", snapshot: snap.Healthy(3, snap.ReleaseVIP(), snap.VIPUnreachable), want: "vipctl owner --election"},
 	} {
 		d := rules.Diagnose(tt.snapshot)
 		var all, commands []string

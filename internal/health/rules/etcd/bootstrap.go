@@ -38,7 +38,7 @@ var (
 	notStarted = diagnosis.Type{
 		Check: BootstrappedID, Severity: diagnosis.Fail, Breaks: diagnosis.EtcdData,
 		Summary: "etcd has not started on any node",
-		Fix:     []string{"Check again in a minute. etcd starts automatically if it has data."},
+		Wait:    diagnosis.Wait{Reason: "etcd starts automatically if it has data.", Limit: analysis.PreparingLimit},
 	}
 )
 
@@ -75,7 +75,7 @@ func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	var s *diagnosis.Symptom
 	switch {
 	case d.Nodes.Any(func(n *cluster.Node) bool { return hasJustBegunPreparing(d, n) }):
-		found.Add(&notStarted).AddFix("If etcd has no data, doctor then shows how to bootstrap or restore it.")
+		found.Add(&notStarted).AddFix(diagnosis.CheckAgain)
 		return
 	case hasPullFailed:
 		s = found.Add(&notStarted)
@@ -83,10 +83,12 @@ func checkBootstrapped(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		s.Fix = []string{
 			"Do not bootstrap yet. etcd cannot start without its image. Check whether a later pull succeeded:",
 			"$ talosctl -n {cluster} image list --namespace system",
+			"If a node lacks the image, check that it can reach the registry. Talos retries for 20 minutes, and again after a reboot.",
 			"Continue only if every node has the etcd image and etcd still does not start.",
 		}
 	case booting > 0:
 		s = found.Add(&notStarted)
+		s.Wait.Limit = analysis.StartingLimit
 	default:
 		s = found.Add(&notBootstrapped).With("queried", d.Nodes.Names())
 	}

@@ -3,6 +3,7 @@ package etcd
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -42,20 +43,23 @@ var (
 		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.FollowerNeeds | diagnosis.Hardware, Logs: evidence.Etcd,
 		Summary:          "etcd on {nodes} has no leader",
 		Impact:           "{nodes} cannot obtain an etcd lease, and therefore cannot acquire the VIP.",
-		FixIfUnexplained: []string{retryAfterElection, checkPeerNetwork},
+		Wait:             waitForElection,
+		FixIfUnexplained: []string{checkPeerNetwork},
 	}
 	leaderUnreachable = diagnosis.Type{
 		Check: LeaderID, Severity: diagnosis.Fail,
 		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.FollowerNeeds | diagnosis.Hardware, Logs: evidence.Etcd,
 		Summary: "etcd on {nodes} gets no response from the leader",
 		Impact:  "The member rejects requests, so the kube-apiserver on the same node fails too.",
-		Fix:     []string{retryAfterElection, checkPeerNetwork},
+		Wait:    waitForElection,
+		Fix:     []string{checkPeerNetwork},
 	}
 	severalLeaders = diagnosis.Type{
 		Check: LeaderID, Severity: diagnosis.Fail, Needs: diagnosis.QuorumNeeds,
 		Summary:  "the etcd members disagree on the leader or the Raft term",
 		Evidence: "The reported leaders are {leaders}.",
-		Fix:      append([]string{retryAfterElection}, showMembers...),
+		Wait:     waitForElection,
+		Fix:      showMembers,
 	}
 	elections = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Fail,
@@ -69,7 +73,8 @@ var (
 	}
 )
 
-const retryAfterElection = "Check again in a few seconds. A leader election takes about one second."
+// waitForElection allows for a few split votes, each of which takes up to twice the election timeout.
+var waitForElection = diagnosis.Wait{Reason: "A leader election may be in progress.", Limit: 10 * time.Second}
 
 func reportLeaderlessMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
 	s := found.Add(&leaderless, n.Name)

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -64,7 +65,8 @@ var (
 		Summary:     "etcd member {member} is still a learner",
 		Impact:      "The learner cannot vote, and no other node can join etcd until it is promoted.",
 		BlockReason: onlyOneLearner,
-		Fix:         []string{"Wait. A learner is promoted automatically, usually within three minutes."},
+		Wait:        diagnosis.Wait{Reason: "Talos promotes a new learner automatically, usually within three minutes.", Limit: 10 * time.Minute},
+		Fix:         showMembers,
 	}
 	stuckLearner = diagnosis.Type{
 		Check: LearnersID, Severity: diagnosis.Fail,

@@ -57,20 +57,18 @@ var (
 		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.MemberNeeds | diagnosis.EtcdQuorum | diagnosis.LearnerSlot,
 		Summary: "{nodes} {has|have} not joined etcd yet",
 		Warning: "{nodes} {is|are} waiting to join etcd.",
-		Fix:     []string{"Wait a few minutes for the join to finish."},
+		Wait:    diagnosis.Wait{Reason: "A node joins automatically, usually within three minutes.", Limit: analysis.JoiningLimit},
+		Fix:     findMembers,
 	}
 	joinOverdue = diagnosis.Type{
 		Check: MemberListsID, Severity: diagnosis.Fail,
 		Breaks: diagnosis.LocalEtcd, Needs: diagnosis.FollowerNeeds | diagnosis.EtcdQuorum | diagnosis.LearnerSlot,
-		Logs:     evidence.Etcd,
-		Summary:  "{nodes} cannot join etcd",
-		Evidence: "{node} has been waiting for {waited}.",
-		Warning:  "{nodes} cannot join etcd until this is fixed.",
-		FixIfUnexplained: []string{
-			"A node finds the etcd members through discovery or the cluster endpoint. Check that it can reach them:",
-			"$ talosctl -n {addresses} get members",
-		},
-		Fix: []string{"Do not bootstrap the node. That would create a second cluster."},
+		Logs:             evidence.Etcd,
+		Summary:          "{nodes} cannot join etcd",
+		Evidence:         "{node} has been waiting for {waited}.",
+		Warning:          "{nodes} cannot join etcd until this is fixed.",
+		FixIfUnexplained: findMembers,
+		Fix:              []string{"Do not bootstrap the node. That would create a second cluster."},
 	}
 	notMember = diagnosis.Type{
 		Check: MemberListsID, Severity: diagnosis.Fail,
@@ -78,6 +76,11 @@ var (
 		Summary: "{nodes} {is not an etcd member|are not etcd members}",
 	}
 )
+
+var findMembers = []string{
+	"A node finds the etcd members through discovery or the cluster endpoint. Check that it can reach them:",
+	"$ talosctl -n {addresses} get members",
+}
 
 var memberListsDiffer = diagnosis.Type{
 	Check: MemberListsID, Severity: diagnosis.Fail, Needs: diagnosis.QuorumNeeds,
@@ -158,7 +161,9 @@ func diagnoseJoiningNode(d *diagnosis.Diagnosis, found *diagnosis.Report, o anal
 	hasKnownCause := hasBadCertificate || (waited > analysis.StartingLimit && diagnosis.HasFix(cause))
 	hasStoppedTrying := analysis.Service(n, "etcd").State == cluster.ServiceFailed && analysis.MayAwaitEtcdCluster(n)
 	if waited <= analysis.JoiningLimit && !hasKnownCause && !hasStoppedTrying {
-		if s := found.Add(&joining, n.Name); n.Stage.Value.Stage == cluster.StageBooting {
+		s := found.Add(&joining, n.Name)
+		s.StartWaitAt(n, analysis.Service(n, "etcd").Since)
+		if n.Stage.Value.Stage == cluster.StageBooting {
 			s.Breaks = diagnosis.AllOfNode // the node's other services do not run until it has booted
 		}
 		return

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -212,7 +213,7 @@ func reportLostQuorum(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	s := found.Add(&quorumLost, missing...).With("evidence", QuorumLossEvidence(d)).With("recoverable", recoverable)
 	if d.Etcd.IsOnlyMemberStarting() {
 		s.Summary, s.Loss = "etcd is still starting", "Kubernetes is unavailable while etcd is starting."
-		s.AddFix("Check again in a minute.")
+		waitForStart(d, s, "Talos starts the other components once etcd is healthy.")
 		return
 	}
 	if d.Nodes.HasEtcdNeverRun() {
@@ -241,12 +242,22 @@ func reportLostQuorum(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	case len(recoverable) > 0:
 		s.AddFix("Bring etcd back up on {recoverable}.")
 	case len(missing) == 0:
-		s.FixIfUnexplained = []string{"Check again in a minute, in case the members have just started.", checkPeerNetwork}
+		waitForStart(d, s, "The members may have just started.")
+		s.FixIfUnexplained = []string{checkPeerNetwork}
 	}
 	if d.Nodes.Any(analysis.IsUnreachable) && d.Nodes.Any(d.Etcd.IsWaitingForQuorum) {
-		s.Fallback = s.ExpandSteps("After a power cut, start the other nodes, and wait. etcd resumes with its data, and needs no reboot or bootstrap.")
+		s.Fallback = s.ExpandSteps("After a power cut, start the other nodes. etcd resumes with its data within two minutes of their boot, " +
+			"and needs no reboot or bootstrap.")
 	}
 	s.Fallback = slices.Concat(s.Fallback, recoveryOptions(d), lastResort(d, s))
+}
+
+// waitForStart advises to wait until the etcd member that started last has had time to find a leader.
+func waitForStart(d *diagnosis.Diagnosis, s *diagnosis.Symptom, reason string) {
+	startOf := func(n *cluster.Node) time.Time { return analysis.Service(n, "etcd").Since }
+	last := slices.MaxFunc(d.Nodes.Each(), func(a, b *cluster.Node) int { return startOf(a).Compare(startOf(b)) })
+	s.Wait = diagnosis.Wait{Reason: reason, Limit: time.Minute}
+	s.StartWaitAt(last, startOf(last))
 }
 
 // recoveryOptions returns a step that states how many members restore quorum, unless all that are down are needed.

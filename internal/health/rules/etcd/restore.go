@@ -87,7 +87,7 @@ func restoreSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
 }
 
 var awaitBootstrap = []remedy.Step{
-	remedy.Instruction("The other nodes join automatically. A restored VIP returns after about a minute. Then check again:"),
+	remedy.Instruction("The other nodes join automatically. A restored VIP returns after about a minute. Then get the next step:"),
 	remedy.Command("vipctl doctor"),
 }
 
@@ -133,7 +133,7 @@ func reportAwaitingData(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	s := found.Add(&awaitingData, slices.Concat(waiting, left)...)
 	if lost = text.Without(lost, d.Nodes.NamesMatching(analysis.IsInMaintenanceMode)...); len(lost) > 0 {
-		s.With("lost", lost).AddFix("If {lost} can come back with the etcd data, wait for that. A bootstrap would create a second cluster.")
+		s.With("lost", lost).AddFix("If {lost} can come back with the etcd data, bring {lost} back instead. A bootstrap would create a second cluster.")
 	}
 	if len(left) == 0 {
 		s.Steps = bootstrapSteps(d, target)

@@ -60,7 +60,8 @@ var (
 	memberInTransition = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Fail, Breaks: diagnosis.LocalEtcd, Needs: diagnosis.Machine,
 		Summary: "etcd on {nodes} is unavailable while the {node is|nodes are} {stage}",
-		Fix:     []string{"Check again in a minute."},
+		Wait:    diagnosis.Wait{Reason: "etcd starts automatically after a boot.", Limit: analysis.StartingLimit},
+		Fix:     []string{diagnosis.CheckAgain},
 	}
 	memberStopped = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Fail,
@@ -213,6 +214,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	if d.Nodes.Boots.IsStarting(n) && len(unmatchedSubnets) == 0 {
 		s := found.Add(&memberInTransition, n.Name).With("stage", cluster.StageBooting)
 		s.Breaks, s.Needs = diagnosis.AllOfNode, diagnosis.EtcdNeeds
+		s.Wait.Elapsed = d.Snapshot.TakenAt.Sub(n.BootTime.Value)
 		return
 	}
 	t := &memberStopped

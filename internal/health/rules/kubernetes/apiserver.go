@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -53,9 +54,9 @@ var (
 	serverFailed = diagnosis.Type{
 		Check: APIServerID, Severity: diagnosis.Fail, SeverityAtStartup: diagnosis.Fail,
 		Breaks: diagnosis.LocalAPIServer, Needs: diagnosis.APIServerNeeds, Logs: evidence.APIServer,
-		Summary:          "the kube-apiserver on {nodes} is not {condition}",
-		Evidence:         "On {node}, {probe}. {pod}",
-		FixIfUnexplained: []string{"Check again in 30s. Talos restarts a kube-apiserver whenever its configuration changes."},
+		Summary:  "the kube-apiserver on {nodes} is not {condition}",
+		Evidence: "On {node}, {probe}. {pod}",
+		Wait:     diagnosis.Wait{Reason: "Talos restarts a kube-apiserver whenever its configuration changes.", Limit: analysis.StartingLimit},
 	}
 	serverEtcdFailing = diagnosis.Type{
 		Check: APIServerID, Severity: diagnosis.Unknown, Needs: diagnosis.APIServerNeeds | diagnosis.TalosAPI,
@@ -131,8 +132,8 @@ func Diagnose(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) 
 		return s
 	case analysis.ServerHidden:
 		s := found.Add(&portUnreachable, n.Name).With("evidence", describeProbe(probe)+", although Kubernetes reports the node or the pod as ready")
-		s.AddFix("Retry in 30s, because the ready status can be up to 15s old.",
-			"If the problem persists, check that no firewall blocks port {port} from this machine.")
+		s.Wait = diagnosis.Wait{Reason: "The ready status can be up to 15s old.", Limit: 30 * time.Second}
+		s.AddFix("Check that no firewall blocks port {port} from this machine.")
 		s.Needs = diagnosis.APIServerNeeds
 		if analysis.KubeAPILayerReached(n.APIServer) != analysis.HostReached { // a refusal fails kubectl, whichever host sends it
 			s.Severity = diagnosis.Unknown
@@ -155,16 +156,17 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 	probe, pod := d.Nodes.APIServers.Probe(n), n.StaticPod.Value
 	s := found.Add(&serverFailed, n.Name).With("condition", "responding").With("probe", describeProbe(probe)).With("pod", d.Nodes.DescribePod(n, pod))
 	s.Error = pod.Message
+	s.StartWaitAt(n, analysis.LastAPIServerChange(n))
 	if d.Nodes.APIServers.State(n) == analysis.ServerNotReady {
 		s.With("condition", "ready")
 	}
 	if d.Nodes.APIServers.LacksPod(n) {
-		s.Breaks |= diagnosis.Candidacy
+		s.Breaks, s.Wait = s.Breaks|diagnosis.Candidacy, diagnosis.Wait{}
 		s.FixIfUnexplained = []string{"Find out why the kubelet has not started the pod:", "$ talosctl -n {address} logs kubelet"}
 	}
 	if n.APIServerPort.Reason == cluster.Absent && d.Etcd.HasHealthyMember(n) {
 		s.With("pod", "Talos has not created the static pod.")
-		s.FixIfUnexplained = findFailingController
+		s.Wait, s.FixIfUnexplained = diagnosis.Wait{}, findFailingController
 		s.AddFix("If the controller rejects a setting, correct that setting.")
 	}
 	if d.Nodes.Count(d.Nodes.APIServers.HasFailed) == len(d.Snapshot.Nodes) {
@@ -176,7 +178,7 @@ func reportFailedServer(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clus
 		}
 		return s
 	}
-	s.FixIfUnexplained = nil
+	s.Wait, s.FixIfUnexplained = diagnosis.Wait{}, nil
 	if analysis.HasExitedAtStart(pod) {
 		s.Needs &^= diagnosis.Hardware
 		s.FixIfUnexplained = []string{"The kube-apiserver exits as it starts. Review recent changes to {apiServerSetting}."}

@@ -3,6 +3,7 @@ package kubernetes
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -194,7 +195,8 @@ func reportFailedKubelet(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		s.With("condition", "keeps exiting")
 	case d.Nodes.IsKubeletRestarting(n) && !hasCause:
 		s.Severity, s.Breaks, s.Logs = diagnosis.Warn, diagnosis.LocalKubelet, nil
-		s.FixIfUnexplained = []string{"Retry in 30s. The kubelet may only be restarting."}
+		s.Wait = diagnosis.Wait{Reason: "The kubelet may only be restarting.", Limit: 30 * time.Second}
+		s.FixIfUnexplained = []string{diagnosis.CheckAgain}
 	case kubelet.State == cluster.ServiceRunning, s.Cause == analysis.BrokenImage: // Talos does not start a running service
 		s.AddFix("After the fix, restart the kubelet:", "$ talosctl -n {addresses} service kubelet restart")
 	case kubelet.State == cluster.ServiceFailed, kubelet.State == cluster.ServiceFinished, kubelet.Why == "":

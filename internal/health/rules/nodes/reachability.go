@@ -4,6 +4,7 @@ package nodes
 
 import (
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -36,7 +37,7 @@ var ReachableCheck = diagnosis.Check{
 			"provided that the other members have quorum.",
 		"If only the Talos API has exited, the node's pods keep running, and the node keeps any VIP that it " +
 			"owns. Power-cycle such a node only if its console is frozen too. To restart the node gracefully " +
-			"instead, wait until `vipctl can-i reboot NODE` returns yes. Then shut the node down with its BMC or a " +
+			"instead, check that `vipctl can-i reboot NODE` returns yes. Then shut the node down with its BMC or a " +
 			"short press of the power button, and power it on again.",
 	},
 }
@@ -84,10 +85,8 @@ var (
 		Summary:  "the Talos API on {hosts} is not responding",
 		Evidence: runningNodeEvidence,
 		Impact:   talosAPIOutageImpact,
-		Fix: []string{
-			"Retry in a minute. Talos restarts a failed API automatically.",
-			"If the problem persists, check the console of {nodes}.",
-		},
+		Wait:     diagnosis.Wait{Reason: "Talos restarts a failed API.", Limit: time.Minute},
+		Fix:      []string{"Check the console of {nodes}."},
 	}
 )
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -63,9 +64,9 @@ var (
 	}
 	notReadyInTalos = diagnosis.Type{
 		Check: ReadyID, Severity: diagnosis.Warn, SeverityAtStartup: diagnosis.Warn, Breaks: diagnosis.Readiness,
-		Summary:          "Talos reports {nodes} as not ready",
-		Evidence:         unmetConditionsEvidence,
-		FixIfUnexplained: []string{"Check again in a minute, because the status can lag behind the services."},
+		Summary:  "Talos reports {nodes} as not ready",
+		Evidence: unmetConditionsEvidence,
+		Wait:     diagnosis.Wait{Reason: "The status can lag behind the services.", Limit: time.Minute},
 	}
 	bootIncomplete = diagnosis.Type{
 		Check: ReadyID, Severity: diagnosis.Fail, Breaks: diagnosis.Readiness, Blocks: diagnosis.AllActions,

@@ -58,14 +58,14 @@ var (
 
 const goingDownImpact = "{nodes} cannot own the VIP or vote in etcd until {it is|they are} back up."
 
-// maxShutdownTime is how long a node can take to go down. Its pods have minutes to terminate.
-const maxShutdownTime = 10 * time.Minute
+// readProgress also serves a stage that is stuck before any service has stopped, which stuckGoingDown cannot detect.
+var readProgress = []string{"Find the last task that Talos has started:", "$ talosctl -n {addresses} dmesg"}
 
-var fixByStage = map[string][]string{
-	cluster.StageRebooting:    {"Wait up to ten minutes for the running stage:", "$ talosctl -n {addresses} get machinestatus -w"},
-	cluster.StageUpgrading:    {"Do not power off {nodes} during the upgrade. Wait for the running stage:", "$ talosctl -n {addresses} get machinestatus -w"},
-	cluster.StageShuttingDown: {"Power on {nodes} when {it|they} should return to service."},
-	cluster.StageResetting:    {"Wait for the reset to finish. Then get the next step:", "$ vipctl doctor"},
+// waitReasons holds the stages that end automatically.
+var waitReasons = map[string]string{
+	cluster.StageRebooting: "The pods can take minutes to terminate.",
+	cluster.StageUpgrading: "Do not power off {nodes} during the upgrade.",
+	cluster.StageResetting: "Talos drains a node before a graceful reset.",
 }
 
 // checkStages reports nodes that are going down, and nodes that cannot start any service.
@@ -79,8 +79,8 @@ func checkStages(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			continue
 		}
 		since, stuckService := analysis.StoppingSince(n)
-		if since.IsZero() || d.Nodes.Clocks.Since(n, since) <= maxShutdownTime {
-			found.Add(&goingDown, n.Name).With("stage", stage).Fix = fixByStage[stage]
+		if since.IsZero() || d.Nodes.Clocks.Since(n, since) <= analysis.ShutdownLimit {
+			reportNodeGoingDown(found, n, since)
 			continue
 		}
 		s := found.Add(&stuckGoingDown, n.Name).With("stage", stage).With("elapsed", d.Nodes.Clocks.Since(n, since))
@@ -88,6 +88,19 @@ func checkStages(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s.With("service", stuckService).Evidence = "The {service} service is not stopping."
 		}
 		s.AddDisruptiveSteps(remedy.OnlyIf("the console shows no more progress"), endStuckStageSteps(n)...)
+	}
+}
+
+// reportNodeGoingDown reports a node that began to stop its services at the given time, which may be zero.
+func reportNodeGoingDown(found *diagnosis.Report, n *cluster.Node, since time.Time) {
+	stage := n.Stage.Value.Stage
+	s := found.Add(&goingDown, n.Name).With("stage", stage)
+	if stage == cluster.StageShuttingDown {
+		s.AddFix("Power on {nodes} when {it|they} should return to service.")
+	}
+	if reason := waitReasons[stage]; reason != "" {
+		s.Wait, s.Fix = diagnosis.Wait{Reason: reason, Limit: analysis.ShutdownLimit}, readProgress
+		s.StartWaitAt(n, since)
 	}
 }
 

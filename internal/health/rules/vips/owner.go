@@ -46,7 +46,8 @@ var (
 	noOwner = diagnosis.Type{
 		Check: OwnerID, Severity: diagnosis.Fail, Breaks: diagnosis.VIPOwner, Needs: diagnosis.OwnerNeeds, Logs: evidence.VIP, Harm: diagnosis.Unintended,
 		Summary:          "no node owns {vip}",
-		FixIfUnexplained: []string{"Check again in a minute:", "$ vipctl owner"},
+		Wait:             diagnosis.Wait{Reason: "The etcd lease of the last owner may have to expire first."},
+		FixIfUnexplained: showElection,
 	}
 	ownerUnknown = diagnosis.Type{
 		Check: OwnerID, Severity: diagnosis.Unknown,
@@ -79,7 +80,10 @@ var (
 	}
 )
 
-var showMembers = []string{"Check the etcd members:", "$ vipctl etcd"}
+var (
+	showMembers  = []string{"Check the etcd members:", "$ vipctl etcd"}
+	showElection = []string{"Check which node etcd elected:", "$ vipctl owner --election"}
+)
 
 // apiDownLoss is the loss of a VIP that no kube-apiserver serves.
 const apiDownLoss = "The Kubernetes API is down for all clients of {vip}."
@@ -121,6 +125,7 @@ func reportMissingOwner(d *diagnosis.Diagnosis, found *diagnosis.Report, v *anal
 		return slices.Contains(n.VIPs.Value, v.Addr) && analysis.HasNoCampaigns(n)
 	})
 	s := found.Add(&noOwner, nonCandidates...).On(v.Addr)
+	s.Wait.Limit = leaseExpiry(d)
 	describeOutage(d, s, v)
 	return s
 }
@@ -168,9 +173,10 @@ func reportMultipleOwners(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 	case len(d.Snapshot.VIP(v.Addr).Elections) > 0: // the election was read, but is inconclusive
 		s.AddFix("The node that acquired {vip} last should keep it. To see the moves:", "$ vipctl owner --history",
 			"A reboot of the other owner removes the address. First check that it is safe:", "$ vipctl can-i reboot")
-	case v.Ownership == vip.Disputed: // both owners were only observed once
-		s.AddFix("This may be a handover in progress, which needs no action. Check again:", "$ vipctl owner")
 	default:
+		if v.Ownership == vip.Disputed { // both owners were only observed once
+			s.Wait = diagnosis.Wait{Reason: "This may be a handover in progress.", Limit: 2 * time.Second}
+		}
 		s.AddFix("Only the elected node should own the VIP. Check which node etcd elected:", "$ vipctl owner --election")
 	}
 	return s
@@ -205,6 +211,13 @@ func ownerInSeparateCluster(d *diagnosis.Diagnosis, v *analysis.VIP) string {
 		}
 	}
 	return ""
+}
+
+// leaseExpiry returns the longest time until a lease that is no longer renewed expires.
+func leaseExpiry(d *diagnosis.Diagnosis) time.Duration {
+	timing := d.Nodes.Timing()
+	timing.Agents = false // the agents have evidently not revoked the lease
+	return timing.Crash(vip.LeadershipUnknown).Upper
 }
 
 // formatLease returns the TTL of the VIP lease for use in a message.

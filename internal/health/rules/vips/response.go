@@ -127,7 +127,7 @@ func checkResponses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			continue
 		}
 		owner := d.Nodes.Node(v.SoleOwner())
-		if d.Nodes.APIServers.HasFailed(owner) && d.Nodes.DescribeRecentStart(owner) == "" {
+		if d.Nodes.APIServers.HasFailed(owner) && !d.Nodes.IsCompletingStart(owner) {
 			s.Fallback = handoverSteps(d, s, v)
 		}
 		addWorkaround(s, workingServer(d, v.Addr))

@@ -83,8 +83,9 @@ var (
 		Check: SourcesID, Severity: diagnosis.Warn,
 		Summary: "the election for {vip} has a stale key",
 		Impact:  "The next failover will take longer.",
+		Wait:    diagnosis.Wait{Reason: "The key blocks all candidates behind it until its etcd lease expires."},
 		Fix: []string{
-			"Wait for the etcd lease of the stale key to expire. Until then, the key blocks all candidates behind it. To see the queue:",
+			"The lease is still being renewed. Find the key's node, and reboot it when {vipctl can-i reboot} allows that:",
 			"$ vipctl owner --election",
 		},
 	}
@@ -167,10 +168,13 @@ func SymptomOfFinding(d *diagnosis.Diagnosis, v *analysis.VIP, finding vip.Findi
 	if s.Evidence == "" {
 		s.With("finding", asSentence(d, finding.Text)).Evidence = "{finding}"
 	}
-	if s.Is(&foreignHost) {
+	switch {
+	case s.Is(&foreignHost):
 		adviseOnForeignHost(d, s)
-	} else if s.Is(&notElected) {
+	case s.Is(&notElected):
 		adviseOnUnelectedOwner(d, s, v, finding.Kind)
+	case s.Is(&staleKey):
+		s.Wait.Limit = leaseExpiry(d)
 	}
 	if v.SoleOwner() == "" && s.Breaks != 0 { // the failure of the owner can explain the conflict
 		s.Needs = diagnosis.VIPOwner | diagnosis.Machine
