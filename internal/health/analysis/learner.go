@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -28,4 +29,20 @@ func (s *Nodes) followsLeader(n *cluster.Node) bool {
 func (s *Nodes) isNewLearner(n *cluster.Node) bool {
 	since := Service(n, "etcd").Since
 	return n.LatestEtcd().Value.Learner && (since.IsZero() || s.Clocks.Since(n, since) <= JoiningLimit)
+}
+
+// PromotionLimit is how long Talos tries to promote a learner. It tries only in the boot in which the node has joined
+// (promoteMember in v1.14.1 internal/app/machined/pkg/system/services/etcd.go).
+const PromotionLimit = 10 * time.Minute
+
+// isLogStuck reports whether the node's Raft log did not advance between two samples, unless it has all of the leader's entries.
+func (s *Etcd) isLogStuck(n *cluster.Node) bool {
+	status := n.LatestEtcd().Value
+	if leader := s.index.nodeWithMemberID(status.Leader); leader != nil && leader.LatestEtcd().Known() {
+		if status.Index >= leader.LatestEtcd().Value.Index {
+			return false
+		}
+	}
+	before, isKnown := s.earlierEtcdStatus(n).Get()
+	return isKnown && before.Index == status.Index
 }

@@ -303,8 +303,7 @@ func (s *Etcd) findMembers() {
 			m.State, m.Detail = s.stateOf(m.Node)
 			if m.Learner && m.State != Unknown && m.State != Stopped {
 				m.State = Learning
-				before, known := s.earlierEtcdStatus(m.Node).Get()
-				if known && before.Index == m.Status().Index {
+				if s.isLogStuck(m.Node) {
 					m.State = Stuck
 				}
 			}

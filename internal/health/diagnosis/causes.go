@@ -45,6 +45,9 @@ func (d *Diagnosis) rootCauses(outcomes []Outcome, checksOf func(*Symptom) []str
 	for _, s := range all {
 		if root := s.root(); root != s {
 			root.Consequences = append(root.Consequences, s)
+			if s.Severity == Fail && root.CausesFailures {
+				root.Severity = Fail
+			}
 		} else {
 			roots = append(roots, s)
 		}
@@ -118,12 +121,12 @@ func (s *Symptom) root() *Symptom {
 }
 
 // explains reports whether s breaks a component that the other symptom needs on the node. Only a
-// failure explains a failure. Any fault on a node explains a missing fact of that node.
+// failure explains a failure, unless CausesFailures is set. Any fault on a node explains a missing fact of that node.
 func (s *Symptom) explains(other *Symptom, node string) bool {
 	if s.Severity == Note || other.Severity == Note {
 		return false
 	}
-	if other.Severity == Fail && s.Severity != Fail {
+	if other.Severity == Fail && s.Severity != Fail && !s.CausesFailures {
 		return false
 	}
 	if s.WrongVIP.IsValid() && s.WrongVIP == other.VIP {

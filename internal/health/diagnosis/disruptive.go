@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"slices"
+
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/remedy"
@@ -64,13 +66,22 @@ func (s *Symptom) AddRejoin(proof remedy.Proof) bool {
 	}
 	steps, isWipe := s.d.WipeSteps(Wipe{Node: n})
 	if isWipe {
-		steps = append(steps, remedy.Instruction("The node then rejoins etcd."))
+		steps = slices.Concat(s.learnerRemovalSteps(), steps, []remedy.Step{remedy.Instruction("The node then rejoins etcd.")})
 	} else {
 		steps = append(steps, s.ExpandSteps("Then get the next step:", "$ vipctl doctor")...)
 	}
 	steps = remedy.GuardDisruptiveSteps(proof, s.d.Etcd.Quorum.SurvivesWithout(n.Name), steps...)
 	s.Steps, s.isFixWithheld = append(s.Steps, steps...), len(steps) == 0
 	return len(steps) > 0
+}
+
+// learnerRemovalSteps removes the node's member if it is a learner, which keeps all other nodes out of etcd until then.
+func (s *Symptom) learnerRemovalSteps() []remedy.Step {
+	m, leader := s.d.Etcd.MemberOn(s.FirstNode()), s.d.Etcd.Leader
+	if m == nil || !m.Learner || leader == nil || leader.Node == nil {
+		return nil
+	}
+	return []remedy.Step{remedy.Instruction("Remove the learner from etcd:"), s.d.Talosctl(leader.Node, "etcd", "remove-member", m.ID)}
 }
 
 // AddDataComparison adds the next step for nodes that may have the data of different etcd clusters.

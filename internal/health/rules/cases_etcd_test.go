@@ -405,6 +405,7 @@ func TestEtcdFaults(t *testing.T) {
 			snapshot: snap.Healthy(3,
 				snap.JumboFramesOnOneNode,
 				snap.EditAllMemberLists(snap.LastIsLearner),
+				snap.EditEtcdStatus(1, snap.AppendEntries(5)),
 				snap.AddSecondEtcdSample(3, func(*cluster.EtcdStatus) {}),
 			),
 			problems: "fail etcd-learners [cp-3]",

@@ -42,6 +42,8 @@ var LearnersCheck = diagnosis.Check{
 	Details: []string{
 		"A new member is a learner until it has caught up with the leader, which usually takes less than three " +
 			"minutes. Until then, no other node can join, because etcd allows only one learner at a time.",
+		"Talos tries to promote a learner for ten minutes, and not after a reboot. A learner that remains after that must " +
+			"be removed and wiped, so that its node joins again.",
 		"*Source:* [siderolabs/talos#13710](https://github.com/siderolabs/talos/issues/13710).",
 	},
 }
@@ -60,13 +62,21 @@ var (
 		BlockReason: onlyOneLearner,
 	}
 	stillLearning = diagnosis.Type{
-		Check: LearnersID, Severity: diagnosis.Warn,
+		Check: LearnersID, Severity: diagnosis.Warn, CausesFailures: true,
 		Breaks: diagnosis.LocalEtcd | diagnosis.LearnerSlot, Needs: diagnosis.FollowerNeeds, Blocks: diagnosis.OnlyReset,
 		Summary:     "etcd member {member} is still a learner",
 		Impact:      "The learner cannot vote, and no other node can join etcd until it is promoted.",
 		BlockReason: onlyOneLearner,
-		Wait:        diagnosis.Wait{Reason: "Talos promotes a new learner automatically, usually within three minutes.", Limit: 10 * time.Minute},
+		Wait:        diagnosis.Wait{Reason: "Talos promotes a new learner automatically, usually within three minutes.", Limit: analysis.PromotionLimit},
 		Fix:         showMembers,
+	}
+	abandonedLearner = diagnosis.Type{
+		Check: LearnersID, Severity: diagnosis.Fail,
+		Breaks: diagnosis.LocalEtcd | diagnosis.LearnerSlot, Needs: diagnosis.FollowerNeeds, Blocks: diagnosis.OnlyReset,
+		Summary:     "Talos will not promote etcd learner {member}",
+		Evidence:    "etcd has run as a learner for {elapsed}. Talos tries to promote a learner for ten minutes, and not after a reboot.",
+		Impact:      "The learner cannot vote, and no other node can join etcd.",
+		BlockReason: onlyOneLearner,
 	}
 	stuckLearner = diagnosis.Type{
 		Check: LearnersID, Severity: diagnosis.Fail,
@@ -143,7 +153,7 @@ func diagnoseMember(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis
 		}
 		s.AddMemberRemoval(m, remedy.OnlyIf("the member has still not started after a minute"))
 	case m.State == analysis.Learning:
-		addLearnerSymptom(d, found, &stillLearning, m)
+		diagnoseLearner(d, found, m)
 	case m.State == analysis.Unknown && m.Learner:
 		s := addLearnerSymptom(d, found, &stillLearning, m)
 		s.Severity, s.Needs = diagnosis.Fail, s.Needs|diagnosis.TalosAPI
@@ -154,9 +164,39 @@ func diagnoseMember(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis
 				s.Affected = append(s.Affected, o.Node.Name)
 			}
 		}
+		if age, _ := learnerAge(d, m); age >= analysis.PromotionLimit {
+			s.AddFix("Talos has stopped trying to promote the learner. After the fix, get the steps that let the node join again:", diagnosis.CheckAgain)
+		}
 	default:
 		diagnoseVoter(d, found, m)
 	}
+}
+
+// diagnoseLearner reports a learner that is running, and is not known to be stuck.
+func diagnoseLearner(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis.Member) {
+	age, isKnown := learnerAge(d, m)
+	switch {
+	case !isKnown:
+		addLearnerSymptom(d, found, &stillLearning, m)
+	case age < analysis.PromotionLimit:
+		s := addLearnerSymptom(d, found, &stillLearning, m)
+		s.Wait.Elapsed, s.Fix = age, []string{diagnosis.CheckAgain}
+	default:
+		proof := remedy.ConfirmedBySnapshot()
+		if m.Node.EtcdMembership.Known() { // these releases can leave the promotion to the operator
+			proof = remedy.OnlyIf("you do not promote learners manually")
+		}
+		addLearnerSymptom(d, found, &abandonedLearner, m).With("elapsed", age).AddRejoin(proof)
+	}
+}
+
+// learnerAge returns how long the etcd of a learner has been running.
+func learnerAge(d *diagnosis.Diagnosis, m *analysis.Member) (age time.Duration, isKnown bool) {
+	since := analysis.Service(m.Node, "etcd").Since
+	if since.IsZero() {
+		return 0, false
+	}
+	return d.Nodes.Clocks.Since(m.Node, since), true
 }
 
 // addLearnerSymptom adds the symptom of a learner, which blocks a reset of every other node.

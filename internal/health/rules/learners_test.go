@@ -1,0 +1,57 @@
+package rules_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/rules/etcd"
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// learnerFor makes cp-3 a learner that has caught up. Its kube-apiserver is not ready, because a learner rejects requests.
+func learnerFor(age time.Duration, changes ...snap.Change) *cluster.Snapshot {
+	isLearner := []snap.Change{
+		snap.EditAllMemberLists(snap.LastIsLearner),
+		snap.EditEtcdStatus(3, func(e *cluster.EtcdStatus) { e.Learner = true }),
+		snap.SetNodeResponse(3, snap.APIServerResponse(3, 500)),
+		setServiceAge(3, "etcd", age),
+	}
+	return snap.Healthy(3, append(isLearner, changes...)...)
+}
+
+// doctor's output is in testdata/doctor-learners.txt.
+func TestLearnerIsOneProblem(t *testing.T) {
+	const problem = "fail etcd-learners [cp-3]"
+	isIdle := func(i int) snap.Change { return snap.AddSecondEtcdSample(i, snap.AppendEntries(0)) }
+	startIsUnknown := withService(3, cluster.Service{ID: "etcd", State: cluster.ServiceRunning})
+	expectProblems(t, "doctor-learners.txt", []doctorCase{
+		{name: "Talos is still trying to promote the learner", snapshot: learnerFor(4 * time.Minute), problems: problem},
+		{name: "Talos has stopped trying", snapshot: learnerFor(11 * time.Minute), problems: problem},
+		{name: "no member has new entries", snapshot: learnerFor(time.Hour, snap.ForEachNode(isIdle)), problems: problem},
+		{name: "the learner's start is unknown", snapshot: learnerFor(0, startIsUnknown), problems: problem},
+		{name: "the learner cannot catch up", snapshot: learnerFor(time.Hour, snap.LearnerStuck(3)), problems: problem},
+		{
+			name: "a reboot has interrupted the join, and the learner keeps another node out", snapshot: snapshot(t, "../causes/learner-is-never-promoted"),
+			problems: "fail etcd-learners [cp-2]; note nodes-up [cp-2]; note endpoint-not-vip []",
+		},
+	})
+}
+
+func TestLearnerIsNotWipedWithoutQuorum(t *testing.T) {
+	output, _ := doctorOutput(learnerFor(time.Hour, snap.PoweredOff(2)))
+	if strings.Contains(output, " reset ") || strings.Contains(output, "remove-member") {
+		t.Errorf("doctor changes the members without quorum:\n%s", output)
+	}
+}
+
+// Scripts that select the check rely on its released status.
+func TestNewLearnerOnlyWarns(t *testing.T) {
+	for _, r := range checks.Assess(learnerFor(time.Minute)).Run(checks.All()) {
+		if r.ID == etcd.LearnersID && r.Status != checks.Warn {
+			t.Errorf("%s = %s; want warn", r.ID, r.Status)
+		}
+	}
+}
