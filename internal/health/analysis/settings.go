@@ -45,8 +45,13 @@ func RestartsEtcdOnChange(n *cluster.Node) bool {
 
 // RunsNewerTalos reports whether the node is known to run a newer Talos release than the other node.
 func RunsNewerTalos(n, other *cluster.Node) bool {
-	release, _ := ParseRelease(n.Version.Value.Tag)
-	otherRelease, isKnown := ParseRelease(other.Version.Value.Tag)
+	return IsNewerRelease(n.Version.Value.Tag, other.Version.Value.Tag)
+}
+
+// IsNewerRelease reports whether both tags are versions, and the first is the later one.
+func IsNewerRelease(tag, other string) bool {
+	release, _ := ParseRelease(tag)
+	otherRelease, isKnown := ParseRelease(other)
 	return isKnown && release.GT(otherRelease)
 }
 

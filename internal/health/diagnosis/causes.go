@@ -63,6 +63,13 @@ func (all Symptoms) linkCauses() {
 	}
 }
 
+// unlinkCauses removes the links, because RootCauses links only the checks that its caller selects.
+func (all Symptoms) unlinkCauses() {
+	for _, s := range all {
+		s.cause = nil
+	}
+}
+
 // rank orders the root causes: failures that cost users something now, other failures, warnings, and notes. The loss of a
 // symptom that depends on other components does not count, because an earlier problem may still be its cause.
 func (s *Symptom) rank() int {

@@ -83,6 +83,7 @@ func (d *Diagnosis) runRules(finalRules []Rule) Symptoms {
 		symptom.checkForSharedCause()
 	}
 	symptoms.attributeToResources()
+	symptoms.compareWithWorkingNodes()
 	return symptoms
 }
 

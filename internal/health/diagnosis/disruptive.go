@@ -40,6 +40,12 @@ func (s *Symptom) AddReboot(proof remedy.Proof, explanation string) {
 	s.AddDisruptiveSteps(proof, explanation, "$ talosctl -n {address} reboot")
 }
 
+// AddRollback adds the return of the node to its previous Talos release, subject to the conditions of AddDisruptiveSteps.
+func (s *Symptom) AddRollback(proof remedy.Proof) {
+	s.AddDisruptiveSteps(proof,
+		"Do not upgrade any other node. Roll this node back to its previous Talos release, which reboots the node:", "$ talosctl -n {address} rollback")
+}
+
 // AddRebootIfItHelps adds a reboot if that removes the cause of a service's failure, and reports whether it does.
 func (s *Symptom) AddRebootIfItHelps() bool {
 	switch s.Cause {

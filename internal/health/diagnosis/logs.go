@@ -54,9 +54,9 @@ func (s *Symptom) QuotedLines() (lines []evidence.Group) {
 }
 
 // isExplained reports whether the failing component's own error is known. A failed request to a dependency is not
-// such an error, unless a Talos controller made the request.
+// such an error, unless a Talos controller made the request, or a recent change explains the failure.
 func (s *Symptom) isExplained() bool {
-	hasOwnLine := s.LogLine != nil && (!s.LogLine.Secondary || s.LogLine.Log == cluster.KernelLog)
+	hasOwnLine := s.LogLine != nil && (!s.LogLine.Secondary || s.LogLine.Log == cluster.KernelLog || s.difference != "")
 	return hasOwnLine || s.hasOwnError() || HasFix(s.Cause)
 }
 

@@ -40,7 +40,7 @@ func (s *Symptom) EvidenceText() string {
 	} else if s.Error != "" {
 		sentences = append(sentences, `The service status is "`+s.Error+`".`)
 	}
-	sentences = append(sentences, s.memory)
+	sentences = append(sentences, s.memory, s.Expand(s.difference))
 	var effects []string
 	for _, effect := range s.effects {
 		effects = append(effects, effect.SummaryText())
@@ -90,6 +90,9 @@ func (s *Symptom) FixSteps() []remedy.Step {
 	}
 	if len(templates)+len(s.Steps) == 0 && s.Severity != Note {
 		templates = s.generalFix()
+	}
+	if s.precaution != "" {
+		templates = slices.Concat([]string{s.precaution}, templates)
 	}
 	steps := slices.Concat(s.ExpandSteps(slices.Concat(s.waitSteps(), templates)...), s.Steps, s.Fallback)
 	for _, consequence := range s.Consequences {

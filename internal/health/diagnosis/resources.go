@@ -18,6 +18,7 @@ func (s *Symptom) Impair(resource Components, nodes ...string) {
 // becomes as severe as the symptom.
 func (all Symptoms) attributeToResources() {
 	all.linkCauses()
+	defer all.unlinkCauses()
 	for _, s := range all {
 		fault := all.findResourceFault(s)
 		if fault == nil || s.cause != nil || s.Severity == Note || s.hasUnrelatedError() {
@@ -29,9 +30,6 @@ func (all Symptoms) attributeToResources() {
 		if s.Severity == Fail {
 			fault.Severity = Fail
 		}
-	}
-	for _, s := range all {
-		s.cause = nil // RootCauses links only the checks that its caller selects
 	}
 }
 

@@ -33,6 +33,7 @@ type setting struct {
 var settings = map[string]setting{
 	"endpointSetting":    {path: "cluster.controlPlane.endpoint", document: "endpoint of KubeClusterConfig", since: documentsSince},
 	"apiServerSetting":   {path: "cluster.apiServer", document: "KubeAPIServerConfig", since: documentsSince},
+	"schedulerSetting":   {path: "cluster.scheduler", document: "KubeSchedulerConfig", since: documentsSince},
 	"sansSetting":        {path: "cluster.apiServer.certSANs", document: "certExtraSANs of KubeAPIServerConfig", since: documentsSince},
 	"subnetsSetting":     {path: "cluster.network", document: "KubeNetworkConfig", since: documentsSince},
 	"nodeIPSetting":      {path: "machine.kubelet.nodeIP.validSubnets", document: "nodeIP.validSubnets of KubeNodeConfig", since: documentsSince},
@@ -44,6 +45,11 @@ var settings = map[string]setting{
 	"etcdArgsSetting":    {path: "cluster.etcd.extraArgs", document: "extraArgs of EtcdMemberConfig", since: etcdDocumentsSince},
 	"etcdSubnetsSetting": {path: "cluster.etcd.advertisedSubnets", document: "advertisedSubnets of EtcdMemberConfig", since: etcdDocumentsSince},
 	"etcdCASetting":      {path: "cluster.etcd.ca", document: "EtcdCAConfig", since: etcdDocumentsSince},
+	"controllerManagerSetting": {
+		path:     "cluster.controllerManager",
+		document: "KubeControllerManagerConfig",
+		since:    documentsSince,
+	},
 	"kubeSpanSetting": {
 		path:     "machine.network.kubespan.filters.excludeAdvertisedNetworks",
 		document: "filters.excludeAdvertisedNetworks of KubeSpanConfig",

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // The usual values of Type.Shared.
@@ -29,15 +30,15 @@ func (s *Symptom) checkForSharedCause() {
 	if s.Shared != "" {
 		s.Fix = slices.Concat([]string{"Check what the nodes share, such as " + s.Shared + "."}, s.Fix)
 	}
-	if age, isShared := s.d.sharedConfigChange(); isShared && (s.Severity == Fail || s.IsRecurring()) {
+	if age, isShared := s.d.recentConfigChange(s.d.Nodes.Each()); isShared && (s.Severity == Fail || s.IsRecurring()) {
 		s.With("configAge", age)
 		s.Evidence = joinSentences([]string{s.Evidence, "The machine configuration of every node changed in the last {configAge}."})
 	}
 }
 
-// sharedConfigChange returns the age of the oldest change, if every node has recently received a configuration while running.
-func (d *Diagnosis) sharedConfigChange() (age time.Duration, isShared bool) {
-	for _, n := range d.Nodes.Each() {
+// recentConfigChange returns the age of the oldest change, if each of the nodes has recently received a configuration while running.
+func (d *Diagnosis) recentConfigChange(nodes []*cluster.Node) (age time.Duration, isFound bool) {
+	for _, n := range nodes {
 		// Talos also loads the configuration during a boot, before it starts trustd.
 		booted := analysis.Service(n, "trustd").Since
 		if booted.IsZero() || !n.ConfigChangedAt.Value.After(booted) {

@@ -144,6 +144,10 @@ type Symptom struct {
 	lastEvents []time.Time // the time of the last event on each node
 	quoted     *evidence.Group
 
+	// See differences.go.
+	difference string // the template of a sentence on what distinguishes the symptom's nodes, or ""
+	precaution string // the template of a step that precedes all others, or ""
+
 	// See kills.go.
 	kill   *Kill
 	memory string

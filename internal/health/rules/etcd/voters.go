@@ -297,8 +297,7 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 	case s.Cause == analysis.DataCorrupt, s.Cause == analysis.RemovedMemberData:
 		s.AddRejoin(remedy.ConfirmedBySnapshot())
 	case mayBeCausedByUpgrade && d.Nodes.Any(isOlderAndRunning):
-		s.AddDisruptiveSteps(remedy.OnlyIf("etcd has not run on %s since the upgrade", n.Name),
-			"Do not upgrade any other node. Roll this node back to its previous Talos release, which reboots the node:", "$ talosctl -n {address} rollback")
+		s.AddRollback(remedy.OnlyIf("etcd has not run on %s since the upgrade", n.Name))
 	case s.AddRebootIfItHelps():
 	case service.State == cluster.ServiceFailed, keepsOldSettings:
 		s.AddEtcdRestart()

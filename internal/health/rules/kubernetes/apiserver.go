@@ -43,10 +43,9 @@ var APIServerCheck = diagnosis.Check{
 			"yet, as during startup | not counted as serving by `can-i`, drills and rolls |\n" +
 			"| `/readyz` returns a status other than 200, 401 or 403, or it does not return 200 and the kubelet " +
 			"reports that the pod is not ready | fail |",
-		"To move the VIP away from a failed kube-apiserver, first fix any other node that is not serving, because " +
-			"it could become the next owner. Then run `talosctl -n NODE service kubelet restart` for the VIP owner. " +
-			"The handover requires that the owner's etcd member has a leader. Otherwise, wait up to a minute for the " +
-			"owner's etcd lease to expire.",
+		"To move the VIP away from a failed kube-apiserver, run `talosctl -n NODE service kubelet restart` for the VIP owner. " +
+			"Repeat that if the next owner is not serving either. " +
+			"If the owner's etcd member has no leader, the VIP moves only when the owner's etcd lease expires.",
 	},
 }
 

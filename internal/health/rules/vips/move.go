@@ -138,16 +138,25 @@ func (m Move) SuccessorNames() []string {
 
 // handoverSteps returns the steps that move a VIP away from an owner that is not serving. Talos
 // leaves a VIP on its owner for as long as the owner can renew its etcd lease. A handover requires
-// that the owner reaches etcd and that every possible successor is serving.
+// that the owner reaches etcd, and that every possible successor either is serving or can hand the VIP over in turn.
+//
+// A kubelet restart sends only the owner to the end of the election. A waiting candidate keeps its place.
 func handoverSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP) []remedy.Step {
-	owner := v.SoleOwner()
-	if successorsServe, _ := PredictMove(d, v, owner).Verdict(); successorsServe != diagnosis.Pass || d.Etcd.Quorum.SurvivesWithout(owner) != quorum.Won {
+	owner, failing := v.SoleOwner(), failingSuccessors(d, v)
+	successorsServe, _ := PredictMove(d, v, slices.Concat(failing, []string{owner})...).Verdict()
+	if successorsServe != diagnosis.Pass || d.Etcd.Quorum.SurvivesWithout(owner) != quorum.Won {
 		return nil
 	}
 	switch canResign, reason := CanResign(d, owner); canResign {
 	case diagnosis.Pass:
-		return s.ExpandSteps("If clients cannot wait for the fix, restart the kubelet, which makes Talos move {vip} to another node:",
+		steps := s.ExpandSteps("If clients cannot wait for the fix, restart the kubelet, which makes Talos move {vip} to another node:",
 			"$ talosctl -n {address} service kubelet restart")
+		for _, n := range d.Nodes.FilterByNames(failing) {
+			steps = append(steps,
+				remedy.Instruction("If "+n.Name+" acquires the VIP, move it on to a working node in the same way:"),
+				remedy.Command("talosctl -n %s service kubelet restart", n.At()))
+		}
+		return steps
 	case diagnosis.Fail:
 		s.With("reason", reason).With("downtime", text.Seconds(MaxDowntime(d, v, owner).Truncate(time.Second)))
 		return s.ExpandSteps("{node} cannot release {vip}, because {reason}. Its etcd lease should expire. "+
@@ -155,6 +164,18 @@ func handoverSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP
 	default:
 		return s.ExpandSteps("Check the etcd member on {node}, which needs a leader to release {vip}:", "$ vipctl etcd")
 	}
+}
+
+// failingSuccessors returns the possible successors whose kube-apiserver has failed, and that could release the VIP again.
+func failingSuccessors(d *diagnosis.Diagnosis, v *analysis.VIP) (names []string) {
+	for _, successor := range PredictMove(d, v, v.SoleOwner()).To {
+		n := d.Nodes.Node(successor.Node)
+		canResign, _ := CanResign(d, n.Name)
+		if d.Nodes.APIServers.HasFailed(n) && canResign == diagnosis.Pass && analysis.IsKubeletHealthy(n) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }
 
 // MaxDowntime returns the longest time for which a VIP is down if its owner goes down.
