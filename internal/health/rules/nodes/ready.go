@@ -78,7 +78,6 @@ var (
 )
 
 var (
-	cordoned       = diagnosis.Type{Check: ReadyID, Severity: diagnosis.Note, Summary: "{nodes} {is|are} cordoned"}
 	extensionExits = diagnosis.Type{
 		Check: ReadyID, Severity: diagnosis.Warn, IsLatent: true,
 		Summary: "{service} on {nodes} keeps exiting",
@@ -98,9 +97,6 @@ var vpnExtensions = []string{"ext-nebula", "ext-netbird", "ext-tailscale", "ext-
 func checkReadiness(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	stuck := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return classifyReadiness(d, n) == &bootIncomplete })
 	for _, n := range d.Nodes.Each() {
-		if n.Cordoned.Value {
-			found.Add(&cordoned, n.Name)
-		}
 		services, untilReboot := d.Nodes.Boots.DescribeBlockingServices(n)
 		if services == "" && (!n.Stage.Known() || IsReady(d, n)) {
 			continue

@@ -22,7 +22,7 @@ var VersionsCheck = diagnosis.Check{
 	Evidence: []diagnosis.Evidence{
 		diagnosis.FromEachNode("Talos version", func(n *cluster.Node) cluster.Fact[cluster.Version] { return n.Version }).Required(),
 	},
-	Rules:    []diagnosis.Rule{checkVersions, checkUnknownRelease},
+	Rules:    []diagnosis.Rule{checkVersions, checkCordons, checkUnknownRelease},
 	RunsLast: true,
 	Details: []string{
 		"Talos rolls back to the previous release if the new release fails to boot, for example because its " +
