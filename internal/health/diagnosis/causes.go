@@ -53,7 +53,7 @@ func (d *Diagnosis) rootCauses(outcomes []Outcome, checksOf func(*Symptom) []str
 		}
 	}
 	slices.SortStableFunc(roots, func(a, b *Symptom) int { return a.rank() - b.rank() })
-	return roots
+	return roots.joinNotes()
 }
 
 // linkCauses visits the symptoms in reverse order, so that the earlier of two that explain each other becomes the cause.

@@ -1,10 +1,12 @@
 package diagnosis
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
@@ -69,6 +71,22 @@ func (all Symptoms) merge() (merged Symptoms) {
 		}
 	}
 	return merged
+}
+
+// joinNotes combines the notes that have a JointSummary. It only affects the output, because each note can block other actions.
+func (all Symptoms) joinNotes() (joined Symptoms) {
+	for _, s := range all {
+		first := analysis.FindFirst(joined, func(other *Symptom) bool { return s.JointSummary != "" && other.JointSummary == s.JointSummary })
+		if first == nil {
+			joined = append(joined, s)
+			continue
+		}
+		nodes := slices.Concat(first.Nodes, first.Affected, s.Nodes, s.Affected)
+		slices.Sort(nodes)
+		first.Nodes, first.Past = slices.Compact(nodes), nil
+		first.Summary, first.Evidence = s.JointSummary, cmp.Or(first.Evidence, s.Evidence)
+	}
+	return joined
 }
 
 func (s *Symptom) addVIPOf(part *Symptom) {

@@ -51,6 +51,8 @@ type Type struct {
 
 	// Summary states the problem in one short clause, in lower case and without a period.
 	Summary string
+	// JointSummary, if set, is the summary of one note that replaces all notes with the same JointSummary.
+	JointSummary string
 	// Evidence is what was observed, in full sentences. If it names a single {node}, it is an example, and symptoms are
 	// merged even if their evidence differs.
 	Evidence string

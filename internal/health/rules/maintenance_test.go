@@ -2,6 +2,7 @@ package rules_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -21,5 +22,20 @@ func TestUnfinishedDrainIsOneProblem(t *testing.T) {
 			name: "the upgraded node was not uncordoned", snapshot: snap.Healthy(3, onCurrentRelease, isUpgraded, isCordoned(2)),
 			problems: "warn versions-alike []; note nodes-ready [cp-2]",
 		},
+	})
+}
+
+func TestConsecutiveRebootsAreOneNote(t *testing.T) {
+	shutDownAt := func(seconds ...int) *cluster.Snapshot {
+		s := snap.Healthy(len(seconds), snap.ForEachNode(snap.BootedAfterShutdown))
+		for i, n := range s.Each() {
+			n.StaticPod.Value.Ended.At = n.StaticPod.Value.Ended.At.Add(time.Duration(seconds[i]-120) * time.Second)
+		}
+		return s
+	}
+	expectProblems(t, "doctor-reboots.txt", []doctorCase{
+		{name: "one after another", snapshot: shutDownAt(0, 20, 40, 60, 80), problems: "note nodes-up [cp-1 cp-2 cp-3 cp-4 cp-5]"},
+		{name: "two together, and then another", snapshot: shutDownAt(0, 5, 35), problems: "note nodes-up [cp-1 cp-2 cp-3]"},
+		{name: "two groups", snapshot: shutDownAt(0, 2, 40, 42, 44), problems: "note nodes-up [cp-1 cp-2 cp-3 cp-4 cp-5]"},
 	})
 }

@@ -37,8 +37,9 @@ var (
 	}
 	followUpReboot = diagnosis.Type{
 		Check: UpID, Severity: diagnosis.Note, MayBlock: diagnosis.AllActions, MayBePlanned: true,
-		Summary:  "{nodes} rebooted {gap} after {first}",
-		Evidence: "If the reboot was not planned, find its cause before taking another node down.",
+		Summary:      "{nodes} rebooted {gap} after {first}",
+		JointSummary: rebootedInTurn,
+		Evidence:     "If the reboot was not planned, find its cause before taking another node down.",
 	}
 	simultaneousBoots = diagnosis.Type{
 		Check: UpID, Severity: diagnosis.Note,
@@ -47,6 +48,8 @@ var (
 	}
 )
 
+const rebootedInTurn = "{nodes} rebooted within minutes of each other"
+
 // sameMoment is the longest gap between two shutdowns or boots that count as simultaneous.
 const sameMoment = 15 * time.Second
 
@@ -54,11 +57,17 @@ const sameMoment = 15 * time.Second
 // when it crashed, so nodes that booted together may have gone down far apart.
 func checkSimultaneousBoots(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	reportSimultaneousEvents(d, found, "booted at about the same time, each after a crash or power loss", d.Nodes.Boots.LastCrash)
-	reportSimultaneousEvents(d, found, "shut down at about the same time and booted again", d.Nodes.Boots.LastGracefulShutdown)
+	for _, s := range reportSimultaneousEvents(d, found, "shut down at about the same time and booted again", d.Nodes.Boots.LastGracefulShutdown) {
+		if d.Snapshot.TakenAt.Sub(s.Past[0].From) < analysis.CrashLoopWindow+time.Minute { // as long as followUpReboot is reported
+			s.JointSummary = rebootedInTurn
+		}
+	}
 }
 
 // reportSimultaneousEvents reports each group of nodes on which an event occurred less than sameMoment after the previous one.
-func reportSimultaneousEvents(d *diagnosis.Diagnosis, found *diagnosis.Report, event string, age func(*cluster.Node) (time.Duration, bool)) {
+func reportSimultaneousEvents(
+	d *diagnosis.Diagnosis, found *diagnosis.Report, event string, age func(*cluster.Node) (time.Duration, bool),
+) (reported diagnosis.Symptoms) {
 	times := map[string]time.Time{}
 	for _, n := range d.Nodes.Each() {
 		if ago, occurred := age(n); occurred && ago < evidence.RecentPeriod {
@@ -73,7 +82,7 @@ func reportSimultaneousEvents(d *diagnosis.Diagnosis, found *diagnosis.Report, e
 		}
 		if size > 1 {
 			s := found.Add(&simultaneousBoots, slices.Sorted(slices.Values(names[:size]))...).With("event", event).At(times[names[0]])
-			s.Variant = names[0]
+			s.Variant, reported = names[0], append(reported, s)
 			for _, n := range d.Nodes.FilterByNames(s.Nodes) {
 				if n.BootTime.Value.After(s.Past[0].To) {
 					s.Past[0].To = n.BootTime.Value
@@ -82,6 +91,7 @@ func reportSimultaneousEvents(d *diagnosis.Diagnosis, found *diagnosis.Report, e
 		}
 		names = names[size:]
 	}
+	return reported
 }
 
 // checkFollowUpReboots reports nodes that have just shut down cleanly within a minute after another node. Maintenance
@@ -96,7 +106,7 @@ func checkFollowUpReboots(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			firstAgo, firstWasShutDown := d.Nodes.Boots.LastGracefulShutdown(first)
 			if gap := firstAgo - ago; firstWasShutDown && gap >= sameMoment && gap < time.Minute {
 				s := found.Add(&followUpReboot, n.Name).With("gap", gap).With("first", first.Name)
-				s.BlockedNodes = d.Etcd.Quorum.NodesNeededWithout(n.Name)
+				s.Affected, s.BlockedNodes = []string{first.Name}, d.Etcd.Quorum.NodesNeededWithout(n.Name)
 				back := cmp.Or(analysis.Service(first, "etcd").Since, first.StaticPod.Value.StartedAt)
 				if !back.IsZero() && d.Nodes.Clocks.Since(first, back) > ago-time.Second { // a pod status has whole seconds
 					s.MayBlock = nil
