@@ -3,6 +3,7 @@ package checks
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -83,5 +84,17 @@ func TestNoNodeIsRetiredBesideARunningNonMemberThatCannotBeQueried(t *testing.T)
 	a := Assess(snap.Healthy(3, snap.Retired(1), snap.Retired(2), snap.Down(2, cluster.Refused)))
 	if order, err := a.InOrder(Reboot); err != nil || len(order) != 3 {
 		t.Errorf("InOrder() = %+v, %v; want three nodes, because cp-1 and cp-2 may form another etcd cluster", order, err)
+	}
+}
+
+// For a few seconds after its reset, a node refuses connections instead of being off.
+func TestNodeThatIsPoweringOffAfterItsResetIsOneProblem(t *testing.T) {
+	a := Assess(snap.Load(t, "testdata/causes/node-was-just-retired.json"))
+	if got, want := formatProblems(a.Problems(a.Run(All()))), "warn nodes-answer [cp-4]; note vip-release [cp-1 cp-2 cp-3]"; got != want {
+		t.Errorf("problems = %s; want %s", got, want)
+	}
+	p, err := a.CanI(Actions[2], "cp-4")
+	if err != nil || p.Answer != Yes || !strings.Contains(p.Reason, "retired") {
+		t.Errorf("CanI(%s, cp-4) = %+v, %v; want the released answer, yes, and the retirement as its reason", p.Action, p, err)
 	}
 }

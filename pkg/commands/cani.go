@@ -173,6 +173,15 @@ func printUpgradeHints(streams *cli.Streams, snapshot *cluster.Snapshot, image s
 	}
 }
 
+// withoutPossiblyRetiredNodes omits a yes for a node that is still powering off after its reset. Other answers decide the exit code.
+func withoutPossiblyRetiredNodes(snapshot *cluster.Snapshot, items []checks.Permission) []checks.Permission {
+	etcd := analysis.Analyze(snapshot)
+	return slices.DeleteFunc(items, func(p checks.Permission) bool {
+		n := snapshot.Node(p.Node)
+		return p.Answer == checks.Yes && n != nil && etcd.MayBeRetired(n)
+	})
+}
+
 func nodeNamesOf(items []checks.Permission) (names []string) {
 	for _, p := range items {
 		names = append(names, p.Node)
@@ -204,6 +213,9 @@ func evaluatePermissions(f *factory.Factory, assessment *checks.Assessment, acti
 	doc, err := report.NewPermissions(assessment, action, node...)
 	if err != nil {
 		return doc, err
+	}
+	if len(node) == 0 {
+		doc.Items = withoutPossiblyRetiredNodes(assessment.Snapshot, doc.Items)
 	}
 	// Behind a proxy, --nodes lists the nodes to connect to and is not a filter.
 	if len(node) > 0 || len(f.Flags.Nodes) == 0 || assessment.Snapshot.Forwarded {

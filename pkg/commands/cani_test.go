@@ -64,3 +64,10 @@ func TestShutdownRecipeOmitsARetiredNode(t *testing.T) {
 		t.Errorf("exit code %d, stdout %q; want 0, and commands for cp-1 to cp-3", code, stdout)
 	}
 }
+
+func TestCanIOmitsANodeThatIsPoweringOffAfterItsReset(t *testing.T) {
+	stdout, _, code := vipctl(t, "can-i upgrade -o jsonpath={.items[*].node} --from ../checks/testdata/causes/node-was-just-retired.json")
+	if code != 0 || strings.TrimSpace(stdout) != "cp-2 cp-3 cp-1" {
+		t.Errorf("exit code %d, stdout %q; want 0, and the three members", code, stdout)
+	}
+}

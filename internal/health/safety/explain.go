@@ -20,6 +20,8 @@ func (p *Policy) WhySafe(action Action, name string) (why string) {
 	n, voters, rest := p.snapshot.Node(name), p.etcd.Quorum.Voters, p.etcd.Quorum.VotersAfterRemoval(name)
 	certain, _ := p.etcd.Quorum.VotesWithout(name)
 	switch {
+	case n != nil && p.etcd.MayBeRetired(n):
+		why = name + " is unreachable and not an etcd member, so it may have been retired"
 	case n != nil && analysis.IsUnreachable(n):
 		why = name + " is unreachable, but etcd has quorum without it"
 	case action.Leaves:

@@ -103,7 +103,7 @@ func checkAPIServers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		found.Add(&podsUnreported)
 	}
 	for _, n := range d.Nodes.Each() {
-		if !analysis.AppearsDown(n) {
+		if !analysis.AppearsDown(n) && !d.Etcd.MayBeRetired(n) {
 			Diagnose(d, found, n)
 		}
 	}

@@ -242,7 +242,7 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	case cluster.Refused:
 		s.MayBlock = diagnosis.OnlyReset
 		s.BlockReason = "the node's data may be intact on a disk that Talos cannot unlock, so check its console first"
-		if member == nil && d.Etcd.IsComplete() { // as at the end of a reset
+		if d.Etcd.MayBeRetired(n) {
 			adviseOnOfflineNode(d, s, n)
 		}
 	case cluster.Expired:
