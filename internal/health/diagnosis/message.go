@@ -98,7 +98,7 @@ func (s *Symptom) FixSteps() []remedy.Step {
 	for _, consequence := range s.Consequences {
 		steps = append(steps, consequence.Fallback...)
 	}
-	return dropRepeatedSteps(steps)
+	return s.d.withWorkingAPI(dropRepeatedSteps(steps))
 }
 
 // generalFix returns the step templates for a symptom whose fix was withheld, or whose error has no known fix.

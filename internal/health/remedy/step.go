@@ -50,6 +50,15 @@ func (s Step) After(guard Step) Step {
 // IsCommand reports whether the step can be pasted into a shell.
 func (s Step) IsCommand() bool { return len(s.calls) > 0 }
 
+// UsesKubeconfigServer reports whether the step is a kubectl command that connects to the server in the kubeconfig.
+func (s Step) UsesKubeconfigServer() bool {
+	if len(s.calls) != 1 {
+		return false
+	}
+	_, b := s.calls[0].classify()
+	return b.target == kubernetes && !slices.Contains(s.calls[0].args, "--server")
+}
+
 // String returns Text.
 func (s Step) String() string { return s.Text() }
 

@@ -38,7 +38,8 @@ var AgentsCheck = diagnosis.Check{
 
 var (
 	agentMissing = diagnosis.Type{
-		Check: AgentsID, Severity: diagnosis.Warn, Needs: diagnosis.Machine | diagnosis.LocalKubelet, IsLatent: true,
+		Check: AgentsID, Severity: diagnosis.Warn,
+		Needs: diagnosis.Machine | diagnosis.LocalKubelet | diagnosis.EtcdQuorum | diagnosis.EtcdData, IsLatent: true,
 		Summary:  "no fast failover agent runs on {nodes}",
 		Evidence: "Other control plane nodes run an agent.",
 		Impact:   "While {that node|one of these nodes} is the etcd leader, the VIP will be down for up to {lease} if another node owns the VIP and crashes.",
@@ -96,6 +97,9 @@ func checkAgents(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			found.Add(&agentNotWorking, n.Name).With("error", n.AgentTrouble).With("lease", formatLease(d))
 		} else if d.Nodes.LacksAgent(n) {
 			s := found.Add(&agentMissing, n.Name).With("lease", formatLease(d))
+			if len(d.Etcd.Members) == 0 { // the kubelet cannot get its pods from any other node either
+				s.Needs |= diagnosis.LocalEtcd
+			}
 			if n.AgentPodReason != "" {
 				s.With("reason", n.AgentPodReason).Evidence = "Kubernetes reports the pod's status as {reason}."
 			}

@@ -20,7 +20,7 @@ import (
 // checkClientPath reports the first failure on the path from a client to the Kubernetes API, provided
 // that another path works. useVIP returns the steps that switch the client to the VIP.
 func checkClientPath(d *diagnosis.Diagnosis, found *diagnosis.Report, endpoint cluster.Endpoint, useVIP switchToVIP) (failed bool) {
-	working := workingServer(d, netip.Addr{})
+	working := d.WorkingServer(netip.Addr{})
 	if working == "" {
 		return false
 	}
@@ -121,7 +121,7 @@ func checkPortAndCertificates(d *diagnosis.Diagnosis, found *diagnosis.Report, e
 			if endpoint.Name == d.Nodes.ClientEndpoints.ClusterEndpoint() {
 				s.Steps = d.MoveEndpointSteps("https://" + strings.TrimSuffix(u.Host, ":"+u.Port()) + ":" + listening)
 			}
-			addWorkaround(s, workingServer(d, netip.Addr{}))
+			addWorkaround(s, d.WorkingServer(netip.Addr{}))
 			return true
 		}
 	}
@@ -140,7 +140,7 @@ func checkCertificateName(d *diagnosis.Diagnosis, found *diagnosis.Report, endpo
 	if len(nodes) == 0 || analysis.IsValidForHost(endpoint.Certificate, host) { // --tls-sni-cert-key adds a second certificate
 		return false
 	}
-	addWorkaround(found.Add(&kubernetes.CertificateLacksName, nodes...).With("host", host), workingServer(d, netip.Addr{}))
+	addWorkaround(found.Add(&kubernetes.CertificateLacksName, nodes...).With("host", host), d.WorkingServer(netip.Addr{}))
 	return true
 }
 

@@ -3,12 +3,10 @@ package vips
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
-	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -130,7 +128,7 @@ func checkResponses(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if d.Nodes.APIServers.HasFailed(owner) && !d.Nodes.IsCompletingStart(owner) {
 			s.Fallback = handoverSteps(d, s, v)
 		}
-		addWorkaround(s, workingServer(d, v.Addr))
+		addWorkaround(s, d.WorkingServer(v.Addr))
 	}
 }
 
@@ -265,25 +263,6 @@ func checkResponders(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			}
 		}
 	}
-}
-
-// workingServer returns the address and port of a kube-apiserver that works from this machine, or ""
-// if there is none. It prefers a VIP other than the excluded one to a node.
-func workingServer(d *diagnosis.Diagnosis, excluded netip.Addr) string {
-	for i, v := range d.Snapshot.VIPs {
-		if v.Addr != excluded && d.VIPs[i].API.State() == analysis.APIServing && !analysis.IsForeignServer(v.APIServer.Value) {
-			return d.APIServerAddress(v.Addr)
-		}
-	}
-	if d.Etcd.Quorum.CurrentStatus() != quorum.Won {
-		return ""
-	}
-	for _, n := range d.Nodes.Each() {
-		if analysis.IsServingStatus(n.APIServer.Value.Status) && d.Nodes.APIServers.IsServing(n) && !analysis.LosesPackets(n) {
-			return d.APIServerAddress(n.Addr)
-		}
-	}
-	return ""
 }
 
 // addWorkaround adds the steps that point kubectl at a working server, unless the server is "".

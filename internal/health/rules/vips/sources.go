@@ -229,7 +229,7 @@ func adviseOnForeignHost(d *diagnosis.Diagnosis, s *diagnosis.Symptom) {
 	if server := facts.APIServer.Value; slices.Contains(server.Certificate.DNSNames, "kubernetes") && describeForeignServer(d, server, "") != "" {
 		s.AddFix("Do not change the other host unless it is a former node of this cluster. Its own cluster needs {vip}.",
 			"Give this cluster another VIP. See "+diagnosis.VIPGuide)
-		addWorkaround(s, workingServer(d, s.VIP))
+		addWorkaround(s, d.WorkingServer(s.VIP))
 		return
 	}
 	if !facts.Service.Known() {
