@@ -39,7 +39,7 @@ var fixByCause = map[analysis.FailureCause][]string{
 		"Compare the node's addresses with {nodeIPSetting} and {etcdSubnetsSetting}. Talos also excludes the pod and service subnets:",
 		"$ talosctl -n {addresses} get addresses",
 		"$ talosctl -n {addresses} get nodeipconfigs -o yaml",
-		"If the addresses are right, correct the setting:",
+		"If the addresses are right, correct the setting. If that is etcd's setting, list the nodes' subnet{andNoVIP}:",
 		EditConfig,
 	},
 	analysis.PortInUse: {"Find the process that uses the port, and move it to another port:", ListListeners},

@@ -2,9 +2,11 @@ package diagnosis
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -69,6 +71,19 @@ func (s setting) location(d *Diagnosis) string {
 
 // EtcdSubnetsSetting returns the name of the setting that selects etcd's peer address.
 func (d *Diagnosis) EtcdSubnetsSetting() string { return settings["etcdSubnetsSetting"].location(d) }
+
+// VIPExclusion returns the clause that keeps every VIP out of etcd's subnets, or "" without a VIP. Since Talos 1.15, etcd also
+// listens on those subnets, so it may otherwise restart whenever its node acquires a VIP.
+func (d *Diagnosis) VIPExclusion() string {
+	var entries []string
+	for _, v := range d.VIPs {
+		entries = append(entries, "!"+netip.PrefixFrom(v.Addr, v.Addr.BitLen()).String())
+	}
+	if len(entries) == 0 {
+		return ""
+	}
+	return ", and end etcd's list with " + text.List(entries) + " to exclude the " + text.SingularOrPlural(entries, "VIP", "VIPs")
+}
 
 // namesEtcdSetting reports whether a template has the placeholder of a setting in the etcd configuration.
 func namesEtcdSetting(template string) bool {

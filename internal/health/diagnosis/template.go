@@ -23,6 +23,7 @@ import (
 //	{other}                  the address of a reachable node without the symptom, for a command that any node can run
 //	{each}, {every}          in a command, repeats the command for each of {addresses} or {cluster}
 //	{vip}, {server}, {port}  the symptom's VIP or all VIPs, the VIP with the kube-apiserver port, and that port
+//	{andNoVIP}               after advice on etcd's subnets, the clause that excludes each VIP
 //	{uplink}                 what connects the nodes to their network
 //	{vipctl doctor}          in a sentence, any vipctl command in quotes, with the selection of the cluster
 //	{is|are}                 the first text for a single node, and the second for several
@@ -116,6 +117,7 @@ var builtInPlaceholders = map[string]func(*Symptom) []string{
 	"cluster":   func(s *Symptom) []string { return s.d.reachableAddresses(nil) },
 	"other":     func(s *Symptom) []string { return first(s.d.reachableAddresses(s.Nodes)) },
 	"uplink":    func(s *Symptom) []string { return []string{s.d.Nodes.DescribeUplink()} },
+	"andNoVIP":  func(s *Symptom) []string { return []string{s.d.VIPExclusion()} },
 	"vip":       (*Symptom).vips,
 	"server":    func(s *Symptom) []string { return []string{s.d.APIServerAddress(s.serverAddress())} },
 	"port": func(s *Symptom) []string {

@@ -140,8 +140,8 @@ func (r Request) conditions(kept *etcdCluster) (steps []remedy.Step) {
 			instruction("Keep a lost node off until it is reinstalled. With its old data, it could form a second cluster."))
 	}
 	if outdated := r.outdatedPeerAddresses(); len(outdated) > 0 {
-		steps = append(steps, instruction("Continue only if the peer addresses %s cannot return, and %s selects a permanent address on every node.",
-			text.List(outdated), r.EtcdSubnetsSetting()))
+		steps = append(steps, instruction("Continue only if the peer addresses %s cannot return. "+
+			"First make %s select a permanent address on every node%s.", text.List(outdated), r.EtcdSubnetsSetting(), r.VIPExclusion()))
 	}
 	if suspect := r.nodesMatching(func(n *cluster.Node) bool { return analysis.EtcdFailureCause(n) == analysis.DataSuspect }); len(suspect) > 0 {
 		steps = append(steps, instruction("Continue only if etcd on %s fails at every start because of its data.", names(suspect)))

@@ -1,6 +1,8 @@
 package rules_test
 
 import (
+	"net/netip"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -67,5 +69,32 @@ func TestEtcdChangeRespectsQuorum(t *testing.T) {
 		if got := strings.Join(editedNodes(problems[i]), " "); got != tt.wantEdited || strings.Contains(fix, "reboot") != tt.wantsReboot {
 			t.Errorf("%s: edited nodes = %q; want %q, and a reboot: %t\n%s", name, got, tt.wantEdited, tt.wantsReboot, fix)
 		}
+	}
+}
+
+// Since Talos 1.15, etcd also listens on the advertised subnets, and may restart when its node acquires a VIP in them.
+func TestAdviceOnEtcdSubnetsExcludesEachVIP(t *testing.T) {
+	files, err := filepath.Glob(sharedTestdata + "*/*.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	advised := 0
+	for _, file := range files {
+		s := snap.Load(t, file)
+		for _, p := range problemsOf(s) {
+			fix := strings.Join(p.Do, "\n")
+			if !strings.Contains(fix, "advertisedSubnets") {
+				continue
+			}
+			advised++
+			for _, v := range s.VIPs {
+				if exclusion := "!" + netip.PrefixFrom(v.Addr, v.Addr.BitLen()).String(); strings.Count(fix, exclusion) != 1 {
+					t.Errorf("%s: want %s once in:\n%s", file, exclusion, fix)
+				}
+			}
+		}
+	}
+	if advised == 0 {
+		t.Error("no snapshot has advice on advertisedSubnets")
 	}
 }

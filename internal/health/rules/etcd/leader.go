@@ -162,7 +162,7 @@ func adviseOnTunnel(d *diagnosis.Diagnosis, s *diagnosis.Symptom) bool {
 		return false
 	}
 	s.With("tunnel", analysis.TunnelOf(m.Node, analysis.PeerAddr(m))).Evidence += " The members connect through the VPN interface {tunnel}."
-	s.AddFix("Check the latency of the VPN. If the nodes share a LAN, set {etcdSubnetsSetting} to its subnet:",
+	s.AddFix("Check the latency of the VPN. If the nodes share a LAN, set {etcdSubnetsSetting} to its subnet{andNoVIP}:",
 		diagnosis.EditAllConfigs)
 	s.AddFixIfEtcdNeedsReboot(rebootToApplySettings)
 	return true

@@ -25,8 +25,8 @@ var PeerAddressesCheck = diagnosis.Check{
 		"Reboot a node only when `vipctl can-i reboot NODE` allows it. A member with a wrong peer address can still " +
 			"connect to the other members, but two such members cannot reach each other.",
 		"By default, Talos advertises a node's lowest IP address for etcd, so an additional address, for example " +
-			"from a VPN, can replace the peer address. Set `cluster.etcd.advertisedSubnets` to the nodes' subnet to " +
-			"prevent that. *Source:* [siderolabs/talos#9075](https://github.com/siderolabs/talos/issues/9075).",
+			"from a VPN, can replace the peer address. Set `cluster.etcd.advertisedSubnets` to the nodes' subnet and " +
+			"`!VIP/32` to prevent that. *Source:* [siderolabs/talos#9075](https://github.com/siderolabs/talos/issues/9075).",
 	},
 }
 
@@ -56,7 +56,7 @@ var (
 		Summary:  "etcd on {nodes} uses a different subnet than the other members",
 		Evidence: "The address is {peerAddress}, but the other members use addresses in {subnet}.",
 		Fix: []string{
-			"Before any node reboots, set {etcdSubnetsSetting} and {nodeIPSetting} to {subnet}:",
+			"Before any node reboots, set {etcdSubnetsSetting} and {nodeIPSetting} to {subnet}{andNoVIP}:",
 			diagnosis.EditAllConfigs,
 		},
 	}
@@ -72,14 +72,14 @@ var (
 		Summary:  "etcd on {nodes} advertises a shared address",
 		Evidence: "Every node has the address {peerAddress}.",
 		Impact:   "A member that dials this address connects to itself.",
-		Fix:      []string{"Set {etcdSubnetsSetting} to the nodes' subnet:", diagnosis.EditAllConfigs},
+		Fix:      []string{setSubnets, diagnosis.EditAllConfigs},
 	}
 	cniPeerAddress = diagnosis.Type{
 		Check: PeerAddressesID, Severity: diagnosis.Warn, IsLatent: true,
 		Summary:  "etcd on {nodes} advertises an address of the CNI plugin",
 		Evidence: "etcd on {node} uses {peerAddress} on {link}.",
 		Impact:   "The CNI plugin needs the Kubernetes API to create that interface, so etcd cannot regain quorum after a power cut.",
-		Fix:      []string{"Set {etcdSubnetsSetting} to the nodes' subnet:", diagnosis.EditAllConfigs},
+		Fix:      []string{setSubnets, diagnosis.EditAllConfigs},
 	}
 	dhcpPeerAddress = diagnosis.Type{
 		Check: PeerAddressesID, Severity: diagnosis.Note,
@@ -90,12 +90,11 @@ var (
 	advertisesVIP = diagnosis.Type{
 		Check: NotOnVIPID, Severity: diagnosis.Fail,
 		Summary: "etcd on {nodes} advertises the VIP {vip}",
-		Fix: []string{
-			"Set {etcdSubnetsSetting} to the nodes' subnet, and add !{prefix} to exclude the VIP:",
-			diagnosis.EditAllConfigs,
-		},
+		Fix:     []string{setSubnets, diagnosis.EditAllConfigs},
 	}
 )
+
+const setSubnets = "Set {etcdSubnetsSetting} to the nodes' subnet{andNoVIP}:"
 
 // checkPeerSubnets reports members that use a different subnet than most members. That is a failure if it does harm.
 func checkPeerSubnets(d *diagnosis.Diagnosis, found *diagnosis.Report) {
@@ -173,8 +172,7 @@ func checkAdvertisedVIP(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			m := d.Etcd.MemberOn(n)
 			isListed := m != nil && slices.ContainsFunc(slices.Concat(m.PeerURLs, m.ClientURLs), hasVIP)
 			if isListed || slices.Contains(n.Advertise.Value, v.Addr) {
-				s := found.Add(&advertisesVIP, n.Name).On(v.Addr).With("prefix", netip.PrefixFrom(v.Addr, v.Addr.BitLen()))
-				s.AddFixIfEtcdNeedsReboot(rebootToApplySettings)
+				found.Add(&advertisesVIP, n.Name).On(v.Addr).AddFixIfEtcdNeedsReboot(rebootToApplySettings)
 			}
 		}
 	}

@@ -81,7 +81,7 @@ var (
 		Impact:   "The etcd members cannot reach each other.",
 		Fix: []string{
 			"Restore these addresses. If a VPN provides them, repair the VPN. If DHCP assigns them, reserve them.",
-			"If the addresses cannot return, set {etcdSubnetsSetting} to the nodes' subnet, and restore etcd.",
+			"If the addresses cannot return, set {etcdSubnetsSetting} to the nodes' subnet{andNoVIP}. Then restore etcd.",
 		},
 	}
 )

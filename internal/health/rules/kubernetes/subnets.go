@@ -33,7 +33,7 @@ func checkSubnetFilters(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		if subnets := analysis.UnmatchedSubnets(n, n.EtcdConfig.Value.AdvertisedSubnets); len(subnets) > 0 && !analysis.IsEtcdStopped(n) {
 			s := found.Add(&noAddressInSubnets, n.Name).With("service", "etcd").With("subnets", subnets)
 			s.Check = etcd.PeerAddressesID
-			s.AddFix("Otherwise, correct {etcdSubnetsSetting}:", diagnosis.EditConfig)
+			s.AddFix("Otherwise, correct {etcdSubnetsSetting}{andNoVIP}:", diagnosis.EditConfig)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -76,12 +77,16 @@ func checkAllowedSubnets(c *model.Cluster, report reportFunc) {
 
 // checkSubnetList checks the subnets of one component. A mismatch is an error only if all node addresses are known.
 func (n *nodeNetwork) checkSubnetList(c *model.Cluster, m *model.Machine, component string, list *tree.Node, report reportFunc) {
-	const advice = "List the subnet of the nodes."
+	advice, exclusions := "List the subnet of the nodes.", ""
+	if list == m.EtcdSubnets && len(c.VIPs) > 0 {
+		advice, exclusions = "List the subnet of the nodes, and then these entries:", vipExclusions(c)
+	}
+	advice += exclusions
 	subnets := parseSubnets(list)
 	matchesOther := func(subnet netip.Prefix) bool { return !subnet.IsSingleIP() || !slices.Contains(c.VIPs, subnet.Addr()) }
 	fix := advice
 	if i := slices.IndexFunc(n.addresses, func(a model.Address) bool { return !a.IsSingleIP() }); i >= 0 {
-		fix = "- " + n.addresses[i].Masked().String()
+		fix = "- " + n.addresses[i].Masked().String() + exclusions
 	}
 	switch {
 	case subnets == nil:
@@ -99,6 +104,15 @@ func (n *nodeNetwork) checkSubnetList(c *model.Cluster, m *model.Machine, compon
 	case list == m.EtcdSubnets:
 		n.checkSubnetsAgree(c, m, report)
 	}
+}
+
+// vipExclusions returns a line with a list entry for each VIP. Since Talos 1.15, etcd also listens on its subnets, so it may
+// restart whenever its node acquires a VIP that they include.
+func vipExclusions(c *model.Cluster) (lines string) {
+	for _, vip := range c.VIPs {
+		lines += fmt.Sprintf("\n- \"!%s\"", netip.PrefixFrom(vip, vip.BitLen()))
+	}
+	return lines
 }
 
 // isStatic reports whether the files list all IPv4 addresses of the node.
