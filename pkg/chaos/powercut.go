@@ -17,8 +17,11 @@ const (
 	shutdownTimeout = 15 * time.Minute
 )
 
-// MainsOnly is the hint for a node that does not boot although its power controller reports that power is on.
+// MainsOnly is the hint for a node that stays off although its power controller reports that power is on.
 const MainsOnly = "a smart plug only restores AC power. Press the node's power button. Then set the node's BIOS to power on after AC power loss"
+
+// UnresponsiveHint is the hint for a node that does not respond after a power cut, unless its TrackedSwitch has another hint.
+const UnresponsiveHint = "check the node's console and network cable. If the node is off, note that " + MainsOnly
 
 // CutPower returns the fault that cuts a node's power and restores it.
 func CutPower(power PowerSwitch) Fault {

@@ -186,8 +186,7 @@ func (r *run) ensurePoweredOn(ctx context.Context) {
 }
 
 // recordBootProgress journals once that the target has booted since it was powered on. If the target is still
-// unreachable after bootTimeout, recordBootProgress journals a hint instead, because a power controller that reports
-// "on" may only have restored AC power.
+// unreachable after bootTimeout, recordBootProgress journals a hint instead.
 func (r *run) recordBootProgress(now State) {
 	if r.poweredOnAt == 0 || now.Snapshot == nil {
 		return
@@ -199,8 +198,8 @@ func (r *run) recordBootProgress(now State) {
 		_ = r.record(KindBooted, r.target.Name+" has booted")
 	case r.elapsed()-r.poweredOnAt > bootTimeout && (node == nil || !node.Reachable.Known()):
 		r.poweredOnAt = 0
-		_ = r.record(KindWaiting, fmt.Sprintf("%s has not booted after %s, although the power controller reports that power is on. Hint: %s",
-			r.target.Name, text.ExactDuration(bootTimeout), MainsOnly))
+		_ = r.record(KindWaiting, fmt.Sprintf("%s has not responded for %s, although the power controller reports that power is on. Hint: %s",
+			r.target.Name, text.ExactDuration(bootTimeout), r.power.hint()))
 	}
 }
 

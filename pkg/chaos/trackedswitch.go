@@ -19,6 +19,9 @@ const pendingCutPollInterval = time.Second
 // TrackedSwitch is a PowerSwitch that tracks pending power cuts. A cut is pending from the power-off request
 // until the node is seen to be off. During that time, a node that is powered on may still lose power.
 type TrackedSwitch struct {
+	// Hint, if set, replaces UnresponsiveHint with advice that fits the controller.
+	Hint string
+
 	controller   PowerSwitch
 	mu           sync.Mutex
 	requestedAt  time.Time // when the pending cut was requested; zero if no cut is pending
@@ -118,4 +121,12 @@ func (s *TrackedSwitch) setCutRequestTime(requestedAt time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requestedAt = requestedAt
+}
+
+// hint returns the advice for a node that does not respond. s may be nil.
+func (s *TrackedSwitch) hint() string {
+	if s == nil || s.Hint == "" {
+		return UnresponsiveHint
+	}
+	return s.Hint
 }

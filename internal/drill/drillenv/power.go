@@ -47,5 +47,6 @@ func (e *Env) openPowerController(ctx context.Context, node cluster.Node) (chaos
 		e.UnverifiedNodes = text.AppendUnique(e.UnverifiedNodes, node.Name)
 	}
 	e.powerControllers[node.Name] = chaos.NewTrackedSwitch(powerctl.AsChaosSwitch(sw), time.Time{})
+	e.powerControllers[node.Name].Hint = powerctl.UnresponsiveHint(p.Driver)
 	return e.powerControllers[node.Name], nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/drill/restorer"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/power"
@@ -356,4 +357,18 @@ func errorText(err error) string {
 		return ""
 	}
 	return err.Error()
+}
+
+// A node that has booted does not respond either, if its network cable is unplugged.
+func TestAdviceForAnUnresponsiveNodeFitsTheDriver(t *testing.T) {
+	for driver, want := range map[string]string{"redfish": "BMC", "ipmi": "BMC", "proxmox": "hypervisor", "libvirt": "hypervisor", "exec": "smart plug"} {
+		err := unresponsiveError(&powerController{node: "cp-1", config: &config.Power{Settings: power.Settings{Driver: driver}}})
+		hint := usererr.HintOf(err)
+		if !strings.Contains(err.Error(), "did not respond") || !strings.Contains(hint, want) || !strings.Contains(hint, "network") {
+			t.Errorf("%s: error %q, hint %q; want advice on the network and the %s", driver, err, hint, want)
+		}
+		if driver != "exec" && strings.Contains(hint, "smart plug") {
+			t.Errorf("%s: the hint mentions a smart plug: %s", driver, hint)
+		}
+	}
 }

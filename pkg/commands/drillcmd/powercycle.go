@@ -59,7 +59,7 @@ func cyclePower(ctx context.Context, f *factory.Factory, sw *powerController, be
 	if cutErr != nil {
 		return cutErr
 	}
-	return awaitBoot(ctx, f, sw.node, before)
+	return awaitBoot(ctx, f, sw, before)
 }
 
 // pendingCutMessage returns the warning that a node may still lose power.
@@ -70,10 +70,11 @@ func pendingCutMessage(node string, until time.Time) string {
 
 // awaitBoot waits until the node reports a new boot or becomes reachable again. It returns immediately if
 // before is nil.
-func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *cluster.Snapshot) error {
+func awaitBoot(ctx context.Context, f *factory.Factory, sw *powerController, before *cluster.Snapshot) error {
 	if before == nil {
 		return nil
 	}
+	node := sw.node
 	f.Streams.Errorf("Power restored. Waiting for %s to boot", node)
 	isReachable := func(s *cluster.Snapshot) bool { n := s.Node(node); return n != nil && n.Reachable.Known() }
 	for end := time.Now().Add(bootTimeout); time.Now().Before(end); {
@@ -88,6 +89,12 @@ func awaitBoot(ctx context.Context, f *factory.Factory, node string, before *clu
 			return cli.Exitf(cli.ExitInterrupted, "the power cycle was interrupted. %s is powered on but may not have booted yet", node)
 		}
 	}
-	return usererr.WithHint(cli.Exitf(cli.ExitNotRecovered, "%s did not boot within %s, although the power controller reports that power is on",
-		node, text.ExactDuration(bootTimeout)), "%s", chaos.MainsOnly)
+	return unresponsiveError(sw)
+}
+
+// unresponsiveError does not blame the boot, because a node that has booted may lack its network.
+func unresponsiveError(sw *powerController) error {
+	err := cli.Exitf(cli.ExitNotRecovered, "%s did not respond within %s, although the power controller reports that power is on",
+		sw.node, text.ExactDuration(bootTimeout))
+	return usererr.WithHint(err, "%s", powerctl.UnresponsiveHint(sw.config.Driver))
 }
