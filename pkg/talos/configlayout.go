@@ -29,14 +29,23 @@ type apiServerSettings struct {
 // MachineConfig returns the active machine configuration of a node, which contains the cluster's keys. It requires the os:admin
 // role.
 func (c *Client) MachineConfig(ctx context.Context, n cluster.Node) ([]byte, error) {
+	return readFromNode(ctx, c, n, readMachineConfig)
+}
+
+// ConfigLayout returns the layout of a node's active machine configuration. It requires the os:admin role.
+func (c *Client) ConfigLayout(ctx context.Context, n cluster.Node) (cluster.ConfigLayout, error) {
+	return readFromNode(ctx, c, n, readConfigLayout)
+}
+
+func readFromNode[T any](ctx context.Context, c *Client, n cluster.Node, read readFunc[T]) (value T, err error) {
 	ctx, cancel := stall.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	conn, ctx, err := c.connectToNode(ctx, n)
 	if err != nil {
-		return nil, err
+		return value, err
 	}
 	defer conn.close()
-	return readMachineConfig(ctx, conn)
+	return read(ctx, conn)
 }
 
 func readMachineConfig(ctx context.Context, c *connection) ([]byte, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -64,7 +65,26 @@ func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 		RolledNodes: slices.Concat(r.Done, r.Left), ResumeArgs: r.resumeArgs(),
 	}
 	now.problems, now.removedVIPs, now.policy = comparison.Problems(), removed, now.policy.WithoutVIPs(slices.Concat(removed, r.addedVIPs))
+	if slices.ContainsFunc(now.problems, func(p regression.Problem) bool { return p.Undo != nil }) {
+		comparison.After = rules.Diagnose(r.withLayouts(ctx, collected.Snapshot))
+		now.problems = comparison.Problems()
+	}
 	return now
+}
+
+// withLayouts returns a copy of a snapshot with the layout of each readable configuration, which the patches of a repair must fit.
+// The regular queries omit the layouts, because the configuration contains the cluster's keys.
+func (r *Roll) withLayouts(ctx context.Context, snapshot *cluster.Snapshot) *cluster.Snapshot {
+	extended := *snapshot
+	extended.Nodes = slices.Clone(snapshot.Nodes)
+	var wg sync.WaitGroup
+	for _, n := range extended.Each() {
+		if analysis.TalosAPIResponds(n) && !n.ConfigLayout.Known() {
+			wg.Go(func() { n.ConfigLayout = cluster.See(r.Env.ReadLayout(ctx, *n)) })
+		}
+	}
+	wg.Wait()
+	return &extended
 }
 
 // mayRemove reports whether the user has accepted the loss of a VIP, or doctor has found that VIP to be a mistake.

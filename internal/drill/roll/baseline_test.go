@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/configpatch"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
@@ -370,5 +371,23 @@ func TestRollChangesTheAddressOfAVIP(t *testing.T) {
 		r := c.newPatchRoll(changesAddress)
 		c.run(t.Context(), r)
 		c.expectReaction(t, r, configChange{harm: diagnosis.Unintended})
+	})
+}
+
+// Since Talos 1.14, the patch depends on the documents of the configuration, which the roll's regular queries do not read.
+func TestRepairHasOnlyThePatchThatFits(t *testing.T) {
+	simulate(t, "documents", func(t *testing.T, c *simulation) {
+		r := c.newPatchRoll(setsIssuers(loadBalancer, loadBalancer))
+		c.during(0, forever, snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosRelease(i, "v1.14.5") }))
+		r.Env.ReadLayout = func(context.Context, cluster.Node) (cluster.ConfigLayout, error) {
+			return configpatch.DocumentLayout(), nil
+		}
+		r.Env.Confirm = func(context.Context, string, []regression.Problem) error { return ErrDeclined }
+		if _, err := c.run(t.Context(), r); !errors.Is(err, ErrDeclined) {
+			t.Fatalf("error = %v; want a stop", err)
+		}
+		if problems := describeProblems(r); strings.Count(problems, "vipctl roll") != 1 || !strings.Contains(problems, configpatch.ServiceAccountKind) {
+			t.Errorf("problems = %q; want one repair, for the documents", problems)
+		}
 	})
 }

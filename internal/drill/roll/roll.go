@@ -59,6 +59,8 @@ type Env struct {
 	Collect func(context.Context) (chaos.State, error)
 	// ReadConfig returns the active machine configuration of a node.
 	ReadConfig func(context.Context, cluster.Node) ([]byte, error)
+	// ReadLayout returns the properties of that configuration that determine the form of a patch.
+	ReadLayout func(context.Context, cluster.Node) (cluster.ConfigLayout, error)
 	// ProbeEndpoint resolves and probes a cluster endpoint.
 	ProbeEndpoint func(ctx context.Context, snapshot *cluster.Snapshot, endpoint string) regression.EndpointProbe
 	// Confirm reports new problems, and returns ErrDeclined if the user does not want to continue with the next node.

@@ -255,6 +255,9 @@ func (c *simulation) env() Env {
 			return chaos.State{Snapshot: a.Snapshot, Owner: a.VIPs[0].Owner}, ctx.Err()
 		},
 		ReadConfig: func(context.Context, cluster.Node) ([]byte, error) { return nil, errors.New("permission denied") },
+		ReadLayout: func(context.Context, cluster.Node) (cluster.ConfigLayout, error) {
+			return cluster.ConfigLayout{}, errors.New("permission denied")
+		},
 		MoveVIP: func(context.Context, *cluster.Snapshot, Move) error {
 			return errors.New("etcd is unreachable")
 		},

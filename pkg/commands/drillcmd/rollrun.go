@@ -85,6 +85,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 		Roles:          d.env.Observer.Talosconfig.Roles(),
 		Collect:        d.env.CollectState,
 		ReadConfig:     d.env.Observer.Talos.MachineConfig,
+		ReadLayout:     d.env.Observer.Talos.ConfigLayout,
 		StartCommand:   command.Start,
 		SuspendCommand: command.Suspend,
 		ProtectCommand: command.Protect,
