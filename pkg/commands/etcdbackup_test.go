@@ -211,8 +211,9 @@ func TestEtcdBackupOffersAnEarlierCopyWithNewerData(t *testing.T) {
 		loseQuorum(nodes)
 		nodes[0].SetLog("snapshot", string(etcdfile.Snapshot(etcdfile.Database(t, 10))))
 		h.Run("etcd", "backup", directory)
-		if !regexp.MustCompile(`(?s)Only if.*recover-from=\S+rev20.*Otherwise.*recover-from=\S+rev10`).MatchString(h.Out.String()) {
-			t.Errorf("want both copies, with the condition:\n%s", h.Out)
+		namesBoth := regexp.MustCompile(`(?s)earlier backup.*rev20.*Only if.*bootstrap.*--recover-from=\S+rev10`).MatchString(h.Out.String())
+		if !namesBoth || strings.Count(h.Out.String(), " bootstrap ") != 1 {
+			t.Errorf("want the earlier copy with its condition, and one bootstrap, of the verified copy:\n%s", h.Out)
 		}
 	})
 }

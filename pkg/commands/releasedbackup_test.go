@@ -38,8 +38,8 @@ func TestReleasedEtcdBackups(t *testing.T) {
 				h, nodes := setUpBackup(t)
 				loseQuorum(nodes)
 				h.Run("etcd", "backup", filepath.Dir(path))
-				if !regexp.MustCompile(`--recover-from=.*` + tt.file).MatchString(h.Out.String()) {
-					t.Errorf("want a command that restores %s, which has newer data than the node\n%s%s", tt.file, h.Out, h.Err)
+				if !regexp.MustCompile(`The earlier backup .*` + tt.file).MatchString(h.Out.String()) {
+					t.Errorf("want the advice to restore %s, which has newer data than the node\n%s%s", tt.file, h.Out, h.Err)
 				}
 			})
 		})

@@ -99,6 +99,10 @@ func (r Request) describeSelection(selected Copy) []remedy.Step {
 	if wiped := r.nodesMatching(wasWiped); len(wiped) > 0 {
 		steps = append(steps, instruction("If you wiped %s for this restore, use the file that the first backup selected instead.", names(wiped)))
 	}
+	if r.Earlier.Revision > selected.Revision && r.Keep == "" { // the earlier copy may be that of the discarded cluster
+		return append(steps, instruction(`The earlier backup %s has the higher revision %d. Only if you saved it from this cluster since its `+
+			`last restore, check it with "vipctl etcd verify", and restore that file instead.`, r.Earlier.File, r.Earlier.Revision))
+	}
 	return append(steps,
 		instruction(`Compare your earlier backups with "vipctl etcd verify". If a valid one has a revision above %d, `+
 			"and was saved from this cluster since its last restore, restore that file instead.", selected.Revision))
@@ -106,15 +110,10 @@ func (r Request) describeSelection(selected Copy) []remedy.Step {
 
 // bootstrap returns the steps that start etcd from the copy.
 func (r Request) bootstrap(target *cluster.Node, selected Copy) (steps []remedy.Step) {
-	introduction := instruction("When %s has booted, restore the copy:", target.Name)
-	if r.Earlier.Revision > selected.Revision && r.Keep == "" { // the earlier copy may be that of the discarded cluster
-		steps = append(steps,
-			instruction("An earlier backup has the higher revision %d. Only if you saved it from this cluster since its last restore, "+
-				"restore that copy when %s has booted:", r.Earlier.Revision, target.Name),
-			r.Talosctl(target, "bootstrap", "--recover-from="+r.Earlier.File))
-		introduction = instruction("Otherwise, restore the new copy:")
+	steps = []remedy.Step{
+		instruction("When %s has booted, restore the copy:", target.Name),
+		r.Talosctl(target, "bootstrap", "--recover-from="+selected.File),
 	}
-	steps = append(steps, introduction, r.Talosctl(target, "bootstrap", "--recover-from="+selected.File))
 	if slices.ContainsFunc(r.Etcd.Alarms(), analysis.IsCorruptAlarm) {
 		steps = append(steps,
 			instruction("The copy includes the CORRUPT alarm. When etcd has started, disarm the alarm:"),
