@@ -33,8 +33,10 @@ type Problem struct {
 	So string `json:"so,omitempty"`
 	// Do lists the steps of the fix, as commands and sentences.
 	Do []string `json:"do"`
-	// Commands are the entries of Do that are commands.
+	// Commands are the entries of Do that are commands, except the Alternatives.
 	Commands []string `json:"commands"`
+	// Alternatives are the commands in Do between which the user must choose, so that they cannot run in order.
+	Alternatives []string `json:"alternatives,omitempty"`
 	// Explains lists the checks that fail or cannot be evaluated because of this problem.
 	Explains []string `json:"explains"`
 }
@@ -78,7 +80,10 @@ func (a *Assessment) newProblem(cause *diagnosis.Symptom) Problem {
 	if cause.Severity == diagnosis.Unknown {
 		p.Severity = string(Warn)
 	}
-	p.Do, p.Commands = remedy.For(a.Snapshot).Steps(cause.FixSteps()...)
+	renderer, steps := remedy.For(a.Snapshot), cause.FixSteps()
+	p.Do, p.Commands = renderer.Steps(steps...)
+	p.Alternatives = renderer.Alternatives(steps...)
+	p.Commands = slices.DeleteFunc(p.Commands, func(command string) bool { return slices.Contains(p.Alternatives, command) })
 	return p
 }
 

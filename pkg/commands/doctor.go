@@ -222,7 +222,7 @@ func deferToRunningDrill(ctx context.Context, live *observer.Observer, snapshot 
 	for i := range doc.Problems {
 		if p := &doc.Problems[i]; p.Severity != string(checks.Note) {
 			p.Do = []string{"Make no repair now, because " + running.Error() + ".", "Let that run finish, or stop it with Ctrl-C. Then run doctor again."}
-			p.Commands = []string{}
+			p.Commands, p.Alternatives = []string{}, nil
 		}
 	}
 }

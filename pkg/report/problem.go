@@ -17,7 +17,7 @@ func problemGrids(list []checks.Problem) (grids []Grid) {
 
 // problemGrid renders the summary and check ID of a problem, then its evidence, log lines, impact and fix.
 func problemGrid(p checks.Problem) Grid {
-	steps := markCommands(p.Do, p.Commands, prompt)
+	steps := markCommands(p.Do, slices.Concat(p.Commands, p.Alternatives), prompt)
 	return Grid{
 		Title: problemHeadline(p),
 		Footer: slices.Concat(

@@ -57,7 +57,8 @@ func stepsForLayout(nodes []*cluster.Node, build func(layoutFunc) []remedy.Step)
 		remedy.Command(query, strings.Join(addresses, ",")),
 		ifCountIs(len(names)),
 	}
-	return slices.Concat(steps, assume(configpatch.DocumentLayout()), []remedy.Step{ifCountIs(0)}, assume(cluster.ConfigLayout{}))
+	choices := slices.Concat(assume(configpatch.DocumentLayout()), []remedy.Step{ifCountIs(0)}, assume(cluster.ConfigLayout{}))
+	return append(steps, remedy.AsAlternatives(choices)...)
 }
 
 // rollPatches returns the commands that patch one node at a time. Nodes with the same patches share a roll.

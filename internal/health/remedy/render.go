@@ -45,6 +45,16 @@ func (r Renderer) Steps(steps ...Step) (lines, commands []string) {
 	return lines, commands
 }
 
+// Alternatives returns the commands of Steps between which the user must choose.
+func (r Renderer) Alternatives(steps ...Step) (commands []string) {
+	for _, step := range steps {
+		if step = r.resolve(step); step.IsCommand() && step.isAlternative {
+			commands = text.AppendUnique(commands, step.Text())
+		}
+	}
+	return commands
+}
+
 // Command returns the line of a single command. Its arguments are those of the function Command.
 func (r Renderer) Command(format string, values ...string) string {
 	return r.Line(Command(format, values...))

@@ -12,6 +12,8 @@ type Step struct {
 	sentence string
 	calls    []call // each call runs only if the previous call has succeeded
 	filter   string // the shell text after a pipe, or ""
+	// isAlternative is true if the user must choose between this command and another.
+	isAlternative bool
 }
 
 // Command returns a command. The format is a literal whose words are separated by spaces, and which can end in a pipe.
@@ -45,6 +47,15 @@ func (s Step) WithArgs(args []string) Step {
 func (s Step) After(guard Step) Step {
 	s.calls = slices.Concat(guard.calls, s.calls)
 	return s
+}
+
+// AsAlternatives marks the commands of the steps as one of several choices, which must not run one after another.
+func AsAlternatives(steps []Step) []Step {
+	steps = slices.Clone(steps)
+	for i := range steps {
+		steps[i].isAlternative = true
+	}
+	return steps
 }
 
 // IsCommand reports whether the step can be pasted into a shell.

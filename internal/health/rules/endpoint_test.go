@@ -175,3 +175,23 @@ func TestRepairsOfARollPatchTheDocuments(t *testing.T) {
 		}
 	}
 }
+
+// Scripts run the commands in order, and both repairs in a row would swap the issuers.
+func TestAlternativeRepairsAreNotListedAsCommands(t *testing.T) {
+	hasIssuer := func(i int, issuer string) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) {
+			n.Tokens = cluster.Got(cluster.TokenSettings{Issuers: []string{issuer}, Audiences: []string{issuer}})
+		})
+	}
+	const first, second = "https://192.0.2.1:6443", "https://192.0.2.50:6443"
+	runsTalos114 := func(i int) snap.Change { return snap.SetTalosRelease(i, "v1.14.5") }
+	unknownOriginal := snap.Healthy(4, hasIssuer(1, first), hasIssuer(2, first), hasIssuer(3, second), hasIssuer(4, second))
+	unknownStyle := snap.Healthy(3, hasIssuer(1, first), hasIssuer(2, first), hasIssuer(3, second), snap.ForEachNode(runsTalos114))
+	isRoll := func(command string) bool { return strings.HasPrefix(command, "vipctl roll") }
+	for name, s := range map[string]*cluster.Snapshot{"unknown original": unknownOriginal, "unknown style": unknownStyle} {
+		p := problemsOf(s)[0]
+		if len(p.Alternatives) < 2 || slices.ContainsFunc(p.Commands, isRoll) {
+			t.Errorf("%s: commands = %q, alternatives = %q; want the rolls only as alternatives", name, p.Commands, p.Alternatives)
+		}
+	}
+}

@@ -281,7 +281,7 @@ func (m *model) renderProblem(p checks.Problem, renderer remedy.Renderer) []stri
 	}
 	label := "  Fix       "
 	for _, step := range p.Do {
-		if slices.Contains(p.Commands, step) {
+		if slices.Contains(p.Commands, step) || slices.Contains(p.Alternatives, step) {
 			command := label + "$ " + text.Printable(step)
 			lines = append(lines, command)
 			if lipgloss.Width(command) > m.width {

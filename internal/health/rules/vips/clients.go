@@ -200,11 +200,13 @@ func checkTokenIssuers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, original := range originals {
 		others := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return n.Tokens.Known() && !slices.Contains(original.Nodes, n.Name) })
 		instruction := fmt.Sprintf("Give %s the %s of %s.", text.List(others), setting, text.List(original.Nodes))
+		repair := d.SetTokensSteps(original.Tokens, others)
 		if len(originals) > 1 {
+			repair = remedy.AsAlternatives(repair)
 			instruction = fmt.Sprintf("Only if the cluster's original %s is that of %s, patch %s.", setting, text.List(original.Nodes), text.List(others))
 		}
 		s.Steps = append(s.Steps, remedy.Instruction(instruction))
-		s.Steps = append(s.Steps, d.SetTokensSteps(original.Tokens, others)...)
+		s.Steps = append(s.Steps, repair...)
 	}
 	s.Steps = append(s.Steps, remedy.Instruction("Then restart the pods that get HTTP 401, and add the patch to your configuration files."))
 }
