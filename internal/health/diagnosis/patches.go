@@ -73,6 +73,9 @@ func (d *Diagnosis) rollPatches(nodes []*cluster.Node, patchesFor func(*cluster.
 			rolls = append(rolls, roll{nodes: []string{n.Name}, args: args})
 		}
 	}
+	if slices.ContainsFunc(nodes, mayLoseDocuments) {
+		steps = append(steps, remedy.Instruction("Do not use talosctl 1.12.0 to 1.12.4, which would delete the configuration's other documents."))
+	}
 	flags := []string{"--no-reboot"}
 	if len(d.Etcd.Members) > 0 && len(d.Etcd.Members) < quorum.MinVoters { // the roll cannot know that these patches never stop etcd
 		flags = append(flags, "--accept", "quorum")
@@ -84,6 +87,13 @@ func (d *Diagnosis) rollPatches(nodes []*cluster.Node, patchesFor func(*cluster.
 		steps = append(steps, remedy.Command("vipctl roll").WithArgs(slices.Concat(r.nodes, flags, []string{"--", "talosctl"}, r.args)))
 	}
 	return steps
+}
+
+// mayLoseDocuments reports whether some talosctl releases read only the first document of the node's configuration, and then
+// apply that as the whole configuration (siderolabs/talos#12787).
+func mayLoseDocuments(n *cluster.Node) bool {
+	const lastAffectedMinor = 11
+	return len(n.ConfigLayout.Value.Kinds) > 0 && n.Version.Known() && !analysis.RunsTalosMinorAtLeast(n, lastAffectedMinor+1)
 }
 
 // patchArgs returns the arguments with which talosctl patches a node.

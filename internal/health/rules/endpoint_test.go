@@ -1,6 +1,7 @@
 package rules_test
 
 import (
+	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -192,6 +193,27 @@ func TestAlternativeRepairsAreNotListedAsCommands(t *testing.T) {
 		p := problemsOf(s)[0]
 		if len(p.Alternatives) < 2 || slices.ContainsFunc(p.Commands, isRoll) {
 			t.Errorf("%s: commands = %q, alternatives = %q; want the rolls only as alternatives", name, p.Commands, p.Alternatives)
+		}
+	}
+}
+
+func TestPatchOfAnOldReleaseNamesTheTalosctlThatDropsDocuments(t *testing.T) {
+	for _, tt := range []struct {
+		release string
+		kinds   []string
+		want    bool
+	}{
+		{"v1.11.6", []string{"NetworkRuleConfig"}, true},
+		{"v1.11.6", nil, false},
+		{"v1.12.6", []string{"NetworkRuleConfig"}, false},
+	} {
+		s := snap.Healthy(3)
+		for _, n := range s.Each() {
+			n.Version.Value.Tag, n.ConfigLayout = tt.release, cluster.Got(cluster.ConfigLayout{Kinds: tt.kinds})
+		}
+		steps := fmt.Sprint(rules.Diagnose(s).RestoreEndpointSteps("https://192.0.2.1:6443", []string{"cp-1"}))
+		if strings.Contains(steps, "talosctl 1.12.0") != tt.want {
+			t.Errorf("%s with %q: steps = %s; want the warning: %t", tt.release, tt.kinds, steps, tt.want)
 		}
 	}
 }
