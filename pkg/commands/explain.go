@@ -20,6 +20,8 @@ var (
 	commandPrefix    = regexp.MustCompile(`^(talosctl|vipctl|kubectl|ip) `)
 )
 
+const manualURL = "https://github.com/vipctl/vipctl/blob/main/docs/"
+
 // noBreak replaces the spaces in a command during line wrapping. U+2800 is printable but is not classified as
 // white space.
 const noBreak = "\u2800"
@@ -77,7 +79,7 @@ var (
 	labelPrefix = regexp.MustCompile(`^[A-Z][a-z ]+: `)
 )
 
-// stripMarkdown removes inline code, link and emphasis markup from prose. The URLs of HTTPS links are kept.
+// stripMarkdown removes inline code, link and emphasis markup from prose. The URLs of other pages are kept.
 func stripMarkdown(prose string) string {
 	prose = markdownCode.ReplaceAllStringFunc(prose, func(code string) string {
 		code = text.OneLine(strings.Trim(code, "`"))
@@ -89,8 +91,10 @@ func stripMarkdown(prose string) string {
 	prose = markdownLink.ReplaceAllStringFunc(prose, func(link string) string {
 		parts := markdownLink.FindStringSubmatch(link)
 		switch isNumber := strings.HasPrefix(parts[1], "#"); {
-		case !strings.HasPrefix(parts[2], "https:"):
+		case strings.HasPrefix(parts[2], "#"): // another check
 			return parts[1]
+		case !strings.HasPrefix(parts[2], "https:"):
+			return parts[1] + " (" + manualURL + parts[2] + ")"
 		case isNumber:
 			return parts[2]
 		default:

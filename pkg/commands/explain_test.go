@@ -79,3 +79,10 @@ func TestExplainPrintsCommandsThatPaste(t *testing.T) {
 		t.Errorf("want the line %q in\n%s", want, &narrow)
 	}
 }
+
+func TestExplainLinksTheGuides(t *testing.T) {
+	const guide = "https://github.com/vipctl/vipctl/blob/main/docs/recovery.md#restore-from-a-snapshot"
+	if out, _, _ := vipctl(t, "doctor explain etcd-bootstrapped"); !strings.Contains(out, guide) {
+		t.Errorf("want a link to %s:\n%s", guide, out)
+	}
+}

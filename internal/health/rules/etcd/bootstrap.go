@@ -21,8 +21,8 @@ var BootstrappedCheck = diagnosis.Check{
 	Rules:    []diagnosis.Rule{checkBootstrapped},
 	Details: []string{
 		"vipctl cannot tell a new cluster from a cluster that has lost its etcd data. Run a plain `talosctl " +
-			"bootstrap` only for a new cluster. Otherwise, [restore an etcd snapshot](recovery.md) with the cluster's " +
-			"original secrets.",
+			"bootstrap` only for a new cluster. Otherwise, [restore an etcd snapshot](recovery.md#restore-from-a-snapshot) " +
+			"with the cluster's original secrets.",
 		"etcd starts automatically on a node that has data. Do not bootstrap while etcd may still be starting, because " +
 			"a node that has lost its data would create a second cluster. After one node is bootstrapped, the other " +
 			"nodes join automatically.",
