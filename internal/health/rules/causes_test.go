@@ -168,6 +168,17 @@ func TestCauseIsNamed(t *testing.T) {
 			problems: "fail nodes-answer [192.0.2.50]",
 		},
 		{
+			name: "the endpoints are both VIPs of a cluster without etcd",
+			snapshot: &cluster.Snapshot{
+				TakenAt: snap.TestTime,
+				Nodes: []cluster.Node{
+					{Name: "192.0.2.50", Addr: snap.TestVIP, Reachable: snap.Missing[bool](cluster.NoConnection)},
+					{Name: "2001:db8::50", Addr: netip.MustParseAddr("2001:db8::50"), Reachable: snap.Missing[bool](cluster.NoConnection)},
+				},
+			},
+			problems: "fail nodes-answer [192.0.2.50 2001:db8::50]",
+		},
+		{
 			name:     "a firewall drops the first TLS message",
 			snapshot: snapshot(t, "../causes/firewall-drops-the-tls-hello"),
 			problems: "fail nodes-answer [10.5.0.2 10.5.0.3 10.5.0.4]",

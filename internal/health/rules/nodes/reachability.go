@@ -8,6 +8,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/quorum"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -102,8 +103,10 @@ var checkOmni = []string{
 	"$ kubectl get nodes",
 }
 
+const passNodeAddress = "Pass the address of a control plane node with --endpoints."
+
 var possibleVIPFix = []string{
-	"If {address} is the VIP, it is down whenever etcd is. Pass the address of a control plane node with --endpoints.",
+	"If {address} is the VIP, it is down whenever etcd is. " + passNodeAddress,
 	"Otherwise, check the power and network of {nodes}, then its console.",
 }
 
@@ -195,6 +198,9 @@ func reportUnreachableCluster(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			"Verify that the talosconfig selects the right cluster:", "$ talosctl config info",
 			"If the nodes are also unreachable from other machines, check their power.")
 	}
+	if d.Nodes.Count(func(n *cluster.Node) bool { return mayBeVIP(d, n) }) == len(nodes) {
+		s.Fix = slices.Concat([]string{"If these addresses are VIPs, they are down whenever etcd is. " + passNodeAddress}, s.Fix)
+	}
 }
 
 // reportRunningNode reports a node that is running although its Talos API is unreachable.
@@ -249,7 +255,7 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 		s.Fix = wrongClockFix(d)
 	case cluster.NoConnection:
 		adviseOnOfflineNode(d, s, n)
-		if mayBeVIP(d, n) {
+		if len(d.Snapshot.Nodes) == 1 && mayBeVIP(d, n) {
 			s.Evidence += " It is the only endpoint, so it may be the VIP instead of a node."
 			s.Impact, s.Fix = "The state of the cluster is unknown.", possibleVIPFix
 		}
@@ -263,9 +269,12 @@ func reportUnreachableNode(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	}
 }
 
-// mayBeVIP reports whether an unreachable node is known only as the address of the Talos endpoint.
+// mayBeVIP reports whether an unreachable node is known only as the address of a Talos endpoint, and there are too few such
+// addresses for a control plane. A cluster can have a VIP for each IP family.
 func mayBeVIP(d *diagnosis.Diagnosis, n *cluster.Node) bool {
-	return len(d.Snapshot.Nodes) == 1 && n.Name == n.Addr.String() && !n.Addr.IsLoopback() && !d.Snapshot.Forwarded
+	isOnlyAnAddress := n.Name == n.Addr.String() && !n.Addr.IsLoopback()
+	isAnyResponding := d.Nodes.Any(func(other *cluster.Node) bool { return other.Reachable.Reason != cluster.NoConnection })
+	return isOnlyAnAddress && !isAnyResponding && len(d.Snapshot.Nodes) < quorum.MinVoters && !d.Snapshot.Forwarded
 }
 
 // adviseOnOfflineNode adds the steps for a node that may have a new address, be retired, or keep other nodes out of etcd.
