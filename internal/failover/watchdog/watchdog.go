@@ -34,7 +34,8 @@ const (
 	longOutage     = time.Minute
 	// etcdTimeout limits each etcd request. Requests may overlap.
 	etcdTimeout = 500 * time.Millisecond
-	// warningThreshold is how long the elections may be unreadable before Err reports an error.
+	// warningThreshold is how long the watchdog may take to start, and how long the elections may be unreadable, before
+	// Err reports an error.
 	warningThreshold = 10 * time.Second
 	// connectInterval is how often the etcd credentials are requested until a node returns them.
 	connectInterval = time.Second
@@ -82,6 +83,8 @@ type Watchdog struct {
 	// the latest error since then.
 	startedAt, lastRead time.Duration
 	lastErr             error
+	// hasBeenReady is true once a VIP has passed checkReadiness. It stays true, because any node restart fails that check.
+	hasBeenReady bool
 }
 
 // vip is the observed state of a VIP.
@@ -253,6 +256,7 @@ func (w *Watchdog) decideAction(v *vip, from *node, began time.Duration, queue [
 	switch {
 	case err == nil && began >= v.readAt:
 		v.queue, v.readAt, w.lastRead, w.lastErr = queue, began, began, nil
+		w.hasBeenReady = w.hasBeenReady || w.checkReadiness(v) == nil
 	case err == nil, w.clock.Now()-v.readAt < 2*etcdTimeout: // another node has returned a newer or sufficiently recent result
 		return failover.Decision{}
 	default:
@@ -303,7 +307,8 @@ func (w *Watchdog) ReasonNotMoved(vip netip.Addr) string {
 	return ""
 }
 
-// HasSynced reports whether the targets are known and the election of each VIP has been read at least once.
+// HasSynced reports whether the election of each VIP has been read, and the watchdog has been ready to move a VIP. One
+// VIP is enough, because another VIP may be on a network that this host cannot reach.
 func (w *Watchdog) HasSynced() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -312,16 +317,19 @@ func (w *Watchdog) HasSynced() bool {
 			return false
 		}
 	}
-	return len(w.nodes) > 0
+	return w.hasBeenReady
 }
 
-// Err returns an error if no election has been readable for warningThreshold, in which case no VIP can be
-// moved.
+// Err returns an error if no election has been readable for warningThreshold, or if the watchdog has not become ready
+// within that time.
 func (w *Watchdog) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.vips) == 0 || w.clock.Now()-max(w.lastRead, w.startedAt) < warningThreshold {
+	if len(w.vips) == 0 || w.clock.Now()-w.startedAt < warningThreshold {
 		return nil
+	}
+	if w.clock.Now()-w.lastRead < warningThreshold {
+		return w.startupErr()
 	}
 	isAnyReached := false
 	for _, n := range w.nodes {
@@ -331,7 +339,7 @@ func (w *Watchdog) Err() error {
 	case !isAnyReached, w.lastErr == nil:
 		return errors.New("all control plane nodes are unreachable from this host")
 	case isUnreachable(w.lastErr):
-		return fmt.Errorf("%w (check that the firewall allows this host to reach port %d on the control plane nodes)", w.lastErr, etcd.Port)
+		return withFirewallHint(w.lastErr, etcd.Port)
 	}
 	return w.lastErr
 }
