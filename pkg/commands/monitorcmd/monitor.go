@@ -72,7 +72,8 @@ The checks of "vipctl doctor" run once a minute.
 
 With --fast-failover, the monitor also moves the VIP when its owner fails. This
 takes about a second, or longer if the owner is the etcd leader. Talos alone
-takes about a minute.
+takes about a minute. The monitor prints "Fast failover is ready" once it can
+move the VIP.
 
 With --listen, the monitor serves a status page at / and Prometheus metrics at
 /metrics. No port is opened by default.
@@ -169,6 +170,9 @@ const (
 	// monitoring.
 	markInterval  = 10 * time.Second
 	pruneInterval = 24 * time.Hour
+	// readinessInterval is how often a starting monitor checks whether fast failover is ready. A watch updates its state
+	// equally often.
+	readinessInterval = 200 * time.Millisecond
 )
 
 // stateDir returns the journal directory. systemd sets STATE_DIRECTORY for a service.
@@ -225,7 +229,7 @@ func runMonitor(ctx context.Context, f *factory.Factory, opts *monitorOptions) e
 		return err
 	}
 	if opts.FastFailover {
-		f.Streams.Errorf("Fast failover is enabled. The VIP will be moved if its owner fails.")
+		f.Streams.Errorf("Fast failover is enabled. Checking access to the cluster.")
 	}
 	err = watchClusters(ctx, clusters, rec, listener, opts)
 	return cmp.Or(rec.close(), err)

@@ -58,6 +58,9 @@ func watchClusters(ctx context.Context, clusters []watch.Cluster, rec *recorder,
 	}
 	for _, w := range watches {
 		running.Go(func() { w.Run(watching) })
+		if opts.FastFailover {
+			running.Go(func() { reportFailoverReady(watching, w.State, rec.streams.Errorf) })
+		}
 	}
 	if listener != nil {
 		scheme := "http"
@@ -86,6 +89,16 @@ func watchClusters(ctx context.Context, clusters []watch.Cluster, rec *recorder,
 		return nil
 	default:
 		return err
+	}
+}
+
+// reportFailoverReady prints a line once fast failover can move the VIP of a cluster, unless ctx is canceled first.
+func reportFailoverReady(ctx context.Context, state func() watch.State, printf func(format string, args ...any)) {
+	for pause.For(ctx, readinessInterval) == nil {
+		if s := state(); s.FailoverSynced && s.FailoverError == nil {
+			printf("Fast failover is ready for cluster %s. The VIP will be moved if its owner fails.", s.Context)
+			return
+		}
 	}
 }
 
