@@ -188,6 +188,21 @@ func (probes readyzProbes) downtime() time.Duration {
 	return time.Duration(len(probes.failures())) * vipProbeInterval
 }
 
+// longestOutage returns the longest time between two successful probes that have only failed probes between them.
+func (probes readyzProbes) longestOutage() (longest time.Duration) {
+	lastSuccess := 0
+	for i, p := range probes {
+		if p.Result != outage.OK {
+			continue
+		}
+		if i > 0 && probes[i-1].Result != outage.OK {
+			longest = max(longest, p.At-probes[lastSuccess].At)
+		}
+		lastSuccess = i
+	}
+	return longest
+}
+
 // relapse returns the downtime that followed the first recovery of at least half a second.
 func (probes readyzProbes) relapse() time.Duration {
 	const minRecovery = 500 * time.Millisecond
@@ -227,5 +242,22 @@ func TestReadyzProbesRelapse(t *testing.T) {
 				t.Errorf("relapse() = %v; want %v", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestReadyzProbesLongestOutage(t *testing.T) {
+	t.Parallel()
+	for results, wantIntervals := range map[string]int{"+++": 0, "+-+": 2, "+-++---+--+": 4, "--+": 2} {
+		var probes readyzProbes
+		for i, sign := range results {
+			p := readyzProbe{At: time.Duration(i) * vipProbeInterval, Result: outage.OK}
+			if sign == '-' {
+				p.Result = outage.Refused
+			}
+			probes = append(probes, p)
+		}
+		if got, want := probes.longestOutage(), time.Duration(wantIntervals)*vipProbeInterval; got != want {
+			t.Errorf("longestOutage() of %s = %v; want %v", results, got, want)
+		}
 	}
 }
