@@ -31,7 +31,7 @@ func TestOnlyNodesWithTheWrongVIPAreEdited(t *testing.T) {
 func TestOtherVIPBehindADNSNameMayBeANewAddress(t *testing.T) {
 	const name = "../causes/third-node-has-another-vip"
 	behindName := edited(snapshot(t, name), snap.EndpointResolvesTo("10.5.0.50"))
-	expectOutput(t, "DNS name", behindName, `vip.md#change-the-address.*Otherwise.*10.5.0.4 edit`, `10.5.0.2 edit`)
+	expectOutput(t, "DNS name", behindName, `may be in progress.*vip.md#change-the-address.*Otherwise.*10.5.0.4 edit`, `10.5.0.2 edit|instead of|never`)
 	expectOutput(t, "address", snapshot(t, name), `10.5.0.4 edit`, `change-the-address`)
 }
 

@@ -37,8 +37,10 @@ func reportNotConfigured(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 		s.Impact = "{nodes} can never take over {vip}, and {conflicts|conflict} with any other use of {wrong}."
 		s.Fix = []string{"Replace {wrong} with {vip} on {nodes} only:", diagnosis.EditConfig}
 		if n.Endpoint.Known() && !analysis.AddrFromURL(n.Endpoint.Value).IsValid() { // a DNS name stays the same during a change of address
+			s.Summary, s.Evidence = "a change of the VIP may be in progress", "The VIP is {wrong} on {nodes}, and {vip} on {others}."
+			s.Impact = "Each address can move only between the nodes that have it."
 			s.Fix = []string{
-				"If you are changing the VIP to {wrong}, finish that change. See " + diagnosis.VIPGuide + "#change-the-address",
+				"If you are changing the address, finish that change. See " + diagnosis.VIPGuide + "#change-the-address",
 				"Otherwise, replace {wrong} with {vip} on {nodes} only:", diagnosis.EditConfig,
 			}
 		}
