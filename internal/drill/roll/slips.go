@@ -9,10 +9,13 @@ import (
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
+const kubernetesUpgradeGuide = "https://github.com/vipctl/vipctl/blob/main/docs/roll.md#upgrade-kubernetes"
+
 // KubernetesUpgradeHint returns the advice for a roll of talosctl upgrade-k8s.
 func KubernetesUpgradeHint(renderer remedy.Renderer) string {
 	upgrade := remedy.Command("talosctl -n NODE upgrade-k8s --to VERSION").After(remedy.Command("vipctl can-i reboot --wait 5m"))
-	return "upgrade-k8s updates every node itself, so run it once without a roll: " + renderer.Line(upgrade)
+	return "upgrade-k8s updates every node itself, so it needs no roll. To keep the VIP up, see " + kubernetesUpgradeGuide +
+		". Otherwise, run: " + renderer.Line(upgrade)
 }
 
 // leavesNodeDown reports whether the command powers a node off, or wipes its configuration.
