@@ -140,7 +140,7 @@ func (l *Lab) MoveVIP(ctx context.Context) error {
 	}
 }
 
-// StartMonitor starts "vipctl monitor --fast-failover" and returns once the monitor is watching the VIP. The
+// StartMonitor starts "vipctl monitor --fast-failover" and returns once the monitor can move the VIP. The
 // monitor runs until ctx is canceled or end is called. It logs to NAME.log in Dir, so each monitor needs a
 // unique name.
 func (l *Lab) StartMonitor(ctx context.Context, name string) (end func(), err error) {
@@ -158,7 +158,7 @@ func (l *Lab) StartMonitor(ctx context.Context, name string) (end func(), err er
 	end = func() { cancel(); <-ended }
 	for {
 		output, err := os.ReadFile(log.Name())
-		if err == nil && bytes.Contains(output, []byte("watching")) {
+		if err == nil && bytes.Contains(output, []byte("Fast failover is ready")) {
 			return end, nil
 		}
 		select {
