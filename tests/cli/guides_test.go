@@ -16,7 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
@@ -147,6 +149,7 @@ func (p *procedure) start(t *testing.T) (lab *e2etest.Lab, setUp string) {
 	} else {
 		lab.WaitForNoProblems()
 	}
+	waitForDiscovery(lab)
 	dir := t.TempDir()
 	for name, content := range p.files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
@@ -154,6 +157,22 @@ func (p *procedure) start(t *testing.T) (lab *e2etest.Lab, setUp string) {
 		}
 	}
 	return lab, shellFunctions + fmt.Sprintf("cd '%s'; export XDG_STATE_HOME=$PWD PATH=%s:$PATH; ", dir, e2etest.BestTalosctlDir(t))
+}
+
+// waitForDiscovery waits until the control plane nodes have discovered each other, as those of a real cluster did long ago.
+// Without quorum, discovery is the only source of an unreachable node's name.
+func waitForDiscovery(lab *e2etest.Lab) {
+	lab.T.Helper()
+	file := filepath.Join(lab.T.TempDir(), "snapshot.json")
+	e2etest.Eventually(lab.T, "complete discovery", func() (e2etest.Result, bool) {
+		r := lab.RunVipctl("doctor", "--save", file)
+		s := snap.Load(lab.T, file)
+		isIncomplete := func(n *cluster.Node) bool {
+			peers := slices.DeleteFunc(n.Discovery.Value, func(p cluster.PeerAddress) bool { return !p.ControlPlane })
+			return n.Reachable.Known() && len(peers) < len(s.Nodes)
+		}
+		return r, !slices.ContainsFunc(s.Each(), isIncomplete)
+	})
 }
 
 func (p *procedure) follow(t *testing.T) {
