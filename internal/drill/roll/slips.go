@@ -14,8 +14,8 @@ const kubernetesUpgradeGuide = "https://github.com/vipctl/vipctl/blob/main/docs/
 // KubernetesUpgradeHint returns the advice for a roll of talosctl upgrade-k8s.
 func KubernetesUpgradeHint(renderer remedy.Renderer) string {
 	upgrade := remedy.Command("talosctl -n NODE upgrade-k8s --to VERSION").After(remedy.Command("vipctl can-i reboot --wait 5m"))
-	return "upgrade-k8s updates every node itself, so it needs no roll. To keep the VIP up, see " + kubernetesUpgradeGuide +
-		". Otherwise, run: " + renderer.Line(upgrade)
+	return "upgrade-k8s updates every node itself, so run it once without a roll. To keep the VIP up, first start a monitor (see " +
+		kubernetesUpgradeGuide + "): " + renderer.Line(upgrade)
 }
 
 // leavesNodeDown reports whether the command powers a node off, or wipes its configuration.

@@ -47,11 +47,17 @@ func (c comparison) findDifference() {
 	}
 }
 
-// isLastingComponentFailure reports whether a service or pod of a node fails, and a restart in progress cannot explain that.
+// isLastingComponentFailure reports whether a service or pod of a node fails, and no requested stop or restart explains that.
 func (s *Symptom) isLastingComponentFailure() bool {
 	const components = LocalEtcd | LocalKubelet | LocalAPIServer | Readiness
 	isComponentFailure := s.Severity == Fail && s.Breaks&components != 0 && s.Breaks&Machine == 0
-	return isComponentFailure && s.Logs != nil && s.recentStart == "" && !s.isWaiting()
+	if !isComponentFailure || s.Logs == nil || s.recentStart != "" || s.isWaiting() {
+		return false
+	}
+	wasStopped := func(n *cluster.Node) bool {
+		return analysis.Service(n, s.Logs.MainLog()).State == cluster.ServiceFinished
+	}
+	return !slices.ContainsFunc(s.d.Nodes.FilterByNames(s.Nodes), wasStopped)
 }
 
 // workingNodes returns the nodes that serve the Kubernetes API and have no failure.

@@ -80,6 +80,13 @@ func TestFailingNodesAreComparedWithWorkingNodes(t *testing.T) {
 			reject: "rollback",
 		},
 		{
+			name: "a kubelet was stopped on request",
+			snapshot: snap.Healthy(3, snap.SetKubeletState(3, cluster.ServiceFinished),
+				isReconfigured(1, 2*time.Hour), isReconfigured(2, 2*time.Hour), isReconfigured(3, 10*time.Minute)),
+			want:   "service kubelet start",
+			reject: noDifference,
+		},
+		{
 			name: "a working node is reconfigured too",
 			snapshot: snap.Healthy(3, runsServer(3, current), serverFails,
 				isReconfigured(1, 2*time.Hour), isReconfigured(2, 15*time.Minute), isReconfigured(3, 10*time.Minute)),

@@ -102,6 +102,9 @@ func reportNodeGoingDown(found *diagnosis.Report, n *cluster.Node, since time.Ti
 		s.Wait, s.Fix = diagnosis.Wait{Reason: reason, Limit: analysis.ShutdownLimit}, readProgress
 		s.StartWaitAt(n, since)
 	}
+	if stage == cluster.StageResetting {
+		s.AddFix("When the reset has finished, get the next step:", diagnosis.CheckAgain)
+	}
 }
 
 func reportWaitingNode(found *diagnosis.Report, n *cluster.Node, condition *cluster.Condition) {

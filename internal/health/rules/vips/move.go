@@ -171,7 +171,8 @@ func failingSuccessors(d *diagnosis.Diagnosis, v *analysis.VIP) (names []string)
 	for _, successor := range PredictMove(d, v, v.SoleOwner()).To {
 		n := d.Nodes.Node(successor.Node)
 		canResign, _ := CanResign(d, n.Name)
-		if d.Nodes.APIServers.HasFailed(n) && canResign == diagnosis.Pass && analysis.IsKubeletHealthy(n) {
+		hasFailed := d.Nodes.APIServers.HasFailed(n) && !d.Nodes.IsCompletingStart(n) // a restart would only delay a start
+		if hasFailed && canResign == diagnosis.Pass && analysis.IsKubeletHealthy(n) {
 			names = append(names, n.Name)
 		}
 	}
