@@ -46,3 +46,12 @@ func (s *Etcd) isLogStuck(n *cluster.Node) bool {
 	before, isKnown := s.earlierEtcdStatus(n).Get()
 	return isKnown && before.Index == status.Index
 }
+
+// HasCaughtUp reports whether a member follows the leader, and has nearly all of its entries.
+func (s *Etcd) HasCaughtUp(m *Member) bool {
+	const maxLag = 1000 // the samples of a busy cluster are not simultaneous
+	if s.Leader == nil || m.Status().Leader != s.Leader.ID {
+		return false
+	}
+	return m.Status().Index > 0 && m.Status().Index+maxLag >= s.Leader.Status().Index
+}

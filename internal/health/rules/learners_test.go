@@ -26,12 +26,17 @@ func learnerFor(age time.Duration, changes ...snap.Change) *cluster.Snapshot {
 func TestLearnerIsOneProblem(t *testing.T) {
 	const problem = "fail etcd-learners [cp-3]"
 	isIdle := func(i int) snap.Change { return snap.AddSecondEtcdSample(i, snap.AppendEntries(0)) }
+	leaderIsAhead := snap.EditEtcdStatus(1, snap.AppendEntries(1e6))
+	isPromoted := snap.EditEtcdStatus(3, func(e *cluster.EtcdStatus) { e.Learner = false })
 	startIsUnknown := withService(3, cluster.Service{ID: "etcd", State: cluster.ServiceRunning})
 	expectProblems(t, "doctor-learners.txt", []doctorCase{
 		{name: "Talos is still trying to promote the learner", snapshot: learnerFor(4 * time.Minute), problems: problem},
 		{name: "Talos has stopped trying", snapshot: learnerFor(11 * time.Minute), problems: problem},
 		{name: "no member has new entries", snapshot: learnerFor(time.Hour, snap.ForEachNode(isIdle)), problems: problem},
 		{name: "the learner's start is unknown", snapshot: learnerFor(0, startIsUnknown), problems: problem},
+		{name: "the learner is far behind", snapshot: learnerFor(time.Hour, leaderIsAhead), problems: problem},
+		{name: "the learner has no leader", snapshot: learnerFor(time.Hour, snap.SetEtcdLeader(3, "")), problems: problem},
+		{name: "the learner has just been promoted", snapshot: learnerFor(time.Hour, isPromoted), problems: problem},
 		{name: "the learner cannot catch up", snapshot: learnerFor(time.Hour, snap.LearnerStuck(3)), problems: problem},
 		{
 			name: "a reboot has interrupted the join, and the learner keeps another node out", snapshot: snapshot(t, "../causes/learner-is-never-promoted"),
@@ -48,10 +53,12 @@ func TestLearnerIsNotWipedWithoutQuorum(t *testing.T) {
 }
 
 // Scripts that select the check rely on its released status.
-func TestNewLearnerOnlyWarns(t *testing.T) {
-	for _, r := range checks.Assess(learnerFor(time.Minute)).Run(checks.All()) {
-		if r.ID == etcd.LearnersID && r.Status != checks.Warn {
-			t.Errorf("%s = %s; want warn", r.ID, r.Status)
+func TestLearnerOnlyWarns(t *testing.T) {
+	for _, age := range []time.Duration{time.Minute, time.Hour} {
+		for _, r := range checks.Assess(learnerFor(age)).Run(checks.All()) {
+			if r.ID == etcd.LearnersID && r.Status != checks.Warn {
+				t.Errorf("after %v: %s = %s; want warn", age, r.ID, r.Status)
+			}
 		}
 	}
 }

@@ -67,11 +67,10 @@ var (
 		Summary:     "etcd member {member} is still a learner",
 		Impact:      "The learner cannot vote, and no other node can join etcd until it is promoted.",
 		BlockReason: onlyOneLearner,
-		Wait:        diagnosis.Wait{Reason: "Talos promotes a new learner automatically, usually within three minutes.", Limit: analysis.PromotionLimit},
-		Fix:         showMembers,
+		Wait:        diagnosis.Wait{Reason: "Talos promotes a learner automatically, unless its node has rebooted since it joined.", Limit: analysis.PromotionLimit},
 	}
 	abandonedLearner = diagnosis.Type{
-		Check: LearnersID, Severity: diagnosis.Fail,
+		Check: LearnersID, Severity: diagnosis.Warn, CausesFailures: true,
 		Breaks: diagnosis.LocalEtcd | diagnosis.LearnerSlot, Needs: diagnosis.FollowerNeeds, Blocks: diagnosis.OnlyReset,
 		Summary:     "Talos will not promote etcd learner {member}",
 		Evidence:    "etcd has run as a learner for {elapsed}. Talos tries to promote a learner for ten minutes, and not after a reboot.",
@@ -152,51 +151,57 @@ func diagnoseMember(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis
 			s.Evidence = "The member has the peer URL of {nodes}, which is waiting to join etcd."
 		}
 		s.AddMemberRemoval(m, remedy.OnlyIf("the member has still not started after a minute"))
-	case m.State == analysis.Learning:
+	case m.State == analysis.Learning, m.State == analysis.Stuck, m.State == analysis.Unknown && m.Learner:
 		diagnoseLearner(d, found, m)
-	case m.State == analysis.Unknown && m.Learner:
-		s := addLearnerSymptom(d, found, &stillLearning, m)
-		s.Severity, s.Needs = diagnosis.Fail, s.Needs|diagnosis.TalosAPI
-	case m.State == analysis.Stuck:
-		s := addLearnerSymptom(d, found, &stuckLearner, m)
-		for _, o := range d.Etcd.NonMembers {
-			if o.State == analysis.Joining {
-				s.Affected = append(s.Affected, o.Node.Name)
-			}
-		}
-		if age, _ := learnerAge(d, m); age >= analysis.PromotionLimit {
-			s.AddFix("Talos has stopped trying to promote the learner. After the fix, get the steps that let the node join again:", diagnosis.CheckAgain)
-		}
 	default:
 		diagnoseVoter(d, found, m)
 	}
 }
 
-// diagnoseLearner reports a learner that is running, and is not known to be stuck.
+// diagnoseLearner reports a learner that may be running. It advises a wipe only if the learner itself shows that it has caught up,
+// because any other learner would fail in the same way after joining again.
 func diagnoseLearner(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis.Member) {
-	age, isKnown := learnerAge(d, m)
+	var age time.Duration
+	since := analysis.Service(m.Node, "etcd").Since
+	if !since.IsZero() {
+		age = d.Nodes.Clocks.Since(m.Node, since)
+	}
+	isOverdue := age >= analysis.PromotionLimit
+	var s *diagnosis.Symptom
 	switch {
-	case !isKnown:
-		addLearnerSymptom(d, found, &stillLearning, m)
-	case age < analysis.PromotionLimit:
-		s := addLearnerSymptom(d, found, &stillLearning, m)
-		s.Wait.Elapsed, s.Fix = age, []string{diagnosis.CheckAgain}
-	default:
-		proof := remedy.ConfirmedBySnapshot()
-		if m.Node.EtcdMembership.Known() { // these releases can leave the promotion to the operator
-			proof = remedy.OnlyIf("you do not promote learners manually")
+	case m.State == analysis.Stuck:
+		s = addLearnerSymptom(d, found, &stuckLearner, m)
+		for _, o := range d.Etcd.NonMembers {
+			if o.State == analysis.Joining {
+				s.Affected = append(s.Affected, o.Node.Name)
+			}
 		}
-		addLearnerSymptom(d, found, &abandonedLearner, m).With("elapsed", age).AddRejoin(proof)
+	case m.State == analysis.Learning && !m.Status().Learner: // the member list may predate the promotion
+		addLearnerSymptom(d, found, &stillLearning, m).AddFix(diagnosis.CheckAgain)
+		return
+	case isOverdue && d.Etcd.HasCaughtUp(m):
+		addLearnerSymptom(d, found, &abandonedLearner, m).With("elapsed", age).AddRejoin(proofOfAbandonment(m.Node))
+		return
+	default:
+		s = addLearnerSymptom(d, found, &stillLearning, m)
+		s.Wait.Elapsed, s.Fix = age, []string{diagnosis.CheckAgain}
+		if isOverdue || since.IsZero() {
+			s.Logs, s.Fix, s.FixIfUnexplained = evidence.Etcd, nil, []string{checkPeerNetwork}
+		}
+		if m.State == analysis.Unknown {
+			s.Severity, s.Needs = diagnosis.Fail, s.Needs|diagnosis.TalosAPI
+		}
+	}
+	if isOverdue {
+		s.AddFix("Talos has stopped trying to promote the learner. After the fix, get the steps that let the node join again:", diagnosis.CheckAgain)
 	}
 }
 
-// learnerAge returns how long the etcd of a learner has been running.
-func learnerAge(d *diagnosis.Diagnosis, m *analysis.Member) (age time.Duration, isKnown bool) {
-	since := analysis.Service(m.Node, "etcd").Since
-	if since.IsZero() {
-		return 0, false
+func proofOfAbandonment(n *cluster.Node) remedy.Proof {
+	if n.EtcdMembership.Known() { // these releases can leave the promotion to the operator
+		return remedy.OnlyIf("you do not promote learners manually")
 	}
-	return d.Nodes.Clocks.Since(m.Node, since), true
+	return remedy.ConfirmedBySnapshot()
 }
 
 // addLearnerSymptom adds the symptom of a learner, which blocks a reset of every other node.
