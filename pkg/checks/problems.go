@@ -35,7 +35,7 @@ type Problem struct {
 	Do []string `json:"do"`
 	// Commands are the entries of Do that are commands, except the Alternatives.
 	Commands []string `json:"commands"`
-	// Alternatives are the commands in Do between which the user must choose, so that they cannot run in order.
+	// Alternatives are the commands in Do that need the user's decision, such as a restore and a new bootstrap.
 	Alternatives []string `json:"alternatives,omitempty"`
 	// Explains lists the checks that fail or cannot be evaluated because of this problem.
 	Explains []string `json:"explains"`

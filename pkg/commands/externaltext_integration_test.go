@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,7 +35,7 @@ func TestSnapshotTextIsEscaped(t *testing.T) {
 					t.Fatalf("doctor printed no report (%v): %s", err, output)
 				}
 				for _, problem := range doctor.Problems {
-					for _, command := range problem.Commands {
+					for _, command := range slices.Concat(problem.Commands, problem.Alternatives) {
 						if strings.Contains(command, "it's") {
 							t.Errorf("a name is not quoted in %q", command)
 						}

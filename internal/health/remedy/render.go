@@ -45,7 +45,7 @@ func (r Renderer) Steps(steps ...Step) (lines, commands []string) {
 	return lines, commands
 }
 
-// Alternatives returns the commands of Steps between which the user must choose.
+// Alternatives returns the commands of Steps that AsAlternatives has marked.
 func (r Renderer) Alternatives(steps ...Step) (commands []string) {
 	for _, step := range steps {
 		if step = r.resolve(step); step.IsCommand() && step.isAlternative {

@@ -12,7 +12,7 @@ type Step struct {
 	sentence string
 	calls    []call // each call runs only if the previous call has succeeded
 	filter   string // the shell text after a pipe, or ""
-	// isAlternative is true if the user must choose between this command and another.
+	// isAlternative is true if the user must decide whether to run the command.
 	isAlternative bool
 }
 
@@ -49,7 +49,7 @@ func (s Step) After(guard Step) Step {
 	return s
 }
 
-// AsAlternatives marks the commands of the steps as one of several choices, which must not run one after another.
+// AsAlternatives marks the commands of the steps as a choice for the user, which a script must not run unasked.
 func AsAlternatives(steps []Step) []Step {
 	steps = slices.Clone(steps)
 	for i := range steps {

@@ -32,7 +32,7 @@ var outdatedAdvice = regexp.MustCompile(
 
 // editedNodes returns the addresses of the nodes whose machine configuration a fix edits.
 func editedNodes(p checks.Problem) (addresses []string) {
-	for _, command := range p.Commands {
+	for _, command := range slices.Concat(p.Commands, p.Alternatives) {
 		if strings.HasSuffix(command, " edit machineconfig") {
 			addresses = append(addresses, strings.Split(strings.Fields(command)[2], ",")...)
 		}

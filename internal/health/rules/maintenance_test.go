@@ -1,6 +1,8 @@
 package rules_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -8,11 +10,12 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+func isCordoned(i int) snap.Change {
+	return snap.EditNode(i, func(n *cluster.Node) { n.Cordoned = cluster.Got(true) })
+}
+
 // doctor's output is in testdata/doctor-drains.txt.
 func TestUnfinishedDrainIsOneProblem(t *testing.T) {
-	isCordoned := func(i int) snap.Change {
-		return snap.EditNode(i, func(n *cluster.Node) { n.Cordoned = cluster.Got(true) })
-	}
 	onCurrentRelease := snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosRelease(i, "v1.14.5") })
 	isUpgraded := snap.SetTalosRelease(2, "v1.14.6")
 	expectProblems(t, "doctor-drains.txt", []doctorCase{
@@ -38,4 +41,18 @@ func TestConsecutiveRebootsAreOneNote(t *testing.T) {
 		{name: "two together, and then another", snapshot: shutDownAt(0, 5, 35), problems: "note nodes-up [cp-1 cp-2 cp-3]"},
 		{name: "two groups", snapshot: shutDownAt(0, 2, 40, 42, 44), problems: "note nodes-up [cp-1 cp-2 cp-3 cp-4 cp-5]"},
 	})
+}
+
+func TestCommandsThatNeedADecisionAreAlternatives(t *testing.T) {
+	kubeletFails := withService(3, cluster.Service{ID: "kubelet", State: cluster.ServiceFailed})
+	for command, s := range map[string]*cluster.Snapshot{
+		"bootstrap": snapshot(t, "../causes/bootstrap-forgotten"),
+		"rollback":  snap.Healthy(3, snap.SetTalosRelease(3, "v1.14.1"), kubeletFails),
+		"uncordon":  snap.Healthy(3, isCordoned(3)),
+	} {
+		p := problemsOf(s)[0]
+		if strings.Contains(fmt.Sprint(p.Commands), command) || !strings.Contains(fmt.Sprint(p.Alternatives), command) {
+			t.Errorf("commands = %q, alternatives = %q; want %s only as an alternative", p.Commands, p.Alternatives, command)
+		}
+	}
 }

@@ -95,7 +95,7 @@ var awaitBootstrap = []remedy.Step{
 // each command has its condition. The restore comes first, because Talos refuses a bootstrap after it.
 func bootstrapSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
 	create := []remedy.Step{remedy.Instruction("Only for a new cluster, bootstrap an empty etcd instead:"), d.Talosctl(n, "bootstrap")}
-	return slices.Concat(restoreSteps(d, n), create, awaitBootstrap)
+	return slices.Concat(remedy.AsAlternatives(slices.Concat(restoreSteps(d, n), create)), awaitBootstrap)
 }
 
 // reportFailedRestore reports the node on which a restore has failed, and returns whether there is one.

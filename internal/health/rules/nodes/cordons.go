@@ -65,5 +65,7 @@ func uncordonSteps(d *diagnosis.Diagnosis, names []string) []remedy.Step {
 	for _, n := range d.Nodes.FilterByNames(names) {
 		uncordon = uncordon.WithArgs([]string{n.InKubernetes()})
 	}
-	return []remedy.Step{remedy.Instruction("Unless the cordon is intended or the drain is still running, allow new pods again:"), uncordon}
+	return remedy.AsAlternatives([]remedy.Step{
+		remedy.Instruction("Unless the cordon is intended or the drain is still running, allow new pods again:"), uncordon,
+	})
 }
