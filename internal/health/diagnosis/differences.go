@@ -17,7 +17,7 @@ var podSettings = map[string]string{
 	"kube-scheduler":          "{schedulerSetting}",
 }
 
-// comparison is a failure, with the nodes that have it and the nodes that work. Neither list is empty.
+// comparison is a failure, with the nodes that have it and the nodes that work.
 type comparison struct {
 	*Symptom
 	failing, working []*cluster.Node
@@ -32,7 +32,11 @@ func (all Symptoms) compareWithWorkingNodes() {
 			continue
 		}
 		c := comparison{Symptom: s, failing: s.d.Nodes.FilterByNames(s.Nodes), working: all.workingNodes(s.d)}
-		if len(c.failing) > 0 && len(c.working) > 0 {
+		switch {
+		case len(c.failing) == 0:
+		case len(c.working) == 0:
+			c.checkUnfinishedUpgrade()
+		default:
 			c.findDifference()
 		}
 	}
@@ -49,9 +53,7 @@ func (c comparison) findDifference() {
 
 // isLastingComponentFailure reports whether a service or pod of a node fails, and no requested stop or restart explains that.
 func (s *Symptom) isLastingComponentFailure() bool {
-	const components = LocalEtcd | LocalKubelet | LocalAPIServer | Readiness
-	isComponentFailure := s.Severity == Fail && s.Breaks&components != 0 && s.Breaks&Machine == 0
-	if !isComponentFailure || s.Logs == nil || s.recentStart != "" || s.isWaiting() {
+	if !s.isComponentFailure() || s.Breaks&Machine != 0 || s.Logs == nil || s.recentStart != "" || s.isWaiting() {
 		return false
 	}
 	wasStopped := func(n *cluster.Node) bool {
@@ -60,10 +62,14 @@ func (s *Symptom) isLastingComponentFailure() bool {
 	return !slices.ContainsFunc(s.d.Nodes.FilterByNames(s.Nodes), wasStopped)
 }
 
-// workingNodes returns the nodes that serve the Kubernetes API and have no failure.
+func (s *Symptom) isComponentFailure() bool {
+	return s.Severity == Fail && s.Breaks&(LocalEtcd|LocalKubelet|LocalAPIServer|Readiness) != 0
+}
+
+// workingNodes returns the nodes that serve the Kubernetes API and have no failed component.
 func (all Symptoms) workingNodes(d *Diagnosis) []*cluster.Node {
 	return slices.DeleteFunc(slices.Clone(d.Nodes.Each()), func(n *cluster.Node) bool {
-		hasFailure := slices.ContainsFunc(all, func(s *Symptom) bool { return s.Severity == Fail && slices.Contains(s.Nodes, n.Name) })
+		hasFailure := slices.ContainsFunc(all, func(s *Symptom) bool { return s.isComponentFailure() && slices.Contains(s.Nodes, n.Name) })
 		return hasFailure || !d.Nodes.APIServers.IsServing(n)
 	})
 }
@@ -84,21 +90,42 @@ func (c comparison) newerVersion(versionOf func(*cluster.Node) string) (newer, o
 func (c comparison) checkPodVersion() bool {
 	name := c.Logs.MainLog()
 	newer, older, isFound := c.newerVersion(func(n *cluster.Node) string { return analysis.StaticPod(n, name).Version })
-	mayBeStarting := func(n *cluster.Node) bool {
-		pod := analysis.StaticPod(n, name)
-		return c.d.Nodes.Clocks.Since(n, pod.ChangedAt) < analysis.StartingLimit && !c.d.Nodes.HasPodCrashedRecently(n, pod.Status)
-	}
-	if !isFound || podSettings[name] == "" || slices.ContainsFunc(c.failing, mayBeStarting) {
+	if !isFound || podSettings[name] == "" || c.mayPodBeStarting(name) {
 		return false
 	}
 	c.With("newer", newer).With("older", older).With("working", c.working[0].Name)
 	c.difference = "Only the nodes with " + name + " {newer} are affected, and {older} works on {working}."
-	c.precaution = "Stop any running talosctl upgrade-k8s, so that {working} keeps working."
+	c.adviseOnImage(name)
+	return true
+}
+
+// checkUnfinishedUpgrade covers a cluster without a working node. upgrade-k8s changes the kube-apiservers first, so the
+// controller manager still has the previous version.
+func (c comparison) checkUnfinishedUpgrade() {
+	const name = "kube-apiserver"
+	newer, older := analysis.StaticPod(c.failing[0], name).Version, analysis.StaticPod(c.failing[0], "kube-controller-manager").Version
+	if c.Logs.MainLog() != name || !analysis.IsNewerRelease(newer, older) || c.mayPodBeStarting(name) {
+		return
+	}
+	c.With("newer", newer).With("older", older)
+	c.difference = "A Kubernetes upgrade has changed the kube-apiserver to {newer}, while the controller manager still has {older}."
+	c.adviseOnImage(name)
+}
+
+func (c comparison) mayPodBeStarting(name string) bool {
+	return slices.ContainsFunc(c.failing, func(n *cluster.Node) bool {
+		pod := analysis.StaticPod(n, name)
+		return c.d.Nodes.Clocks.Since(n, pod.ChangedAt) < analysis.StartingLimit && !c.d.Nodes.HasPodCrashedRecently(n, pod.Status)
+	})
+}
+
+// adviseOnImage restores the image of a static pod, unless the pod's error has a fix of its own.
+func (c comparison) adviseOnImage(name string) {
+	c.precaution = "Stop any running talosctl upgrade-k8s, so that it changes nothing else."
 	if c.errorFix() == nil {
 		c.FixIfUnexplained = nil
 		c.Fix = slices.Concat([]string{"Set the tag of the image in " + podSettings[name] + " back to {older}:", EditConfig}, c.Fix)
 	}
-	return true
 }
 
 func (c comparison) checkTalosVersion() bool {

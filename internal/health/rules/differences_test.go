@@ -22,6 +22,9 @@ func TestFailingNodesAreComparedWithWorkingNodes(t *testing.T) {
 			n.ConfigChangedAt = cluster.Got(snap.TestTime.Add(-ago))
 		})
 	}
+	hasOldControllerManager := snap.EditNode(1, func(n *cluster.Node) {
+		n.StaticPods.Value = append(n.StaticPods.Value, cluster.StaticPod{Name: "kube-controller-manager", Version: "v1.33.1"})
+	})
 	serverFails := snap.SetNodeResponse(3, snap.APIServerResponse(3, 500))
 	schedulerFails := snap.SetStage(3, cluster.Stage{Stage: "running", Unmet: []string{"staticPods: kube-system/kube-scheduler-cp-3 not ready"}})
 	const current, next, noDifference = "v1.33.1", "v1.34.2", "Only the nodes|upgrade-k8s|rollback|revert that change"
@@ -41,6 +44,18 @@ func TestFailingNodesAreComparedWithWorkingNodes(t *testing.T) {
 			snapshot: snap.Healthy(3, runsScheduler(1, current), runsScheduler(2, current), runsScheduler(3, next), schedulerFails),
 			want:     `kube-scheduler v1.34.2.*cluster.scheduler.*back to v1.33.1`,
 			reject:   "rollback",
+		},
+		{
+			name:     "the working node has an unrelated fault",
+			snapshot: edited(snapshot(t, "../causes/kubernetes-upgrade-breaks-two-nodes"), snap.SetCampaigningLinks(2)),
+			want:     "back to v1.33.1",
+			reject:   "read its log",
+		},
+		{
+			name:     "the only kube-apiserver is upgraded",
+			snapshot: snap.Healthy(1, runsServer(1, next), hasOldControllerManager, snap.SetNodeResponse(1, snap.APIServerResponse(1, 500))),
+			want:     "still has v1.33.1.*back to v1.33.1",
+			reject:   "Only the nodes",
 		},
 		{
 			name:     "the new version works on another node",

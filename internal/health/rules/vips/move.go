@@ -160,7 +160,7 @@ func handoverSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP
 	case diagnosis.Fail:
 		s.With("reason", reason).With("downtime", text.Seconds(MaxDowntime(d, v, owner).Truncate(time.Second)))
 		return s.ExpandSteps("{node} cannot release {vip}, because {reason}. Its etcd lease should expire. "+
-			"Wait up to {downtime}. If the problem remains:", "$ vipctl etcd")
+			"Wait up to {downtime}. If the problem remains:", "$ vipctl owner --election")
 	default:
 		return s.ExpandSteps("Check the etcd member on {node}, which needs a leader to release {vip}:", "$ vipctl etcd")
 	}
