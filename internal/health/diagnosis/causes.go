@@ -37,7 +37,8 @@ func (d *Diagnosis) rootCauses(outcomes []Outcome, checksOf func(*Symptom) []str
 	}
 	all := chosen.Symptoms
 	for _, s := range d.Symptoms() {
-		if slices.ContainsFunc(checksOf(s), func(id string) bool { return isChosen[id] }) {
+		isCovered := s.CoveredBy != nil && isChosen[s.CoveredBy.Check]
+		if !isCovered && slices.ContainsFunc(checksOf(s), func(id string) bool { return isChosen[id] }) {
 			all = append(all, new(*s)) // callers choose different checks, so the links go into copies
 		}
 	}

@@ -108,6 +108,8 @@ type Symptom struct {
 	FirstRelease int
 	// Obstacle is set if the symptom blocks actions only until that other symptom is fixed.
 	Obstacle *Symptom
+	// CoveredBy is set if another symptom describes this note too. The note is then shown only without that symptom's check.
+	CoveredBy *Symptom
 	// VIP is invalid unless the symptom concerns exactly one VIP.
 	VIP netip.Addr
 	// WrongVIP is an address that is configured as a VIP by mistake. The symptom explains all symptoms of that VIP.

@@ -2,11 +2,14 @@ package rules_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -20,12 +23,22 @@ func TestUnfinishedDrainIsOneProblem(t *testing.T) {
 	isUpgraded := snap.SetTalosRelease(2, "v1.14.6")
 	expectProblems(t, "doctor-drains.txt", []doctorCase{
 		{name: "the second node", snapshot: snap.Healthy(3, onCurrentRelease, isUpgraded, isCordoned(3)), problems: "warn versions-alike []"},
+		{
+			name: "the drain may still be running", snapshot: snap.Healthy(3, onCurrentRelease, isUpgraded, isCordoned(3), snap.BootedAfterShutdown(2)),
+			problems: "warn versions-alike []; note nodes-ready [cp-3]",
+		},
 		{name: "the first node", snapshot: snap.Healthy(3, onCurrentRelease, isCordoned(3)), problems: "note nodes-ready [cp-3]"},
 		{
 			name: "the upgraded node was not uncordoned", snapshot: snap.Healthy(3, onCurrentRelease, isUpgraded, isCordoned(2)),
 			problems: "warn versions-alike []; note nodes-ready [cp-2]",
 		},
 	})
+
+	a := checks.Assess(snap.Healthy(3, onCurrentRelease, isUpgraded, isCordoned(3)))
+	withoutVersions := slices.DeleteFunc(checks.All(), func(c checks.Check) bool { return c.ID == nodes.VersionsID })
+	if got := formatProblems(a.Problems(a.Run(withoutVersions))); got != "note nodes-ready [cp-3]" {
+		t.Errorf("without %s, the problems are %q; want the note on the cordon", nodes.VersionsID, got)
+	}
 }
 
 func TestConsecutiveRebootsAreOneNote(t *testing.T) {

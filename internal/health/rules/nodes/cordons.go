@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -24,8 +25,10 @@ func checkCordons(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	awaitsUpgrade := func(n *cluster.Node) bool {
 		return n.Cordoned.Value && d.Nodes.Any(func(other *cluster.Node) bool { return analysis.RunsNewerTalos(other, n) })
 	}
-	if upgrade, stopped := findUnexplainedUpgrade(found), d.Nodes.NamesMatching(awaitsUpgrade); upgrade != nil && len(stopped) > 0 {
+	if upgrade, stopped := findStoppedUpgrade(d, found), d.Nodes.NamesMatching(awaitsUpgrade); upgrade != nil && len(stopped) > 0 {
 		adviseOnStoppedDrain(d, upgrade, stopped)
+		note := found.Add(&cordoned, stopped...)
+		note.CoveredBy, note.Variant, note.Steps = upgrade, "upgrade", uncordonSteps(d, stopped)
 		names = text.Without(names, stopped...)
 	}
 	if len(names) == 0 {
@@ -39,10 +42,15 @@ func checkCordons(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	s.Steps = uncordonSteps(d, names)
 }
 
-// findUnexplainedUpgrade returns the symptom of an incomplete upgrade, or nil if there is none or another symptom explains it.
-func findUnexplainedUpgrade(found *diagnosis.Report) *diagnosis.Symptom {
+// drainLimit is how long after one node's upgrade the next node may still be draining. Talos gives a drain five minutes.
+const drainLimit = 10 * time.Minute
+
+// findStoppedUpgrade returns the symptom of an incomplete upgrade. It returns nil if there is none, if another symptom explains
+// it, or if the upgrade may still be running.
+func findStoppedUpgrade(d *diagnosis.Diagnosis, found *diagnosis.Report) *diagnosis.Symptom {
+	hasJustBooted := func(n *cluster.Node) bool { return d.Nodes.Boots.HasBootedWithin(drainLimit, n) }
 	isRollback := func(s *diagnosis.Symptom) bool { return s.Is(&upgradeRolledBack) }
-	if isDegraded(found) || slices.ContainsFunc(found.Symptoms, isRollback) {
+	if isDegraded(found) || slices.ContainsFunc(found.Symptoms, isRollback) || d.Nodes.Any(hasJustBooted) {
 		return nil
 	}
 	return analysis.FindFirst(found.Symptoms, func(s *diagnosis.Symptom) bool { return s.Is(&mixedVersions) })
@@ -51,13 +59,13 @@ func findUnexplainedUpgrade(found *diagnosis.Report) *diagnosis.Symptom {
 // adviseOnStoppedDrain replaces the advice for an incomplete upgrade. Since Talos 1.13, talosctl installs the image before it
 // drains the node.
 func adviseOnStoppedDrain(d *diagnosis.Diagnosis, s *diagnosis.Symptom, names []string) {
-	s.With("cordoned", names).With("first", names[0])
+	s.With("cordoned", names)
 	s.Summary = "a Talos upgrade has probably stopped at the drain of {cordoned}"
 	s.Evidence += " Kubernetes schedules no new pods on {cordoned} because of a cordon."
 	s.Fix = []string{"Find the PodDisruptionBudget that allows no disruption, and give its workload another ready replica:", listBudgets}
 	s.Steps = append(uncordonSteps(d, names), s.ExpandSteps(
-		"The new image may already be installed, so reboot {first} before you repeat its upgrade. First check that the reboot is safe:",
-		"$ vipctl can-i reboot {first}")...)
+		"The new image may already be installed, so reboot {cordoned} before you repeat the upgrade. Check before each reboot that it is safe:",
+		"$ vipctl can-i reboot")...)
 }
 
 func uncordonSteps(d *diagnosis.Diagnosis, names []string) []remedy.Step {
