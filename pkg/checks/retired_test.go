@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -96,5 +97,12 @@ func TestNodeThatIsPoweringOffAfterItsResetIsOneProblem(t *testing.T) {
 	p, err := a.CanI(Actions[2], "cp-4")
 	if err != nil || p.Answer != Yes || !strings.Contains(p.Reason, "retired") {
 		t.Errorf("CanI(%s, cp-4) = %+v, %v; want the released answer, yes, and the retirement as its reason", p.Action, p, err)
+	}
+}
+
+func TestThirdNodeThatIsPoweringOffIsNoLockedDisk(t *testing.T) {
+	a := Assess(snap.Healthy(3, snap.Retired(3), snap.Down(3, cluster.Refused)))
+	if fix := fmt.Sprint(a.Problems(a.Run(All()))[0].Do); !strings.Contains(fix, "retired") || strings.Contains(fix, "unlock") {
+		t.Errorf("fix = %s; want the retirement", fix)
 	}
 }

@@ -18,11 +18,11 @@ func (s *Etcd) IsRetired(n *cluster.Node) bool {
 	return s.isOffline(n) && s.isDiscovered(n) && s.isMembershipConfirmed()
 }
 
-// MayBeRetired reports whether a node is unreachable and outside an etcd cluster that needs no further member. Unlike IsRetired,
+// MayBeRetired reports whether a node is unreachable and outside an etcd cluster that has quorum. Unlike IsRetired,
 // it includes a node that refuses connections, as a node does at the end of its reset, but also before it joins.
 func (s *Etcd) MayBeRetired(n *cluster.Node) bool {
 	isDown := IsUnreachable(n) && !s.Liveness.IsRunningButUnreachable(n)
-	return isDown && s.MemberOn(n) == nil && s.IsComplete()
+	return isDown && s.MemberOn(n) == nil && len(s.Members) > 1 && s.Quorum.CurrentStatus() == quorum.Won
 }
 
 // isOffline reports whether nothing responds at the node's address. A node that refuses connections may be about to join.
