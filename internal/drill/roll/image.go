@@ -134,6 +134,14 @@ func (r *Roll) mayReinstall() bool {
 	return n != nil && (!n.BootedSince(r.Attempt.Node) || hasImageChanged(r.Attempt.Node, n))
 }
 
+// rebootAdvice returns a sentence that follows reinstallWarning if the drain has failed, or else "".
+func (r *Roll) rebootAdvice() string {
+	if n := r.latest.find(r.Attempt.Node); n.Cordoned.Value && !n.BootedSince(r.Attempt.Node) {
+		return " To avoid that, reboot the node before you resume."
+	}
+	return ""
+}
+
 // describeUnverifiedImage reports a command that may be an upgrade, if nothing proves that the upgrade took effect.
 func (t task) describeUnverifiedImage(before, after *cluster.Node) []string {
 	calls := t.calls()

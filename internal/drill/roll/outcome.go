@@ -44,7 +44,7 @@ func (s *step) recordResult() {
 	if n != nil && analysis.TalosAPIResponds(n) {
 		s.caveats = slices.Concat(s.caveats, t.describeSideEffects(n))
 		if t.failure != nil && s.mayReinstall() {
-			s.caveats = append(s.caveats, reinstallWarning)
+			s.caveats = append(s.caveats, reinstallWarning+s.rebootAdvice())
 		}
 	}
 	s.caveats = append(s.caveats, t.describeIncidents()...)

@@ -126,7 +126,8 @@ func TestRollVerifiesTheImage(t *testing.T) {
 				c.during(0, forever, snap.EditNode(i, func(n *cluster.Node) { n.Cordoned = cluster.Got(true) }))
 				return errors.New("drain timed out")
 			},
-			want: stopped, wantActed: "cp-2", wantErr: "drain timed out", wantCaveat: "kubectl uncordon cp-2 --context KUBE_CONTEXT " + reinstallWarning,
+			want: stopped, wantActed: "cp-2", wantErr: "drain timed out",
+			wantCaveat: "kubectl uncordon cp-2 --context KUBE_CONTEXT " + reinstallWarning + " To avoid that, reboot the node",
 		},
 		"no reboot": {
 			command: reboot, effect: causes(noChange),
