@@ -53,7 +53,10 @@ func (c comparison) findDifference() {
 
 // isLastingComponentFailure reports whether a service or pod of a node fails, and no requested stop or restart explains that.
 func (s *Symptom) isLastingComponentFailure() bool {
-	if !s.isComponentFailure() || s.Breaks&Machine != 0 || s.Logs == nil || s.recentStart != "" || s.isWaiting() {
+	if !s.isComponentFailure() || s.Breaks&Machine != 0 || s.Logs == nil {
+		return false
+	}
+	if s.recentStart != "" || s.isWaiting() {
 		return false
 	}
 	wasStopped := func(n *cluster.Node) bool {

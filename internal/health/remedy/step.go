@@ -49,7 +49,7 @@ func (s Step) After(guard Step) Step {
 	return s
 }
 
-// AsAlternatives marks the commands of the steps as a choice for the user, which a script must not run unasked.
+// AsAlternatives marks the commands of the steps as a choice for the user, which a script must not run automatically.
 func AsAlternatives(steps []Step) []Step {
 	steps = slices.Clone(steps)
 	for i := range steps {
