@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -59,7 +58,7 @@ func doctorCommands(t *testing.T, vipctl string, minor int, edit func(node objec
 	var report struct{ Problems []struct{ Commands []string } }
 	check(t, json.Unmarshal(output, &report))
 	for _, problem := range report.Problems {
-		commands = append(commands, slices.Concat(problem.Commands, problem.Alternatives)...)
+		commands = append(commands, problem.Commands...)
 	}
 	return commands
 }
