@@ -1,11 +1,12 @@
 package rules
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
 	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
@@ -77,16 +78,17 @@ func checkAllowedSubnets(c *model.Cluster, report reportFunc) {
 
 // checkSubnetList checks the subnets of one component. A mismatch is an error only if all node addresses are known.
 func (n *nodeNetwork) checkSubnetList(c *model.Cluster, m *model.Machine, component string, list *tree.Node, report reportFunc) {
-	advice, exclusions := "List the subnet of the nodes.", ""
+	advice := "List the subnet of the nodes."
+	var exclusions []string
 	if list == m.EtcdSubnets && len(c.VIPs) > 0 {
-		advice, exclusions = "List the subnet of the nodes, and then these entries:", vipExclusions(c)
+		exclusions = vipExclusions(c)
+		advice = "List the subnet of the nodes, and then " + text.List(exclusions) + "."
 	}
-	advice += exclusions
 	subnets := parseSubnets(list)
 	matchesOther := func(subnet netip.Prefix) bool { return !subnet.IsSingleIP() || !slices.Contains(c.VIPs, subnet.Addr()) }
 	fix := advice
 	if i := slices.IndexFunc(n.addresses, func(a model.Address) bool { return !a.IsSingleIP() }); i >= 0 {
-		fix = "- " + n.addresses[i].Masked().String() + exclusions
+		fix = "- " + strings.Join(slices.Insert(exclusions, 0, n.addresses[i].Masked().String()), "\n- ")
 	}
 	switch {
 	case subnets == nil:
@@ -106,13 +108,13 @@ func (n *nodeNetwork) checkSubnetList(c *model.Cluster, m *model.Machine, compon
 	}
 }
 
-// vipExclusions returns a line with a list entry for each VIP. Since Talos 1.15, etcd also listens on its subnets, so it may
-// restart whenever its node acquires a VIP that they include.
-func vipExclusions(c *model.Cluster) (lines string) {
+// vipExclusions returns a quoted list entry for each VIP. Since Talos 1.15, etcd also listens on its subnets, so it may restart
+// whenever its node acquires a VIP that they include.
+func vipExclusions(c *model.Cluster) (entries []string) {
 	for _, vip := range c.VIPs {
-		lines += fmt.Sprintf("\n- \"!%s\"", netip.PrefixFrom(vip, vip.BitLen()))
+		entries = append(entries, strconv.Quote("!"+netip.PrefixFrom(vip, vip.BitLen()).String()))
 	}
-	return lines
+	return entries
 }
 
 // isStatic reports whether the files list all IPv4 addresses of the node.
