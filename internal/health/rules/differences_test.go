@@ -36,7 +36,7 @@ func TestFailingNodesAreComparedWithWorkingNodes(t *testing.T) {
 		{
 			name:     "two kube-apiservers are upgraded, and one has the VIP",
 			snapshot: snapshot(t, "../causes/kubernetes-upgrade-breaks-two-nodes"),
-			want:     `kube-apiserver v1.34.13.*Stop.*upgrade-k8s.*back to v1.33.1.*10.5.0.4 service kubelet restart.*10.5.0.2 service kubelet restart`,
+			want:     `kube-apiserver v1.34.13.*Stop.*upgrade-k8s.*back to v1.33.1.*10.5.0.4 service kubelet restart.*If cp-1 acquires the VIP`,
 			reject:   "read its log",
 		},
 		{

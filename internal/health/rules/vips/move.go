@@ -149,12 +149,14 @@ func handoverSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP
 	}
 	switch canResign, reason := CanResign(d, owner); canResign {
 	case diagnosis.Pass:
+		if hasCrashingKubelet(d, d.Nodes.Node(owner)) {
+			return nil
+		}
 		steps := s.ExpandSteps("If clients cannot wait for the fix, restart the kubelet, which makes Talos move {vip} to another node:",
 			"$ talosctl -n {address} service kubelet restart")
-		for _, n := range d.Nodes.FilterByNames(failing) {
-			steps = append(steps,
-				remedy.Instruction("If "+n.Name+" acquires the VIP, move it on to a working node in the same way:"),
-				remedy.Command("talosctl -n %s service kubelet restart", n.At()))
+		if len(failing) > 0 {
+			s.With("failing", text.ListAlternatives(failing))
+			steps = append(steps, s.ExpandSteps("If {failing} acquires the VIP, get the command that moves it on to a working node:", diagnosis.CheckAgain)...)
 		}
 		return steps
 	case diagnosis.Fail:
@@ -171,12 +173,16 @@ func failingSuccessors(d *diagnosis.Diagnosis, v *analysis.VIP) (names []string)
 	for _, successor := range PredictMove(d, v, v.SoleOwner()).To {
 		n := d.Nodes.Node(successor.Node)
 		canResign, _ := CanResign(d, n.Name)
-		hasFailed := d.Nodes.APIServers.HasFailed(n) && !d.Nodes.IsCompletingStart(n) // a restart would only delay a start
-		if hasFailed && canResign == diagnosis.Pass && analysis.IsKubeletHealthy(n) {
+		if d.Nodes.APIServers.HasFailed(n) && canResign == diagnosis.Pass && !hasCrashingKubelet(d, n) {
 			names = append(names, n.Name)
 		}
 	}
 	return names
+}
+
+// hasCrashingKubelet reports whether a kubelet keeps restarting, so that one more restart would not make its node release a VIP.
+func hasCrashingKubelet(d *diagnosis.Diagnosis, n *cluster.Node) bool {
+	return d.Nodes.KeepsExiting(n, analysis.Service(n, "kubelet"))
 }
 
 // MaxDowntime returns the longest time for which a VIP is down if its owner goes down.
