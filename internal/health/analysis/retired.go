@@ -22,7 +22,9 @@ func (s *Etcd) IsRetired(n *cluster.Node) bool {
 // it includes a node that refuses connections, as a node does at the end of its reset, but also before it joins.
 func (s *Etcd) MayBeRetired(n *cluster.Node) bool {
 	isDown := IsUnreachable(n) && !s.Liveness.IsRunningButUnreachable(n)
-	return isDown && s.MemberOn(n) == nil && len(s.Members) > 1 && s.Quorum.CurrentStatus() == quorum.Won
+	isListed := s.MemberOn(n) != nil || slices.ContainsFunc(s.Members, func(m *Member) bool { return PeerAddr(m) == n.Addr }) // also if stale
+	hasQuorum := len(s.Members) > 1 && s.Quorum.CurrentStatus() == quorum.Won
+	return isDown && !isListed && hasQuorum
 }
 
 // isOffline reports whether nothing responds at the node's address. A node that refuses connections may be about to join.
