@@ -71,7 +71,7 @@ func (s *Symptom) appendEtcdEdit(steps []remedy.Step, addresses []string) []reme
 	case isTooSmall:
 		steps = append(steps, remedy.Instruction(restarts+"Change "+names[0]+" at a time when the Kubernetes API can be down:"), edit)
 	default:
-		return append(steps, remedy.Instruction(restarts+"That could lose quorum now. Recover the other members first:"), remedy.Command("vipctl etcd"))
+		return append(steps, s.ExpandSteps(RecoverOtherMembers(restarts+"That could lose quorum now.")...)...)
 	}
 	if len(names) == 1 {
 		return steps

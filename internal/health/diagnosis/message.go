@@ -101,10 +101,16 @@ func (s *Symptom) FixSteps() []remedy.Step {
 	return s.d.withWorkingAPI(dropRepeatedSteps(steps))
 }
 
+// RecoverOtherMembers returns the step templates that replace a fix for which etcd has too few healthy members. The reason is
+// a full sentence.
+func RecoverOtherMembers(reason string) []string {
+	return []string{reason + " Recover the other members first. Then get the next step:", "$ vipctl etcd"}
+}
+
 // generalFix returns the step templates for a symptom whose fix was withheld, or whose error has no known fix.
 func (s *Symptom) generalFix() []string {
 	if s.isFixWithheld {
-		return []string{"The fix requires a healthy etcd quorum. Recover the other members first:", "$ vipctl etcd"}
+		return RecoverOtherMembers("The fix requires a healthy etcd quorum.")
 	}
 	if len(s.Nodes) > 0 && !s.d.IsAnyReachable(s.Nodes[:1]) {
 		return []string{"Check the console of {nodes}."}

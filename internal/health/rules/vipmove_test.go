@@ -12,7 +12,7 @@ func TestNoAdviceToHandOverWithoutEtcd(t *testing.T) {
 	for file, want := range map[string]string{
 		"../owners/partitioned-from-etcd":        "lease should expire. Wait up to 60s",
 		"../owners/partitioned-and-etcd-timeout": "lease should expire. Wait up to 60s",
-		"../owners/recently-partitioned":         "vipctl etcd",
+		"../owners/recently-partitioned":         "may be unable to release 10.5.0.50",
 		"apiserver-kill-owner":                   "which makes Talos move 10.5.0.50", // etcd is healthy
 	} {
 		a := checks.Assess(snapshot(t, file))

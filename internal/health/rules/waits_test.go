@@ -27,6 +27,10 @@ func defectOfWait(p checks.Problem) string {
 	if slices.Equal(p.Do, []string{"vipctl doctor"}) {
 		return "only repeats doctor"
 	}
+	isPrintedByEtcd := slices.ContainsFunc(slices.Concat(p.Explains, []string{p.ID}), func(id string) bool { return strings.HasPrefix(id, "etcd-") })
+	if i := slices.Index(p.Do, "vipctl etcd"); isPrintedByEtcd && i > 0 && !strings.HasSuffix(p.Do[i-1], "Then get the next step:") {
+		return "refers to vipctl etcd, which prints the same advice: " + p.Do[i-1]
+	}
 	watches := func(command string) bool { return strings.HasSuffix(command, " -w") }
 	if i := slices.IndexFunc(p.Commands, watches); i >= 0 {
 		return "has a command that never exits: " + p.Commands[i]

@@ -117,7 +117,7 @@ func adviseOnCorruption(d *diagnosis.Diagnosis, s *diagnosis.Symptom, alarm clus
 	case m != nil && m.Node != nil:
 		s.Nodes = []string{m.Node.Name}
 		if !s.AddRejoin(remedy.ConfirmedBySnapshot()) {
-			s.AddFix("The data on {nodes} must be replaced, but etcd needs this member for quorum. Recover the other members first:", "$ vipctl etcd")
+			s.AddFix(diagnosis.RecoverOtherMembers("The data on {nodes} must be replaced, but etcd needs this member for quorum.")...)
 			return
 		}
 	}

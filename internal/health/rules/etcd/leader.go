@@ -55,11 +55,11 @@ var (
 		Fix:     []string{checkPeerNetwork},
 	}
 	severalLeaders = diagnosis.Type{
-		Check: LeaderID, Severity: diagnosis.Fail, Needs: diagnosis.QuorumNeeds,
+		Check: LeaderID, Severity: diagnosis.Fail, Needs: diagnosis.QuorumNeeds, Logs: evidence.Etcd,
 		Summary:  "the etcd members disagree on the leader or the Raft term",
 		Evidence: "The reported leaders are {leaders}.",
 		Wait:     waitForElection,
-		Fix:      showMembers,
+		Fix:      []string{checkPeerNetwork},
 	}
 	elections = diagnosis.Type{
 		Check: VotersID, Severity: diagnosis.Fail,

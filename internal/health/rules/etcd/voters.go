@@ -249,7 +249,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	}
 	// A wiped or removed member cannot rejoin or be replaced without quorum.
 	if status := d.Etcd.Quorum.CurrentStatus(); d.Etcd.MustRejoin(n) && d.Etcd.Quorum.VoterCount() > 1 && status != quorum.Won {
-		s.AddFix(showMembers...)
+		s.AddFix(diagnosis.RecoverOtherMembers("{nodes} can rejoin only while etcd has quorum.")...)
 		if status == quorum.Lost {
 			s.Breaks, s.Needs = 0, diagnosis.FollowerNeeds|diagnosis.EtcdQuorum
 		}
@@ -274,8 +274,6 @@ func describePreparing(n *cluster.Node) string {
 func lastError(n *cluster.Node) string {
 	return cmp.Or(analysis.ShortenError(n.EtcdError.Value), analysis.FailureMessage(analysis.Service(n, "etcd")))
 }
-
-var showMembers = []string{"Check the state of each etcd member:", "$ vipctl etcd"}
 
 // addRepair adds the steps that bring etcd back after the cause of its failure is fixed.
 func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {

@@ -164,7 +164,11 @@ func handoverSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP
 		return s.ExpandSteps("{node} cannot release {vip}, because {reason}. Its etcd lease should expire. "+
 			"Wait up to {downtime}. If the problem remains:", "$ vipctl owner --election")
 	default:
-		return s.ExpandSteps("Check the etcd member on {node}, which needs a leader to release {vip}:", "$ vipctl etcd")
+		steps := s.With("reason", reason).ExpandSteps("{node} may be unable to release {vip}, because {reason}.")
+		if analysis.MayHaveLaunchedProcess(d.Nodes.Node(owner), "etcd") {
+			steps = append(steps, s.ExpandSteps("Read the etcd log:", "$ talosctl -n {address} logs etcd")...)
+		}
+		return steps
 	}
 }
 
