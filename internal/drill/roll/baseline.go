@@ -32,7 +32,7 @@ var ErrDeclined = errors.New("stopped because of a new problem")
 // setBaseline sets the baseline, unless the roll already has one. snapshot may be nil.
 func (r *Roll) setBaseline(snapshot *cluster.Snapshot) {
 	if r.baseline == nil && snapshot != nil && len(snapshot.Nodes) > 0 {
-		r.Baseline, r.baseline = snapshot, rules.Diagnose(snapshot)
+		r.Baseline, r.baseline = snapshot, newState(chaos.State{Snapshot: snapshot})
 	}
 }
 
@@ -61,7 +61,7 @@ func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 	}
 	now := newState(collected)
 	comparison := regression.Comparison{
-		Before: r.baseline, After: now.diagnosis, RequiredVIPs: r.Env.VIPs, RemovedVIPs: removed, Endpoints: probes,
+		Before: r.baseline.diagnosis, After: now.diagnosis, RequiredVIPs: r.Env.VIPs, RemovedVIPs: removed, Endpoints: probes,
 		RolledNodes: slices.Concat(r.Done, r.Left), ResumeArgs: r.resumeArgs(),
 	}
 	now.problems, now.removedVIPs, now.policy = comparison.Problems(), removed, now.policy.WithoutVIPs(slices.Concat(removed, r.addedVIPs))
@@ -90,7 +90,7 @@ func (r *Roll) withLayouts(ctx context.Context, snapshot *cluster.Snapshot) *clu
 // mayRemove reports whether the user has accepted the loss of a VIP, or doctor has found that VIP to be a mistake.
 func (r *Roll) mayRemove(addr netip.Addr) bool {
 	isMistake := func(s *diagnosis.Symptom) bool { return s.WrongVIP == addr }
-	return slices.Contains(slices.Concat(r.Accept, r.Overrides.IDs), vips.ConfiguredID) || slices.ContainsFunc(r.baseline.Symptoms(), isMistake)
+	return slices.Contains(slices.Concat(r.Accept, r.Overrides.IDs), vips.ConfiguredID) || slices.ContainsFunc(r.baseline.diagnosis.Symptoms(), isMistake)
 }
 
 // HasRemoved reports whether the roll has removed a VIP from every node, with the user's consent. The result is false while the

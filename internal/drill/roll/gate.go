@@ -6,7 +6,7 @@ package roll
 //   - A call that takes down the target, or may restart another node, runs once the safety policy allows that.
 //   - Only one node changes at a time. A call waits until the other nodes that the command has changed have settled.
 //   - A change whose deadline is near may overlap a normal restart, but neither a restart of etcd nor a failure.
-//   - A change to the target may be its repair. It lifts the target's own blockers that preceded the command.
+//   - A change to the target may be its repair (see repair.go).
 
 import (
 	"cmp"
@@ -110,6 +110,7 @@ func (t *turn) findPolicyObstacle(call heldCall, isRetry bool) *condition {
 	switch {
 	case slices.ContainsFunc(blockers, func(b checks.Blocker) bool { return isAboutImage(b) || b.IsPermanent() }):
 		obstacle.limit = 0
+	case t.observed.has(talosctl.Call.MayRestart): // a repair can take time to show
 	case slices.ContainsFunc(blockers, checks.Scope{}.With(earlier...).Covers):
 		obstacle.limit = statusDelay
 	}
@@ -131,14 +132,14 @@ func (t *turn) blockersOfDisruption(call heldCall, isRetry bool) (blockers, earl
 	blockers, earlier = t.queryPolicy(actionOfCall(call.Call), t.target, name)
 	precedesCommand := checks.Scope{}.With(earlier...).Covers
 	isFailure := checks.Scope{}.With(t.latest.policy.Failures(t.vips)...).Covers
-	mayBeRepaired := call.ChangesConfig() || t.observed.has(talosctl.Call.ChangesConfig)
+	calls := append(slices.Clip(t.observed), call.Call)
 	return slices.DeleteFunc(blockers, func(b checks.Blocker) bool {
 		// The target can share a time server with the other nodes, but needs only its own to boot.
 		isOwn := slices.Equal(b.Nodes(), []string{name}) || b.ID == nodes.TimeServersID
 		switch {
 		case isAboutImage(b):
 			return false
-		case isOwn && mayBeRepaired && b.Overridable && precedesCommand(b):
+		case isOwn && precedesCommand(b) && t.isAssumedRepaired(b, calls, name):
 			return true
 		case b.Certain && (b.ID == checks.BlockerReturn || b.ID == nodes.TimeServersID):
 			return false

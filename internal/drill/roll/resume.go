@@ -51,10 +51,8 @@ func (r *Roll) resume(ctx context.Context) error {
 	for _, n := range r.latest.Snapshot.Each() {
 		switch change := r.changeOf(n); {
 		case r.isInterrupted(n):
-			// A reboot without a repair would stop what still works, so the command must have been edited unless the node is down.
-			e := r.examine(ctx, n)
-			if e.isConfigChange && (e.isEdited || r.latest.downComponent(n) != "") {
-				r.repaired = n.Name
+			if r.examine(ctx, n).isConfigChange {
+				r.reconfiguredBefore = n.Name
 			}
 		case r.isDone(n), change != nil && change.HasSucceeded:
 			r.review(ctx, n, &j)

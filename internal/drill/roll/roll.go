@@ -15,7 +15,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -34,13 +33,13 @@ type Roll struct {
 	NamedVIPs   []netip.Addr // the value of --vip
 
 	latest    *state               // the most recent state of the cluster
-	baseline  *diagnosis.Diagnosis // of Progress.Baseline
+	baseline  *state               // of Progress.Baseline
 	confirmed []regression.Problem // the problems despite which the roll has continued
 
 	// A continued roll sets the remaining fields at its start.
-	inherited []regression.Problem // the problems that the earlier runs have left
-	addedVIPs []netip.Addr         // see isAddingVIP
-	repaired  string               // the interrupted node, if the command may be its repair
+	inherited          []regression.Problem // the problems that the earlier runs have left
+	addedVIPs          []netip.Addr         // see isAddingVIP
+	reconfiguredBefore string               // see task
 }
 
 // DefaultNodeTimeout is the default of --node-timeout.
@@ -75,6 +74,8 @@ type Env struct {
 	ProtectCommand func()
 	// Calls receives the command's talosctl calls before they run. It is nil if the roll has no command.
 	Calls <-chan *PendingCall
+	// IsShimMissing is true if no call can reach Calls.
+	IsShimMissing bool
 	// Save stores the progress for --continue.
 	Save func(runstate.Progress) error
 	// OnOutcome receives the outcome for each node after Progress was updated. caveats state what a pass does not cover.

@@ -22,16 +22,21 @@ type task struct {
 	roles        []string
 	vips         []netip.Addr
 	restarts     []checks.Restart // the turns of the finished nodes
-	repaired     string           // the node that the command may repair, although it would not return from a reboot
 	planned      callList         // the calls that are written in the command
 	observed     callList         // the calls that have run for the node in progress
+
+	// See repair.go.
+	hasShim            bool
+	baseline           *state // nil until the roll has acted
+	reconfiguredBefore string // the interrupted node, if the command changes its configuration
 }
 
 func (r *Roll) task() task {
 	t := task{
 		command: r.Command, noReboot: r.NoReboot, timeout: r.NodeTimeout, accept: r.Accept, accepted: r.Overrides.Scope,
 		runDirectory: r.Env.RunDirectory,
-		roles:        r.Env.Roles, vips: r.Env.VIPs, restarts: r.Restarts, repaired: r.repaired, planned: talosctl.Find(r.Command),
+		roles:        r.Env.Roles, vips: r.Env.VIPs, restarts: r.Restarts, planned: talosctl.Find(r.Command),
+		hasShim: r.Env.Calls != nil && !r.Env.IsShimMissing, baseline: r.baseline, reconfiguredBefore: r.reconfiguredBefore,
 	}
 	if r.Attempt != nil {
 		t.observed = r.Attempt.Calls
@@ -48,15 +53,11 @@ func (t task) request(action checks.Action, node string) checks.Request {
 	return checks.Request{Action: action, Procedure: checks.Roll, Node: node, VIPs: t.vips, Restarts: t.restarts}
 }
 
-// plannedBlockers returns the blockers of the planned action on a node, once the given nodes are repaired. A change to the
-// configuration may be the repair of a node that would not return, as the gate assumes for the calls of a script.
+// plannedBlockers returns the blockers of the planned action on a node, once the given nodes are repaired.
 func (t task) plannedBlockers(now *state, node string, repairs ...string) []checks.Blocker {
 	request := t.request(t.action(), node)
 	request.Repairs = repairs
-	mayRepair := node == t.repaired || (t.runsOnlyTalosctl() && t.planned.appliesConfigIn("reboot"))
-	return slices.DeleteFunc(now.policy.Blockers(request), func(b checks.Blocker) bool {
-		return mayRepair && b.ID == checks.BlockerReturn && b.Overridable && slices.Equal(b.Nodes(), []string{node})
-	})
+	return slices.DeleteFunc(now.policy.Blockers(request), func(b checks.Blocker) bool { return t.mayStartDespite(b, now, node) })
 }
 
 // RunsOnlyTalosctl reports whether the command is a single call of talosctl.

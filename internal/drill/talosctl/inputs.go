@@ -17,7 +17,7 @@ func Inputs(command []string) (files []string, isComplete bool) {
 	switch {
 	case len(command) > 0 && IsProgram(command[0]):
 		return inputsOfCall(command[1:])
-	case len(command) == 3 && slices.Contains(shells, programName(command[0])) && isScriptOption(command[1]):
+	case isInlineScript(command):
 		return inputsOfScript(command[2])
 	}
 	return nil, false

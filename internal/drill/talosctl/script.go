@@ -42,6 +42,24 @@ func Find(command []string) []Call {
 	return nil
 }
 
+// UsesOnlyPath reports whether a command is a script for "sh -c" that finds each of its written calls through the PATH that
+// it inherits.
+func UsesOnlyPath(command []string) bool {
+	if !isInlineScript(command) || strings.Contains(command[2], "PATH=") {
+		return false
+	}
+	for _, words := range commandsOf(command[2]) {
+		if len(Find(words)) > 0 && words[0] != "talosctl" {
+			return false
+		}
+	}
+	return true
+}
+
+func isInlineScript(command []string) bool {
+	return len(command) == 3 && slices.Contains(shells, programName(command[0])) && isScriptOption(command[1])
+}
+
 // parseWritten is like Parse, but does not guess at a variable that may expand to flags, as in "talosctl upgrade $FLAGS".
 func parseWritten(args []string) Call {
 	call, stray := parse(args)
@@ -57,16 +75,24 @@ func isScriptOption(arg string) bool {
 }
 
 func findInScript(script string) (calls []Call) {
+	for _, words := range commandsOf(script) {
+		calls = append(calls, Find(words)...)
+	}
+	return calls
+}
+
+// commandsOf returns the words of each simple command in a script.
+func commandsOf(script string) (commands [][]string) {
 	file, err := syntax.NewParser().Parse(strings.NewReader(script), "")
 	if err != nil {
 		return nil
 	}
 	for node := range syntax.Preorder(file) {
 		if command, isCommand := node.(*syntax.CallExpr); isCommand {
-			calls = append(calls, Find(wordsOf(command))...)
+			commands = append(commands, wordsOf(command))
 		}
 	}
-	return calls
+	return commands
 }
 
 func wordsOf(command *syntax.CallExpr) (words []string) {

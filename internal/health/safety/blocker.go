@@ -23,6 +23,7 @@ type Blocker struct {
 	isPermanent bool
 	faults      string // see FaultsOf
 	isWarning   bool
+	check       string // the ID of the check whose symptom causes the blocker, or ""
 }
 
 // runDoctor returns the fix of a blocker that doctor diagnoses. A part of a longer fix would lead back to the same refusal.

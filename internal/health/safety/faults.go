@@ -9,6 +9,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
+	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 )
 
 // faultKubeletStopped is the fingerprint of the one BlockerReturn fault that no symptom reports. Stopped rolls store it, so
@@ -26,10 +27,19 @@ func CauseOf(b Blocker) Blocker {
 	return b
 }
 
+// FollowsConfig reports whether a blocker clears as soon as the node's active configuration is corrected.
+func FollowsConfig(b Blocker) bool {
+	ids := []string{etcd.ArgumentsID, kubernetes.KubeletID, nodes.ControllersID, nodes.DiagnosticsID, nodes.TimeServersID}
+	return slices.Contains(ids, b.check)
+}
+
+// ConcernsEtcd reports whether a blocker is known to be about the node's etcd member.
+func ConcernsEtcd(b Blocker) bool { return b.check == etcd.ArgumentsID || b.check == etcd.PeersID }
+
 // identifiedBy returns the blocker with the faults of a symptom. A component that is down is a single fault, because a
 // crash loop cycles through several symptoms.
 func (b Blocker) identifiedBy(s *diagnosis.Symptom) Blocker {
-	b.isWarning = s.IsWarning()
+	b.isWarning, b.check = s.IsWarning(), s.Check
 	isDown := !b.isWarning && slices.Contains([]string{etcd.VotersID, etcd.LeaderID, kubernetes.APIServerID}, b.ID)
 	if isDown || s.IsMissingFact {
 		return b

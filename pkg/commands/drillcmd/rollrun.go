@@ -124,6 +124,7 @@ func (o *rollOptions) intercept(command *roll.Command) (warnings []string) {
 	}
 	var err error
 	if o.Env.Calls, err = command.Intercept(); err != nil {
+		o.Env.IsShimMissing = true
 		return []string{fmt.Sprintf("warning: cannot check the command's talosctl calls before they run: %v.", err)}
 	}
 	return nil

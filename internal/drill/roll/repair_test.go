@@ -1,0 +1,121 @@
+package roll
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+const (
+	patchThenReboot = "sh -c talosctl -n {} patch mc -p @patch && talosctl -n {} reboot"
+	stageThenReboot = "sh -c talosctl -n {} patch mc -m staged -p @patch && talosctl -n {} reboot"
+)
+
+// runScript runs a roll of cp-2 whose command makes its calls through the gate. It returns the calls that ran.
+func (c *simulation) runScript(t *testing.T, r *Roll, run func(*script)) (ran string, result chaos.Result, err error) {
+	s := &script{simulation: c, calls: make(chan *PendingCall, maxQueuedCalls)}
+	r.All, r.Left, r.Env.Calls = false, []string{"cp-2"}, s.calls
+	r.Env.StartCommand = func(ctx context.Context, _ cluster.Node) (<-chan error, error) {
+		s.ctx = ctx
+		exited := make(chan error, 1)
+		go func() {
+			run(s)
+			exited <- ctx.Err()
+		}()
+		return exited, nil
+	}
+	result, err = c.run(t.Context(), r)
+	return strings.Join(s.ran, " "), result, err
+}
+
+// patchesThenReboots returns a script whose patch has the given effect. A staged patch has that effect from the reboot.
+func patchesThenReboots(command string, effect snap.Change) func(*script) {
+	return func(s *script) {
+		if command == stageThenReboot {
+			s.talosctl("-n cp-2 patch mc -m staged")
+		} else {
+			s.talosctl("-n cp-2 patch mc", s.cause(forever, effect))
+		}
+		s.talosctl("-n cp-2 reboot", func() { s.reboot(2, effect) })
+	}
+}
+
+func TestResumeChecksTheNodeAgainAfterACorrectedPatch(t *testing.T) {
+	etcdExits := together(badEtcdFlag, snap.EtcdStopped(2))
+	for name, tt := range map[string]struct {
+		command       string
+		first, second snap.Change // the effects of the patch in the two runs
+		wantRan       string
+		wantPass      bool
+	}{
+		"the node keeps both spellings":  {command: patchThenReboot, first: badEtcdFlag, second: badEtcdFlag, wantRan: "patch"},
+		"the patch deletes the typo":     {command: patchThenReboot, first: badEtcdFlag, second: goodEtcdFlags, wantRan: "patch reboot", wantPass: true},
+		"staged, and etcd still runs":    {command: stageThenReboot, first: badEtcdFlag, second: badEtcdFlag},
+		"staged, and etcd is down":       {command: stageThenReboot, first: etcdExits, second: goodEtcdFlags, wantRan: "patch reboot", wantPass: true},
+		"staged, and only a pod is down": {command: stageThenReboot, first: together(badEtcdFlag, podCrashLooping(2, apiServerPod)), second: badEtcdFlag},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			dir := t.TempDir()
+			writePatch := func(content string) {
+				if err := os.WriteFile(filepath.Join(dir, "patch"), []byte(content), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			writePatch("typo")
+			r := c.newRoll(tt.command)
+			r.NoReboot, r.Directory = false, dir
+			effect := tt.first
+			current := func(s *cluster.Snapshot) { effect(s) }
+			if _, result, _ := c.runScript(t, r, patchesThenReboots(tt.command, current)); result == chaos.ResultPass {
+				t.Fatal("the typo passed")
+			}
+
+			writePatch("corrected")
+			ran, result, err := c.runScript(t, c.continuedRoll(t), func(s *script) {
+				patchesThenReboots(tt.command, tt.second)(s)
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				effect = tt.second
+			})
+			if ran != tt.wantRan || (result == chaos.ResultPass) != tt.wantPass {
+				t.Errorf("ran %q with the result %s, %v; want %q, and a pass: %t", ran, result, err, tt.wantRan, tt.wantPass)
+			}
+		})
+	}
+}
+
+func TestScriptMayRepairANodeBeforeItsReboot(t *testing.T) {
+	for name, tt := range map[string]struct {
+		command          string
+		noReboot         bool
+		effect           snap.Change
+		wantRan, wantErr string
+	}{
+		"repair":                          {command: patchThenReboot, effect: goodEtcdFlags, wantRan: "patch reboot"},
+		"repair with --no-reboot":         {command: patchThenReboot, noReboot: true, effect: goodEtcdFlags, wantRan: "patch reboot"},
+		"other patch":                     {command: patchThenReboot, wantRan: "patch", wantErr: "election-timeuot"},
+		"other patch with --no-reboot":    {command: patchThenReboot, noReboot: true, wantRan: "patch", wantErr: "election-timeuot"},
+		"staged patch":                    {command: stageThenReboot, wantErr: "election-timeuot"},
+		"reboot that bypasses the shim":   {command: "sh -c talosctl patch mc && bin/talosctl reboot", wantErr: "election-timeuot"},
+		"wrapper that may replace PATH":   {command: "mise exec -- " + patchThenReboot, wantErr: "election-timeuot"},
+		"script that replaces PATH":       {command: "sh -c PATH=bin; talosctl patch mc && talosctl reboot", wantErr: "election-timeuot"},
+		"reboot through the power supply": {command: "sh -c talosctl patch mc && ipmitool power cycle", wantErr: "election-timeuot"},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.during(0, forever, badEtcdFlag)
+			r := c.newRoll(tt.command)
+			r.NoReboot = tt.noReboot
+			ran, result, err := c.runScript(t, r, patchesThenReboots(tt.command, together(tt.effect)))
+			if ran != tt.wantRan || (result == chaos.ResultPass) != (tt.wantErr == "") || !strings.Contains(fmt.Sprint(err), tt.wantErr) {
+				t.Errorf("ran %q with the result %s, %v; want %q, and the error %q", ran, result, err, tt.wantRan, tt.wantErr)
+			}
+		})
+	}
+}
