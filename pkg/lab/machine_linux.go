@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,6 +76,11 @@ func newMachine(p nodeLayout, cfg node.Config, dir string, bootTime time.Duratio
 	path := filepath.Join(dir, "config.json")
 	if err := process.WriteConfig(process.Machine, path, cfg); err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Name, err)
+	}
+	for _, sw := range c.segments {
+		sw.SetFirewall(p.Name, func(source netip.Addr, port uint16) bool {
+			return node.EnforcedFirewall(cfg.Dir).AcceptsTCP(source, port)
+		})
 	}
 	return &machine{layout: p, config: path, disk: cfg.Dir, bootTime: bootTime, lab: c, power: PowerOff}, nil
 }

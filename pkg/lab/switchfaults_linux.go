@@ -171,7 +171,7 @@ func (f *faultInjector) setAPIServerFirewall(_ context.Context, a ActiveFault, o
 }
 
 // setEtcdFirewall drops new connections to etcd's ports on every node that an active fault selects. Like a
-// new rule in the Talos ingress firewall, it spares established connections.
+// cloud firewall, it spares established connections, and the nodes know nothing about it.
 func (f *faultInjector) setEtcdFirewall(_ context.Context, a ActiveFault, on bool) error {
 	active := f.activeFaultsAfterChange(a, on)
 	var blocked []netip.AddrPort

@@ -118,6 +118,28 @@ func (s *Switch) isBlockedTCP(port string, frame []byte) bool {
 	return slices.Contains(s.blockedTCP[dst], port)
 }
 
+// Firewall reports whether a host accepts a new TCP connection from the source to one of its TCP ports.
+type Firewall func(source netip.Addr, port uint16) bool
+
+// SetFirewall sets the firewall of the host behind the port.
+func (s *Switch) SetFirewall(port string, accepts Firewall) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.firewalls[port] = accepts
+}
+
+// isRefusedByHost reports whether the frame opens a connection that the firewall of the host behind the port
+// drops. The caller must hold mu.
+func (s *Switch) isRefusedByHost(port string, frame []byte) bool {
+	dst, flags := parseTCPDestination(frame)
+	if flags&(flagSYN|flagACK) != flagSYN {
+		return false
+	}
+	source, _ := parseSourceAddrs(frame)
+	accepts := s.firewalls[port]
+	return accepts != nil && !accepts(source, dst.Port())
+}
+
 // Unplug disconnects every port with the given name, so that the host's interfaces lose carrier. It must be
 // called in the namespace in which the ports were attached.
 func (s *Switch) Unplug(port string) error {

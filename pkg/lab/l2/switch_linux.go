@@ -36,6 +36,7 @@ type Switch struct {
 	blockedTCP map[netip.AddrPort][]string
 	// blockedSYN holds the destinations to which new TCP connections are dropped.
 	blockedSYN []netip.AddrPort
+	firewalls  map[string]Firewall // by port name
 
 	learned sync.Map // forwarding table that maps each learned MAC to its *Port
 }
@@ -51,7 +52,7 @@ func New(recorder truth.Recorder, watch ...netip.AddrPort) *Switch {
 		truth: recorder, responders: newResponderTracker(watch),
 		ports: make(map[string]*Port), partitions: make(map[direction]struct{}),
 		cables: make(map[string]*cable), lostARP: make(map[string][]netip.Addr), refused: make(map[string][]netip.Addr),
-		blockedTCP: make(map[netip.AddrPort][]string),
+		blockedTCP: make(map[netip.AddrPort][]string), firewalls: make(map[string]Firewall),
 	}
 }
 
@@ -137,7 +138,7 @@ func (s *Switch) forwardOrFlood(p *Port, frame []byte) {
 
 // deliver writes the frame to a port, subject to partitions and impairments. The caller must hold mu.
 func (s *Switch) deliver(from, to *Port, frame []byte) {
-	if !s.isActive(to) || !s.canForward(from, to) {
+	if !s.isActive(to) || !s.canForward(from, to) || s.isRefusedByHost(to.name, frame) {
 		return
 	}
 	line := &to.cable.lines[In]

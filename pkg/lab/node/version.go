@@ -55,6 +55,10 @@ var (
 	RevokesLease = changeIntroducedIn("1.12.11", "1.13.8", "1.14.0-beta.1")
 	// RestrictsTimeCheck denies TimeService.TimeCheck to os:reader.
 	RestrictsTimeCheck = changeIntroducedIn("1.13.11", "1.14.3")
+	// EarlyIngressChain, DropsICMPTimestamps and AlwaysTracksConnections change the ingress firewall's chain.
+	EarlyIngressChain       = changeIntroducedIn("1.9.0-0")
+	DropsICMPTimestamps     = changeIntroducedIn("1.11.0")
+	AlwaysTracksConnections = changeIntroducedIn("1.15.0-0")
 	// Redaction makes static pods sensitive, and serves some sensitive resources in redacted form on request.
 	Redaction = changeIntroducedIn("1.15.0-0")
 	// EtcdControllers moves etcd's lifecycle to controllers. They publish the membership, load the service only

@@ -62,6 +62,10 @@ func (m *machine) ApplyConfig(cfg talosconfig.Provider, staged bool) error {
 
 // activateConfig passes the settings that the lab emulates to the node's components.
 func (m *machine) activateConfig(cfg talosconfig.Provider) error {
+	if err := node.FirewallOf(cfg).Enforce(m.Config.Dir); err != nil {
+		return fmt.Errorf("failed to enforce the firewall: %w", err)
+	}
+	m.State.PublishFirewall(cfg)
 	m.State.PublishMachineConfig(config.ActiveID, cfg)
 	m.State.PublishTimeServers(node.TimeServers(cfg))
 	m.kubelet.SetSpec(kubelet.Spec{Args: cfg.Machine().Kubelet().ExtraArgs(), ExtraConfig: cfg.Machine().Kubelet().ExtraConfig()})

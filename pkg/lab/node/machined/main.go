@@ -69,6 +69,9 @@ func powerOn(configPath string, logger *log.Logger) (int, error) {
 	if err != nil {
 		return 1, fmt.Errorf("failed to record the boot: %w", err)
 	}
+	if err := (node.Firewall{}).Enforce(cfg.Dir); err != nil {
+		return 1, fmt.Errorf("failed to clear the previous boot's firewall: %w", err)
+	}
 	cfg.InitialTalosVersion = cfg.TalosVersion
 	image, err := selectBootImage(cfg)
 	if err != nil {
