@@ -16,15 +16,16 @@ import (
 	"testing"
 	"time"
 
+	cosiv1alpha1 "github.com/cosi-project/runtime/api/v1alpha1"
 	"github.com/cosi-project/runtime/pkg/safe"
-	"github.com/cosi-project/runtime/pkg/state"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	configpb "github.com/siderolabs/talos/pkg/machinery/api/resource/config"
 	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	configres "github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v4"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 )
 
 // The test binary can also act as a minimal talosctl. It accepts the real flags and makes the API calls of
@@ -161,17 +162,16 @@ func bootstrap(ctx context.Context, c *talosclient.Client, snapshotPath string, 
 
 // printMachineConfig prints the active configuration without decoding it, so that it can have the documents of any release.
 func printMachineConfig(ctx context.Context, c *talosclient.Client) error {
-	skipDecoding := state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal())
-	active, err := c.COSI.Get(ctx, configres.NewMachineConfig(nil).Metadata(), skipDecoding)
+	req := &cosiv1alpha1.GetRequest{Namespace: configres.NamespaceName, Type: configres.MachineConfigType, Id: configres.ActiveID}
+	resp, err := cosiv1alpha1.NewStateClient(c.Conn()).Get(ctx, req)
 	if err != nil {
 		return err
 	}
-	var config string
-	quoted, err := yaml.Marshal(active.Spec())
-	if err == nil {
-		err = yaml.Unmarshal(quoted, &config)
+	var spec configpb.MachineConfigSpec
+	if err := proto.Unmarshal(resp.GetResource().GetSpec().GetProtoSpec(), &spec); err != nil {
+		return err
 	}
-	fmt.Print(config)
+	_, err = os.Stdout.Write(spec.GetYamlMarshalled())
 	return err
 }
 

@@ -48,6 +48,8 @@ var (
 	KeepsLogs  = changeIntroducedIn("1.12.0")        // the logs of Talos's controllers survive a reboot (siderolabs/talos#12115)
 	OpenHealth = changeIntroducedIn("1.14.0-0")      // a new cluster's kube-apiserver serves /readyz and similar paths without authentication
 	BootIDs    = changeIntroducedIn("1.14.0-0")      // Talos publishes the boot ID as a resource
+	// QuotesConfig makes the YAML spec of the MachineConfig resource one string instead of the file's documents.
+	QuotesConfig = changeIntroducedIn("1.12.0-0")
 	// LifecycleAPI adds the ImageService and the LifecycleService, which replace MachineService.Upgrade.
 	LifecycleAPI = changeIntroducedIn("1.13.0-0")
 	// RevokesLease makes a candidate revoke its lease when its operator is stopped. In older releases, the

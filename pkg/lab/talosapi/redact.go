@@ -11,7 +11,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/siderolabs/talos/pkg/machinery/role"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -41,54 +40,6 @@ func requestsRedaction(ctx context.Context) (bool, error) {
 	default:
 		return false, status.Errorf(codes.InvalidArgument, "unsupported %q value %q", redactKey, mode)
 	}
-}
-
-// redactingServer redacts the resources in the responses of a state server if the caller requests redaction.
-type redactingServer struct{ cosiv1alpha1.StateServer }
-
-// Get returns one resource.
-func (s redactingServer) Get(ctx context.Context, req *cosiv1alpha1.GetRequest) (*cosiv1alpha1.GetResponse, error) {
-	resp, err := s.StateServer.Get(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	return resp, redactMessages(ctx, resp.GetResource())
-}
-
-// List streams the resources of a type.
-func (s redactingServer) List(req *cosiv1alpha1.ListRequest, stream cosiv1alpha1.State_ListServer) error {
-	return s.StateServer.List(req, redactingStream[cosiv1alpha1.ListResponse]{
-		ServerStreamingServer: stream,
-		resources: func(resp *cosiv1alpha1.ListResponse) []*cosiv1alpha1.Resource {
-			return []*cosiv1alpha1.Resource{resp.GetResource()}
-		},
-	})
-}
-
-// Watch streams the changes of one resource or of all resources of a type.
-func (s redactingServer) Watch(req *cosiv1alpha1.WatchRequest, stream cosiv1alpha1.State_WatchServer) error {
-	return s.StateServer.Watch(req, redactingStream[cosiv1alpha1.WatchResponse]{
-		ServerStreamingServer: stream,
-		resources: func(resp *cosiv1alpha1.WatchResponse) (all []*cosiv1alpha1.Resource) {
-			for _, event := range resp.GetEvent() {
-				all = append(all, event.GetResource(), event.GetOld())
-			}
-			return all
-		},
-	})
-}
-
-type redactingStream[T any] struct {
-	grpc.ServerStreamingServer[T]
-	resources func(*T) []*cosiv1alpha1.Resource
-}
-
-// Send redacts and sends a response.
-func (s redactingStream[T]) Send(resp *T) error {
-	if err := redactMessages(s.Context(), s.resources(resp)...); err != nil {
-		return err
-	}
-	return s.ServerStreamingServer.Send(resp)
 }
 
 // redactMessages redacts encoded resources in place if the caller requests redaction.

@@ -185,7 +185,10 @@ func newMachined(cfg Config, r *router) *grpc.Server {
 	clusterapi.RegisterClusterServiceServer(machined, &clusterService{cfg: cfg, router: r})
 	var resources cosiv1alpha1.StateServer = server.NewState(state.Filter(cfg.State, cfg.checkAccess))
 	if cfg.hasChange(labnode.Redaction) {
-		resources = redactingServer{resources}
+		resources = rewritingServer{StateServer: resources, rewrite: redactMessages}
+	}
+	if !cfg.hasChange(labnode.QuotesConfig) {
+		resources = rewritingServer{StateServer: resources, rewrite: unquoteMachineConfigs}
 	}
 	cosiv1alpha1.RegisterStateServer(machined, resources)
 	return machined
