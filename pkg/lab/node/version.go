@@ -45,7 +45,7 @@ var (
 	Documents  = changeIntroducedIn("1.12.0-alpha.2")
 	etcdAtIPv4 = changeIntroducedIn("1.12.2")        // etcd listens on 127.0.0.1 even if the node has IPv6 addresses (siderolabs/talos#12542)
 	Force      = changeIntroducedIn("1.12.0-beta.0") // adds the FORCE reboot mode, which older releases treat as a normal reboot
-	KeepsLogs  = changeIntroducedIn("1.12.0")        // the logs of Talos's controllers survive a reboot (siderolabs/talos#12115)
+	KeepsLogs  = changeIntroducedIn("1.12.0")        // the logs of Talos's controllers and of the kernel survive a reboot (siderolabs/talos#12115)
 	OpenHealth = changeIntroducedIn("1.14.0-0")      // a new cluster's kube-apiserver serves /readyz and similar paths without authentication
 	BootIDs    = changeIntroducedIn("1.14.0-0")      // Talos publishes the boot ID as a resource
 	// QuotesConfig makes the YAML spec of the MachineConfig resource one string instead of the file's documents.

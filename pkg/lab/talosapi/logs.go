@@ -30,9 +30,11 @@ const (
 
 // Logs holds the kernel, service and container logs of a node's current boot. It is safe for concurrent use.
 type Logs struct {
-	// File is the path of the persistent Talos controller log, which includes earlier boots. It is empty
-	// before Talos v1.12, which has no such file.
-	File string
+	// Files maps the paths of the persistent logs, which include earlier boots, to files on the node's disk. It is
+	// empty before Talos v1.12.
+	Files map[string]string
+	// KernelCopy receives a copy of the kernel log.
+	KernelCopy io.Writer
 
 	kernel *lineLog
 
@@ -41,17 +43,20 @@ type Logs struct {
 }
 
 // NewLogs returns empty logs.
-func NewLogs() *Logs { return &Logs{kernel: newLineLog(), services: map[string]*lineLog{}} }
+func NewLogs() *Logs {
+	return &Logs{Files: map[string]string{}, KernelCopy: io.Discard, kernel: newLineLog(), services: map[string]*lineLog{}}
+}
 
 // AppendKernelLine adds a line to the kernel log in the format that Dmesg returns. Messages that user space
 // writes to /dev/kmsg have the warning level.
-func (l *Logs) AppendKernelLine(text string) {
-	_, _ = fmt.Fprintf(l.kernel, "user: warning: [%s]: %s\n", time.Now().UTC().Format(time.RFC3339Nano), text) // never fails
-}
+func (l *Logs) AppendKernelLine(text string) { l.appendKernelMessage("user", text) }
 
 // AppendKernelWarning adds a warning of the kernel itself to the kernel log.
-func (l *Logs) AppendKernelWarning(text string) {
-	_, _ = fmt.Fprintf(l.kernel, "kern: warning: [%s]: %s\n", time.Now().UTC().Format(time.RFC3339Nano), text) // never fails
+func (l *Logs) AppendKernelWarning(text string) { l.appendKernelMessage("kern", text) }
+
+func (l *Logs) appendKernelMessage(facility, text string) {
+	at := time.Now().UTC().Format(time.RFC3339Nano)
+	_, _ = fmt.Fprintf(io.MultiWriter(l.kernel, l.KernelCopy), "%s: warning: [%s]: %s\n", facility, at, text)
 }
 
 // ServiceWriter returns the log of a service or container, which it creates if needed. Each write must consist of

@@ -68,8 +68,8 @@ func (s *machineService) Read(req *machine.ReadRequest, stream grpc.ServerStream
 	switch {
 	case path == "/proc/sys/kernel/random/boot_id":
 		return sendInChunks([]byte(s.cfg.BootID+"\n"), stream)
-	case path == "/var/log/controller-runtime.log" && s.cfg.Logs.File != "":
-		path = s.cfg.Logs.File
+	case s.cfg.Logs.Files[path] != "":
+		path = s.cfg.Logs.Files[path]
 	case strings.HasPrefix(path, etcdData+"/"):
 		path = filepath.Join(s.cfg.Dir, "etcd", strings.TrimPrefix(path, etcdData))
 	case !strings.HasPrefix(path, "/proc/net/") && !strings.HasPrefix(path, "/proc/sys/net/"):

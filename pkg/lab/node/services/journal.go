@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -26,10 +25,10 @@ type Journal struct {
 	Logs    *talosapi.Logs
 	console io.Writer // receives a copy of the kernel log
 	disk    io.Writer // receives a copy of the controller log
-	Sync    func()    // flushes the lines that disk has buffered
+	delayed []*delayedWriter
 }
 
-// talosLogFlushInterval is how often Talos flushes the controller log to disk, as measured on its main branch
+// talosLogFlushInterval is how often Talos flushes its logs to disk, as measured on its main branch
 // in August 2026. A node that crashes loses the lines since the last flush.
 const talosLogFlushInterval = 15 * time.Second
 
@@ -60,23 +59,46 @@ func (w *delayedWriter) flush() {
 	w.buffer = nil
 }
 
-// NewJournal creates the logs for a new boot. On releases that persist the controller log, it appends to the
-// existing file.
+// NewJournal creates the logs for a new boot. On releases that persist logs, it appends to the existing files.
 func NewJournal(cfg node.Config, console io.Writer) (*Journal, error) {
-	j := &Journal{Logs: talosapi.NewLogs(), console: console, disk: io.Discard, Sync: func() {}}
+	j := &Journal{Logs: talosapi.NewLogs(), console: console, disk: io.Discard}
 	if cfg.HasChange(node.KeepsLogs) {
-		j.Logs.File = filepath.Join(cfg.Dir, "controller-runtime.log")
-		file, err := os.OpenFile(j.Logs.File, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-		if err != nil {
+		var err error
+		if j.disk, err = j.openLogFile(cfg, "controller-runtime.log"); err != nil {
 			return nil, err
 		}
-		if j.disk = file; cfg.TalosTiming {
-			late := &delayedWriter{to: file, delay: talosLogFlushInterval}
-			j.disk, j.Sync = late, late.flush
+		if j.Logs.KernelCopy, err = j.openLogFile(cfg, "kernel.log"); err != nil {
+			return nil, err
 		}
+	}
+	j.Logs.AppendKernelLine("[talos] [initramfs] booting Talos " + cfg.TalosVersion)
+	if cfg.Schematic != "" {
+		j.Logs.AppendKernelLine("[talos] [initramfs] enabling system extension schematic " + cfg.Schematic)
 	}
 	j.ControllerLogger(resources.OperatorSpecOwner).Debug("controller starting")
 	return j, nil
+}
+
+// openLogFile opens a log in /var/log for appending.
+func (j *Journal) openLogFile(cfg node.Config, name string) (io.Writer, error) {
+	file, err := os.OpenFile(cfg.Path(name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	j.Logs.Files["/var/log/"+name] = file.Name()
+	if !cfg.TalosTiming {
+		return file, nil
+	}
+	late := &delayedWriter{to: file, delay: talosLogFlushInterval}
+	j.delayed = append(j.delayed, late)
+	return late, nil
+}
+
+// Sync flushes the buffered lines to the disk.
+func (j *Journal) Sync() {
+	for _, w := range j.delayed {
+		w.flush()
+	}
 }
 
 // Printf logs a machined message to both the machined log and the kernel log.
