@@ -31,11 +31,13 @@ type labFiles struct{ dir string }
 
 func (f labFiles) path(name string) string { return filepath.Join(f.dir, name) }
 
-func (f labFiles) secretsPath() string     { return f.path("secrets.yaml") }
-func (f labFiles) talosconfigPath() string { return f.path("talosconfig") }
-func (f labFiles) kubeconfigPath() string  { return f.path("kubeconfig") }
-func (f labFiles) configPath() string      { return f.path("vipctl.yaml") }
-func (f labFiles) passwordPath() string    { return f.path("bmc-password") }
+func (f labFiles) secretsPath() string { return f.path("secrets.yaml") }
+
+func (f labFiles) etcdVersionsPath() string { return filepath.Join(f.dir, "etcd-versions.json") }
+func (f labFiles) talosconfigPath() string  { return f.path("talosconfig") }
+func (f labFiles) kubeconfigPath() string   { return f.path("kubeconfig") }
+func (f labFiles) configPath() string       { return f.path("vipctl.yaml") }
+func (f labFiles) passwordPath() string     { return f.path("bmc-password") }
 func (f labFiles) nodeDir(name string) string {
 	return f.path(filepath.Join("nodes", name))
 }

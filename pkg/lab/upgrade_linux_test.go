@@ -85,7 +85,9 @@ func TestUpgradeAndRollback(t *testing.T) {
 			return errors.Join(l.Undo(t.Context(), fault), upgradeWithLifecycleAPI(t, c, installer+"v1.14.1"))
 		}},
 		{name: "reboot", want: "v1.14.1", do: func(c *talosclient.Client) error { return c.Reboot(t.Context()) }},
-		{name: "rollback", want: "v1.13.9", schematic: custom, do: func(c *talosclient.Client) error { return c.Rollback(t.Context()) }},
+		{name: "rollback", want: "v1.13.9", schematic: custom, do: func(c *talosclient.Client) error {
+			return errors.Join(enableEtcdDowngrade(t, c, "3.6"), c.Rollback(t.Context()))
+		}},
 		{name: "upgrade to v1.15", want: "v1.15.0-beta.0", do: func(c *talosclient.Client) error {
 			return upgradeWithLifecycleAPI(t, c, installer+"v1.15.0-beta.0")
 		}},

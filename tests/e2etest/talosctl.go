@@ -55,7 +55,7 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	mode := flags.StringP("mode", "m", "auto", "")
 	flags.Bool("drain", false, "") // lab nodes have no pods to evict
 	flags.Bool("wait", false, "")
-	flags.Bool("force", false, "")
+	force := flags.Bool("force", false, "")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	case "shutdown":
 		return c.Shutdown(ctx)
 	case "upgrade":
-		return upgradeNode(context.WithoutCancel(ctx), c, *image) // the installation can take minutes
+		return upgradeNode(context.WithoutCancel(ctx), c, *image, *force) // the installation can take minutes
 	case "patch machineconfig", "patch mc":
 		return patchMachineConfig(ctx, c, *patches, *mode)
 	case "get machineconfig":
@@ -99,6 +99,8 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 			return err
 		}
 		return awaitShutdown(context.WithoutCancel(ctx), c)
+	case "etcd downgrade":
+		return downgradeEtcd(ctx, c, flags.Arg(2), flags.Arg(3))
 	case "service kubelet":
 		_, err = c.ServiceRestart(ctx, "kubelet")
 		return err
@@ -143,6 +145,20 @@ func manageEtcd(ctx context.Context, c *talosclient.Client, subcommand, argument
 	case "remove-member":
 		id, _ := strconv.ParseUint(argument, 16, 64)
 		err = c.EtcdRemoveMemberByID(ctx, &machineapi.EtcdRemoveMemberByIDRequest{MemberId: id})
+	}
+	return err
+}
+
+func downgradeEtcd(ctx context.Context, c *talosclient.Client, action, version string) (err error) {
+	switch action {
+	case "validate":
+		_, err = c.EtcdDowngradeValidate(ctx, &machineapi.EtcdDowngradeValidateRequest{Version: version})
+	case "enable":
+		_, err = c.EtcdDowngradeEnable(ctx, &machineapi.EtcdDowngradeEnableRequest{Version: version})
+	case "cancel":
+		_, err = c.EtcdDowngradeCancel(ctx)
+	default:
+		err = fmt.Errorf("unknown command %q for etcd downgrade", action)
 	}
 	return err
 }
@@ -203,7 +219,7 @@ func patchMachineConfig(ctx context.Context, c *talosclient.Client, sources []st
 
 // upgradeNode installs the image and reboots the node. Like talosctl, it uses the legacy API on a node that has
 // no LifecycleService.
-func upgradeNode(ctx context.Context, c *talosclient.Client, image string) error {
+func upgradeNode(ctx context.Context, c *talosclient.Client, image string, force bool) error {
 	req := &machineapi.LifecycleServiceUpgradeRequest{Source: &machineapi.InstallArtifactsSource{ImageName: image}}
 	stream, err := c.LifecycleClient.Upgrade(ctx, req)
 	for err == nil {
@@ -213,7 +229,8 @@ func upgradeNode(ctx context.Context, c *talosclient.Client, image string) error
 	case errors.Is(err, io.EOF):
 		return c.Reboot(ctx)
 	case talosclient.StatusCode(err) == codes.Unimplemented:
-		_, err = c.UpgradeWithOptions(ctx, talosclient.WithUpgradeImage(image)) //nolint:staticcheck // for Talos v1.12
+		//nolint:staticcheck // for Talos v1.12
+		_, err = c.UpgradeWithOptions(ctx, talosclient.WithUpgradeImage(image), talosclient.WithUpgradeForce(force))
 	}
 	return err
 }

@@ -101,6 +101,9 @@ type Config struct {
 	Dir string `json:"dir"`
 	// Secrets is the path of the cluster's secrets bundle.
 	Secrets string `json:"secrets"`
+	// EtcdVersions is the path of the file in which the nodes agree on etcd's cluster version. The default is a
+	// file on the node's own disk.
+	EtcdVersions string `json:"etcdVersions,omitempty"`
 }
 
 // VIP is a virtual IP in a node's machine configuration. As on Talos, the configured interface does not have

@@ -50,6 +50,10 @@ var (
 	BootIDs    = changeIntroducedIn("1.14.0-0")      // Talos publishes the boot ID as a resource
 	// QuotesConfig makes the YAML spec of the MachineConfig resource one string instead of the file's documents.
 	QuotesConfig = changeIntroducedIn("1.12.0-0")
+	// EtcdDowngrades brings etcd 3.6, its storage version and "talosctl etcd downgrade".
+	EtcdDowngrades     = changeIntroducedIn("1.11.0-0")
+	etcdFromKubernetes = changeIntroducedIn("1.12.0-0") // the default etcd image comes from registry.k8s.io
+	etcd37             = changeIntroducedIn("1.14.0-0") // the default etcd is 3.7
 	// LifecycleAPI adds the ImageService and the LifecycleService, which replace MachineService.Upgrade.
 	LifecycleAPI = changeIntroducedIn("1.13.0-0")
 	// RevokesLease makes a candidate revoke its lease when its operator is stopped. In older releases, the

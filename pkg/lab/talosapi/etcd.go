@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	labnode "github.com/vipctl/vipctl/pkg/lab/node"
 )
 
 // newClusterClient returns a client that connects to all etcd members. The caller must close the client.
@@ -83,10 +85,17 @@ func (s *machineService) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*mac
 		case <-time.After(s.cfg.NoLeaderAfter):
 		}
 	}
+	server, storage, err := s.cfg.EtcdVersions.Versions()
+	if err != nil {
+		return nil, err
+	}
+	if !s.cfg.hasChange(labnode.EtcdDowngrades) {
+		storage = ""
+	}
 	return &machine.EtcdStatusResponse{Messages: []*machine.EtcdStatus{{MemberStatus: &machine.EtcdMemberStatus{
 		MemberId:         st.Header.GetMemberId(),
-		ProtocolVersion:  st.Version,
-		StorageVersion:   st.StorageVersion,
+		ProtocolVersion:  server,
+		StorageVersion:   storage,
 		DbSize:           st.DbSize,
 		DbSizeInUse:      st.DbSizeInUse,
 		Leader:           st.Leader,

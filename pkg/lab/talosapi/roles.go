@@ -117,6 +117,9 @@ var controlPlaneOnly = map[string]string{
 	"/machine.MachineService/EtcdAlarmList":         "etcd alarm list",
 	"/machine.MachineService/EtcdAlarmDisarm":       "etcd alarm disarm",
 	"/machine.MachineService/EtcdDefragment":        "etcd defragment",
+	"/machine.MachineService/EtcdDowngradeValidate": "etcd downgrade validate",
+	"/machine.MachineService/EtcdDowngradeEnable":   "etcd downgrade enable",
+	"/machine.MachineService/EtcdDowngradeCancel":   "etcd downgrade cancel",
 	"/machine.MachineService/EtcdStatus":            "etcd status",
 }
 

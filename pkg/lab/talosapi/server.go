@@ -65,6 +65,8 @@ type Config struct {
 	Containers func() []*machine.ContainerInfo
 	// Etcd is a client for the local etcd member. The Server does not close it.
 	Etcd *clientv3.Client
+	// EtcdVersions replaces the versions of the real etcd.
+	EtcdVersions EtcdVersions
 	// NoLeaderAfter is how long EtcdStatus delays its response if etcd has no leader.
 	NoLeaderAfter time.Duration
 	// EtcdCluster returns a new client that connects to all etcd members, for calls that must not depend on

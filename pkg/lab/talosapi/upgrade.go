@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
@@ -24,13 +26,6 @@ import (
 // that users can try every command that vipctl recommends. Each handler reports what the lab does instead.
 
 var errNoImage = status.Error(codes.InvalidArgument, "the installer image is missing")
-
-// imageTag returns the tag of an image reference, or "" if the reference has no tag.
-func imageTag(image string) string {
-	image, _, _ = strings.Cut(image, "@")
-	_, tag, _ := strings.Cut(path.Base(image), ":")
-	return tag
-}
 
 // imageSchematic returns the schematic ID in an Image Factory reference, or "" for any other image.
 func imageSchematic(image string) string {
@@ -51,7 +46,7 @@ func (cfg Config) install(ctx context.Context, image string) (message string, er
 	if !background.Sleep(ctx, cfg.UpgradeTime) {
 		return "", status.FromContextError(ctx.Err()).Err()
 	}
-	version := imageTag(image)
+	version := labnode.ImageTag(image)
 	message = fmt.Sprintf("the lab emulates Talos %s from the next boot and does not download %s", version, image)
 	if _, err := labnode.ParseRelease(version); err != nil {
 		version = cfg.TalosVersion
@@ -85,14 +80,50 @@ func (cfg Config) checkConfigLoads(ctx context.Context, version string) error {
 	return err
 }
 
-// Upgrade reboots the node into the image's version.
+// Upgrade reboots the node into the image's version. Unless forced, a control plane node checks etcd first.
 func (s *machineService) Upgrade(ctx context.Context, req *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
+	if !req.GetForce() && s.cfg.Etcd != nil {
+		if err := s.validateEtcdForUpgrade(ctx); err != nil {
+			return nil, fmt.Errorf("error validating etcd for upgrade: %w", err)
+		}
+	}
 	message, err := s.cfg.install(ctx, req.GetImage())
 	if err != nil {
 		return nil, err
 	}
 	actor := s.cfg.Sequencer.Reboot(machine.RebootRequest_DEFAULT)
 	return &machine.UpgradeResponse{Messages: []*machine.Upgrade{{Ack: message, ActorId: actor}}}, nil
+}
+
+// memberCheckTimeout is how long an upgrade waits for the etcd members. A member that is down never responds.
+const memberCheckTimeout = 5 * time.Second
+
+// validateEtcdForUpgrade requires that all members are healthy, and that there are not exactly two (Talos v1.11.6
+// internal/pkg/etcd/etcd.go). The LifecycleService has no such check.
+func (s *machineService) validateEtcdForUpgrade(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, memberCheckTimeout)
+	defer cancel()
+	client, err := s.newClusterClient()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = client.Close() }()
+	list, err := client.MemberList(ctx)
+	if err != nil {
+		return err
+	}
+	if len(list.Members) == 2 {
+		return errors.New("etcd member count(2) is insufficient to maintain quorum if upgrade commences")
+	}
+	for _, m := range list.Members {
+		if len(m.ClientURLs) == 0 {
+			return fmt.Errorf("etcd member %016x is not started, all members must be running to perform an upgrade", m.ID)
+		}
+		if _, err := client.Status(ctx, m.ClientURLs[0]); err != nil {
+			return fmt.Errorf("etcd member %016x is not healthy; all members must be healthy to perform an upgrade: %w", m.ID, err)
+		}
+	}
+	return nil
 }
 
 // Rollback reboots the node into its previous version. A node that was never upgraded only reboots.

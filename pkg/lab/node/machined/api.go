@@ -109,7 +109,8 @@ func newAPIStartFunc(server, proxy *tls.Config, member *clientv3.Client, local f
 			Talosconfig: func(role string, ttl time.Duration) ([]byte, error) {
 				return m.secrets.Cluster.Talosconfig(m.Config.Cluster, []string{m.Config.Addr.Addr().String()}, nil, role, ttl)
 			},
-			HCloud: m.Config.HCloudCall > 0, Worker: m.Config.Worker, Maintenance: m.maintenance, Faults: m.api.faults, Clock: m.clock,
+			EtcdVersions: m.etcd,
+			HCloud:       m.Config.HCloudCall > 0, Worker: m.Config.Worker, Maintenance: m.maintenance, Faults: m.api.faults, Clock: m.clock,
 			IsLocal: func(target string) bool {
 				if target == m.Config.Name || target == "localhost" {
 					return true

@@ -109,6 +109,7 @@ func newFake(t *testing.T, change func(*node.Config)) (*machine, *diary, <-chan 
 	m.etcd.Parts = member.Parts{
 		Health:    func(context.Context) (uint64, error) { return 1, nil },
 		Advertise: func(context.Context) error { return nil },
+		Members:   func(context.Context) ([]string, error) { return []string{cfg.Name}, nil },
 	}
 	m.kubelet.APIServerReady = func(context.Context) error { return nil }
 	m.deps = dependencies{

@@ -104,7 +104,7 @@ func newMachine(cfg node.Config, rec truth.Recorder, logger *log.Logger, mark bo
 func (m *machine) run(ctx context.Context) int {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { m.etcd.Process.Run(ctx) })
+	wg.Go(func() { m.etcd.Run(ctx) })
 	wg.Go(func() { m.etcd.RestartOnChange(ctx) })
 	wg.Go(func() { m.kubelet.Run(ctx) })
 	wg.Go(func() { m.status.WatchReadiness(ctx) })

@@ -123,6 +123,9 @@ func (e *Member) Bootstrap(req *machineapi.BootstrapRequest) error {
 		return status.Error(codes.AlreadyExists, "etcd data directory is not empty")
 	}
 	e.joining.stop()
+	if err := e.updateVersions(func(v *versions) error { *v = versions{Members: map[string]uint64{}}; return nil }); err != nil {
+		return err
+	}
 	if req.GetRecoverEtcd() {
 		snapshot := e.Config.Path(talosapi.RecoverySnapshotFile)
 		if err := errors.Join(labetcd.Restore(e.config(), snapshot, req.GetRecoverSkipHashCheck()), os.RemoveAll(snapshot)); err != nil {

@@ -134,7 +134,7 @@ func (e *Member) serviceSpec(settings node.EtcdSettings) talosapi.EtcdServiceSpe
 		"--advertise-client-urls=" + labetcd.ClientURL(e.Config.Addr.Addr()), "--listen-client-urls=" + strings.Join(listen, ","),
 	})
 	slices.Sort(args)
-	return talosapi.EtcdServiceSpec{Image: resources.EtcdImage(settings), Args: args}
+	return talosapi.EtcdServiceSpec{Image: e.Config.Release().EtcdImage(settings), Args: args}
 }
 
 // SetPhase publishes the phase of the node's etcd membership, and the error that delays the next phase, if any.

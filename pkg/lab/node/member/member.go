@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -55,6 +54,7 @@ type Member struct {
 
 	lifecycle    lifecycle
 	joining      joinState
+	stopHealth   func()                         // ends the health checks; only Run's goroutine uses it
 	cluster      atomic.Pointer[[]labetcd.Peer] // initial cluster for an empty member; nil means all control plane nodes
 	peerOverride atomic.Pointer[netip.Addr]     // wrong peer address set by a fault, or nil
 	moved        atomic.Pointer[netip.Addr]     // the node's new address if it has changed since boot, or nil
@@ -67,6 +67,8 @@ type Parts struct {
 	Health func(context.Context) (memberID uint64, err error)
 	// Advertise updates the member's peer URLs in etcd if they are outdated.
 	Advertise func(context.Context) error
+	// Members returns the names of the cluster's members.
+	Members func(context.Context) ([]string, error)
 }
 
 // New returns a Member that has not been started.
@@ -77,6 +79,9 @@ func New(r *services.Runtime) *Member {
 			fmt.Fprintf(e.Journal.Logs.ServiceWriter("etcd"), "flag provided but not defined: -%s\n", flag)
 			e.exitCode.Store(2)
 			return services.ExitedProc{}, nil
+		}
+		if isTooOld, err := e.checkVersionAtStart(); isTooOld || err != nil {
+			return services.ExitedProc{}, err
 		}
 		cmd, err := labetcd.Command(e.config(), e.Config.Path("etcd.json"))
 		if err != nil {
@@ -102,6 +107,7 @@ func (e *Member) ConfigureClient(files pki.EtcdFiles, own *clientv3.Client) {
 			return resp.Header.GetMemberId(), nil
 		},
 		Advertise: func(ctx context.Context) error { return e.syncPeerURLs(ctx, own) },
+		Members:   func(ctx context.Context) ([]string, error) { return listMemberNames(ctx, own) },
 	}
 }
 
@@ -122,11 +128,16 @@ func (e *Member) config() labetcd.Config {
 	return cfg
 }
 
+// Run supervises etcd and checks its health until ctx is done.
+func (e *Member) Run(ctx context.Context) {
+	e.Process.Run(ctx)
+	e.stopHealth()
+}
+
 // trackServiceState installs the process hooks that update the state of the etcd service and run its health
 // check.
 func (e *Member) trackServiceState() {
-	var mu sync.Mutex
-	stopHealth := func() {}
+	e.stopHealth = func() {}
 	e.Process.Up = func() {
 		e.Started()
 		health := services.Unknown
@@ -134,14 +145,10 @@ func (e *Member) trackServiceState() {
 			health = services.Bad // Talos reports "not running" until the next successful check
 		}
 		e.Services.SetState("etcd", machineapi.ServiceStateEvent_RUNNING, "Started task etcd", health)
-		mu.Lock()
-		stopHealth = background.Start(e.runHealthChecks)
-		mu.Unlock()
+		e.stopHealth = background.Start(e.runHealthChecks)
 	}
 	e.Process.Down = func(wanted bool) {
-		mu.Lock()
-		stopHealth()
-		mu.Unlock()
+		e.stopHealth()
 		if wanted {
 			why := `Error running Containerd(etcd), going to restart forever: task "etcd" failed`
 			if code := e.exitCode.Swap(0); code != 0 {
@@ -264,6 +271,9 @@ func (e *Member) runHealthChecks(ctx context.Context) {
 		id, err := e.Parts.Health(attempt)
 		if err == nil && !advertised {
 			advertised = e.Parts.Advertise(attempt) == nil
+		}
+		if err == nil {
+			e.announceVersion(attempt)
 		}
 		cancel()
 		switch {

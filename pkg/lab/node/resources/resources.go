@@ -189,15 +189,14 @@ func (s *Store) PublishVIPs(previous, vips []node.VIP) {
 	}
 }
 
-const etcdImage = "registry.k8s.io/etcd:v3.6.12"
-
 // publishEtcd publishes the etcd configuration.
 func (s *Store) publishEtcd(advertised []netip.Addr) {
 	args := map[string]etcd.ArgValues{}
 	for name, value := range s.Config.EtcdArgs {
 		args[name] = etcd.ArgValues{Values: []string{value}}
 	}
-	cfg := etcd.ConfigSpec{AdvertiseExcludeSubnets: node.VIPAddresses(s.Config.VIPs), Image: etcdImage, ExtraArgs: args}
+	image := s.Config.Release().EtcdImage(node.EtcdSettings{})
+	cfg := etcd.ConfigSpec{AdvertiseExcludeSubnets: node.VIPAddresses(s.Config.VIPs), Image: image, ExtraArgs: args}
 	listen := s.Config.EtcdListenAddrs()
 	peers := listen
 	if s.Config.EtcdListenSubnets {
@@ -205,19 +204,16 @@ func (s *Store) publishEtcd(advertised []netip.Addr) {
 	}
 	SetSpec(s, etcdConfigOwner, etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), cfg)
 	SetSpec(s, etcdSpecOwner, etcd.NewSpec(etcd.NamespaceName, etcd.SpecID), etcd.SpecSpec{
-		Name: s.Config.Name, AdvertisedAddresses: advertised, Image: etcdImage, ExtraArgs: args,
+		Name: s.Config.Name, AdvertisedAddresses: advertised, Image: image, ExtraArgs: args,
 		ListenPeerAddresses: peers, ListenClientAddresses: listen,
 	})
 }
-
-// EtcdImage returns the configured etcd image, or the image of the etcd release that the lab runs.
-func EtcdImage(settings node.EtcdSettings) string { return cmp.Or(settings.Image, etcdImage) }
 
 // PublishEtcdSettings publishes the etcd CAs, and replaces the image and the extra arguments in the etcd
 // configuration and spec.
 func (s *Store) PublishEtcdSettings(settings node.EtcdSettings, issuing *talosx509.PEMEncodedCertificateAndKey) {
 	s.publishEtcdRoot(issuing, settings.CAs)
-	image, args := EtcdImage(settings), map[string]etcd.ArgValues{}
+	image, args := s.Config.Release().EtcdImage(settings), map[string]etcd.ArgValues{}
 	for name, values := range settings.Args {
 		args[name] = etcd.ArgValues{Values: values}
 	}
