@@ -194,11 +194,12 @@ func TestCanI(t *testing.T) {
 			wantVIPs:    []MovedVIP{{VIP: "192.0.2.50", To: []string{"cp-2", "cp-3"}}},
 		},
 		{
-			name:     "the target is one of two partitioned members",
-			snapshot: snap.Healthy(3, snap.Partitioned(2, 3)),
-			action:   "reboot",
-			node:     "cp-2",
-			want:     Yes,
+			name:        "the target is one of two partitioned members",
+			snapshot:    snap.Healthy(3, snap.Partitioned(2, 3)),
+			action:      "reboot",
+			node:        "cp-2",
+			want:        CannotSay,
+			wantBlocker: BlockerReturn,
 		},
 		{
 			name:        "a single node",

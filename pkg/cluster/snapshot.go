@@ -265,6 +265,9 @@ type Node struct {
 	PrismServers Fact[[]string] `json:"prismServers,omitzero"`
 	// KubeSpan is whether the node is a KubeSpan peer, and which networks it does not advertise.
 	KubeSpan Fact[KubeSpan] `json:"kubeSpan,omitzero"`
+	// PeerFirewall lists the rules that decide on a new connection to etcd's peer port, in their order. It is empty without a
+	// Talos ingress firewall.
+	PeerFirewall Fact[[]FirewallRule] `json:"peerFirewall,omitzero"`
 	// NDISCNotify is whether the kernel announces a new IPv6 address to its neighbors, according to the
 	// sysctl ndisc_notify for all interfaces or for one.
 	NDISCNotify Fact[bool] `json:"ndiscNotify"`

@@ -250,6 +250,7 @@ func detailQueries(n *cluster.Node) []query {
 				return hosts
 			})),
 		factQuery(Described, &n.KubeSpan, readKubeSpan),
+		factQuery(Described, &n.PeerFirewall, readPeerFirewall),
 		factQuery(Described, &n.NDISCNotify, func(ctx context.Context, c *connection) (bool, error) {
 			links, err := readLinksWithSysctlEnabled(ctx, c, "ndisc_notify")
 			return len(links) > 0, err

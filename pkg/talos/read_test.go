@@ -297,9 +297,10 @@ func TestReadEverything(t *testing.T) {
 			Layers: cluster.Got([]cluster.Layered{
 				{Prefix: netip.MustParsePrefix("10.5.0.50/32"), Link: "eth0", Layer: "operator"},
 			}),
-			KubeSpan:  cluster.Got(cluster.KubeSpan{}),
-			Campaigns: cluster.Got([]string{"eth0", "eth1"}),
-			Clock:     cluster.Got(cluster.Clock{Ahead: -89, Error: 1}), // the response took 2s
+			KubeSpan:     cluster.Got(cluster.KubeSpan{}),
+			PeerFirewall: cluster.Got([]cluster.FirewallRule{}),
+			Campaigns:    cluster.Got([]string{"eth0", "eth1"}),
+			Clock:        cluster.Got(cluster.Clock{Ahead: -89, Error: 1}), // the response took 2s
 
 			EtcdDatabase:   cluster.Got(false),
 			Tokens:         cluster.Got(cluster.TokenSettings{Issuers: []string{"https://10.5.0.50:6443"}, Audiences: []string{}}),

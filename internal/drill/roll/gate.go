@@ -139,7 +139,7 @@ func (t *turn) blockersOfDisruption(call heldCall, isRetry bool) (blockers, earl
 		switch {
 		case isAboutImage(b):
 			return false
-		case isOwn && precedesCommand(b) && t.isAssumedRepaired(b, calls, name):
+		case isOwn && precedesCommand(b) && t.isAssumedRepaired(b, calls, name), t.remainsOnlyOnOtherNodes(b, earlier, name):
 			return true
 		case b.Certain && (b.ID == checks.BlockerReturn || b.ID == nodes.TimeServersID):
 			return false

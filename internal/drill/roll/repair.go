@@ -49,6 +49,16 @@ func (t *turn) isAssumedRepaired(b checks.Blocker, calls callList, node string) 
 	return isHidden && b.Overridable && t.mayAssumeRepair(b, t.before, node)
 }
 
+// remainsOnlyOnOtherNodes reports whether the command has corrected a mistake on the target that other nodes still have. Their
+// turns come later.
+func (t *turn) remainsOnlyOnOtherNodes(b checks.Blocker, earlier []checks.Blocker, node string) bool {
+	wasOnTarget := func(was checks.Blocker) bool {
+		return was.ID == b.ID && safety.FollowsConfig(was) && slices.Contains(was.Nodes(), t.target)
+	}
+	isOld := checks.Scope{}.With(earlier...).Covers(b)
+	return isOld && safety.FollowsConfig(b) && !slices.Contains(b.Nodes(), node) && slices.ContainsFunc(earlier, wasOnTarget)
+}
+
 // mayAssumeRepair reports whether a wrong assumption would not be the roll's own fault. before is the cluster before the command.
 func (t task) mayAssumeRepair(b checks.Blocker, before *state, node string) bool {
 	if t.baseline == nil || before.isAlreadyDownFor(b, node) {

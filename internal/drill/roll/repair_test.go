@@ -119,3 +119,26 @@ func TestScriptMayRepairANodeBeforeItsReboot(t *testing.T) {
 		})
 	}
 }
+
+func TestRollStopsAtTheFirstNodeWhoseFirewallBlocksEtcd(t *testing.T) {
+	runCases(t, map[string]rollCase{
+		"blocked": {command: patch, effect: causes(snap.FirewallBlocksPeers), want: chaos.ResultStopped, wantActed: "cp-2", wantErr: "blocks etcd's port"},
+		"allowed": {
+			command: patch, effect: causes(func(i int) snap.Change { return snap.FirewallAllowsPeers(i, "192.0.2.0/24") }),
+			want: chaos.ResultPass, wantActed: allNodes, wantCaveat: "no control plane component restarted",
+		},
+	})
+}
+
+func TestScriptMayOpenTheFirewallOfOneNodeAtATime(t *testing.T) {
+	for wantRan, effect := range map[string]snap.Change{"patch reboot": snap.FirewallAllowsPeers(2, "192.0.2.0/24"), "patch": together()} {
+		simulate(t, wantRan, func(t *testing.T, c *simulation) {
+			c.during(0, forever, snap.ForEachNode(snap.FirewallBlocksPeers))
+			r := c.newRoll(patchThenReboot)
+			r.NoReboot = false
+			if ran, result, err := c.runScript(t, r, patchesThenReboots(patchThenReboot, effect)); ran != wantRan || (err == nil) != (ran != "patch") {
+				t.Errorf("ran %q with the result %s, %v; want %q", ran, result, err, wantRan)
+			}
+		})
+	}
+}

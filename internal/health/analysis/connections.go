@@ -78,14 +78,17 @@ const streamsPerPeer = 2
 // hasWorkingStreams reports whether each member has its streams to the other. Open connections alone prove nothing,
 // because they may be idle. In a partition, however, a stream is either retransmitting its heartbeats or being redialed.
 func (p pair) hasWorkingStreams() bool {
-	hasStreams := func(client, server *cluster.Node) bool {
-		isInbound := func(c cluster.Connection) bool { return c.Local.Port() == PeerPort }
-		outbound := slices.DeleteFunc(p.sharedConnections(client, server), isInbound)
-		attempts := p.connectionsOf(client, server, isOpening)
-		return len(outbound) >= streamsPerPeer && len(attempts) < streamsPerPeer
+	isStreaming := func(client, server *cluster.Node) bool {
+		return p.hasStreams(client, server) && len(p.connectionsOf(client, server, isOpening)) < streamsPerPeer
 	}
 	from, to := p.nodes()
-	return hasStreams(from, to) && hasStreams(to, from) && len(p.connections(isRetransmitting)) == 0
+	return isStreaming(from, to) && isStreaming(to, from) && len(p.connections(isRetransmitting)) == 0
+}
+
+// hasStreams reports whether one node has enough open connections to another for its Raft streams.
+func (p pair) hasStreams(client, server *cluster.Node) bool {
+	isInbound := func(c cluster.Connection) bool { return c.Local.Port() == PeerPort }
+	return len(slices.DeleteFunc(p.sharedConnections(client, server), isInbound)) >= streamsPerPeer
 }
 
 // The kernel needs more than a second for manyRetransmits, while connected members retransmit only

@@ -19,6 +19,7 @@ type PeerConnections struct {
 	// Filtered lists one-way connection failures. In each Partition, the nodes in the field Here cannot open
 	// connections to etcd on the node in the field There.
 	Filtered []Partition
+	Firewall Firewall
 
 	etcd *Etcd
 	// reporting lists the nodes that reported their connections, unless their etcd is stopped.
@@ -28,7 +29,7 @@ type PeerConnections struct {
 }
 
 func newPeerConnections(etcd *Etcd) *PeerConnections {
-	pc := &PeerConnections{etcd: etcd, reporting: etcd.filter(reportsConnections)}
+	pc := &PeerConnections{Firewall: Firewall{etcd}, etcd: etcd, reporting: etcd.filter(reportsConnections)}
 	pc.unreachableAddresses = sync.OnceValues(pc.findUnreachableAddresses)
 	pc.partitions = sync.OnceValue(pc.groupPartitions)
 	return pc
@@ -88,6 +89,7 @@ func (pc *PeerConnections) findPartitions() {
 		bothReported := a.Node.Peers.Known() && b.Node.Peers.Known()
 		isFollowed := a.Status().Leader != "" && (a.Status().Leader == b.ID || b.Status().Leader == a.ID)
 		switch {
+		case pc.Firewall.onlyDropsAttempts(pair{pc.etcd.index, a, b}):
 		case pc.isBlockedByFirewall(a, b):
 			pc.recordBlockedDirection(a, b)
 		case pc.isBlockedByFirewall(b, a):

@@ -74,7 +74,7 @@ func (d *Diagnosis) rollPatches(nodes []*cluster.Node, patchesFor func(*cluster.
 		}
 	}
 	if slices.ContainsFunc(nodes, mayLoseDocuments) {
-		steps = append(steps, remedy.Instruction("Do not use talosctl 1.12.0 to 1.12.4, which would delete the configuration's other documents."))
+		steps = append(steps, avoidBrokenTalosctl)
 	}
 	flags := []string{"--no-reboot"}
 	if len(d.Etcd.Members) > 0 && len(d.Etcd.Members) < quorum.MinVoters { // the roll cannot know that these patches never stop etcd
@@ -89,11 +89,35 @@ func (d *Diagnosis) rollPatches(nodes []*cluster.Node, patchesFor func(*cluster.
 	return steps
 }
 
+// AllowPeersSteps returns the steps that open etcd's peer port in the firewall of the nodes. That restarts nothing, and needs no
+// roll. Unless a firewall blocks by default, an existing rule drops the connections, and the chain lacks the name of that rule.
+func (d *Diagnosis) AllowPeersSteps(nodes []*cluster.Node) (steps []remedy.Step) {
+	if slices.ContainsFunc(nodes, sendsRawConfig) {
+		steps = append(steps, avoidBrokenTalosctl)
+	}
+	steps = append(steps, remedy.Instruction("Allow the port for all etcd members in a NetworkRuleConfig, which restarts nothing:"))
+	for _, n := range nodes {
+		if rules := n.PeerFirewall.Value; rules[len(rules)-1].Verdict != cluster.FirewallDrop {
+			steps = append(steps, remedy.Command("talosctl -n %s edit machineconfig", n.At()))
+			continue
+		}
+		patch := configpatch.AllowEtcdPeers(d.Etcd.Peers.Firewall.MemberAddresses(n))
+		steps = append(steps, remedy.Command("talosctl").WithArgs(patchArgs(n.At(), patch)))
+	}
+	return steps
+}
+
+var avoidBrokenTalosctl = remedy.Instruction("Do not use talosctl 1.12.0 to 1.12.4, which would delete the configuration's other documents.")
+
 // mayLoseDocuments reports whether some talosctl releases read only the first document of the node's configuration, and then
 // apply that as the whole configuration (siderolabs/talos#12787).
 func mayLoseDocuments(n *cluster.Node) bool {
+	return len(n.ConfigLayout.Value.Kinds) > 0 && sendsRawConfig(n)
+}
+
+func sendsRawConfig(n *cluster.Node) bool {
 	const lastAffectedMinor = 11
-	return len(n.ConfigLayout.Value.Kinds) > 0 && n.Version.Known() && !analysis.RunsTalosMinorAtLeast(n, lastAffectedMinor+1)
+	return n.Version.Known() && !analysis.RunsTalosMinorAtLeast(n, lastAffectedMinor+1)
 }
 
 // patchArgs returns the arguments with which talosctl patches a node.

@@ -99,12 +99,12 @@ func withoutRepetitions(problems []Problem) (kept []Problem) {
 	return kept
 }
 
-// findNewFailures returns the failures that doctor did not report before the change, and the signs of a half-done change.
+// findNewFailures returns the failures that doctor did not report before the change, and the new warnings that declare their harm.
 func (c Comparison) findNewFailures() (problems []Problem) {
 	lost := LostVIPs(c.Before.Snapshot, c.After.Snapshot)
 	for _, s := range c.After.Symptoms() {
-		isHalfDone := s.Severity == diagnosis.Warn && s.Harm == diagnosis.Harmless
-		if (s.Severity != diagnosis.Fail && !isHalfDone) || c.existedBefore(s) {
+		isClassifiedWarning := s.Severity == diagnosis.Warn && s.Harm != diagnosis.PossiblyIntended
+		if (s.Severity != diagnosis.Fail && !isClassifiedWarning) || c.existedBefore(s) {
 			continue
 		}
 		p := Problem{Symptom: new(*s)}

@@ -17,13 +17,14 @@ type Blocker struct {
 	// Overridable is true if --accept can override the blocker.
 	Overridable bool `json:"overridable"`
 
-	nodes       string // joined by nodeSeparator, to keep Blocker comparable
-	restates    string
-	fix         string
-	isPermanent bool
-	faults      string // see FaultsOf
-	isWarning   bool
-	check       string // the ID of the check whose symptom causes the blocker, or ""
+	nodes         string // joined by nodeSeparator, to keep Blocker comparable
+	restates      string
+	fix           string
+	isPermanent   bool
+	faults        string // see FaultsOf
+	isWarning     bool
+	followsConfig bool // see FollowsConfig
+	concernsEtcd  bool // see ConcernsEtcd
 }
 
 // runDoctor returns the fix of a blocker that doctor diagnoses. A part of a longer fix would lead back to the same refusal.
@@ -56,6 +57,7 @@ func (b Blocker) IsPermanent() bool { return b.isPermanent }
 //
 //	vips.RequiredChecks           requiredCheckBlockers
 //	apiserver-ready               also checkAPIServersSeenServing
+//	etcd-peers-connected          also checkFirewall
 //	endpoint-not-vip              checkDirectPaths
 //	vip-answers                   checkVIPsRespond
 //	etcd-alarms                   requiredCheckBlockers, checkSymptoms, checkServesAfterBoot
@@ -76,7 +78,7 @@ const (
 
 	// BlockerReturn means that the kubelet, etcd or kube-apiserver would not start again after a boot. Most causes are
 	// symptoms in internal/health/rules that block diagnosis.WithBoot.
-	// Rules: checkServicesStartAfterBoot, checkSymptoms, Risks.
+	// Rules: checkServicesStartAfterBoot, checkUnreadFirewalls, checkSymptoms, Risks.
 	BlockerReturn = "return"
 
 	// BlockerStability means that other nodes failed recently. It does not apply to drills.

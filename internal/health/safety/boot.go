@@ -19,7 +19,7 @@ func (p *Policy) checkServesAfterBoot(action Action, node string) []Blocker {
 	}
 	var blockers []Blocker
 	if n != nil && !action.Leaves {
-		for _, b := range p.checkServicesStartAfterBoot(n) {
+		for _, b := range slices.Concat(p.checkServicesStartAfterBoot(n), p.checkUnreadFirewalls(n)) {
 			blockers = append(blockers, b.causedBy(n.Name))
 		}
 	}

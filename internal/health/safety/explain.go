@@ -44,8 +44,10 @@ func (p *Policy) Warnings(action Action, name string) (warnings []string) {
 	if !analysis.IsUnreachable(n) {
 		warnings = slices.Concat(p.resetWarnings(action, name), p.quorumWarnings(action, name), p.nodeWarnings(action, n))
 	}
-	if s := etcd.UnstableLeader(p.diagnosis); s != nil {
-		warnings = append(warnings, s.SummaryText())
+	for _, s := range []*diagnosis.Symptom{etcd.UnstableLeader(p.diagnosis), p.firewallSymptom()} {
+		if s != nil {
+			warnings = append(warnings, s.SummaryText())
+		}
 	}
 	for i := range p.diagnosis.VIPs {
 		if v := &p.diagnosis.VIPs[i]; v.SoleOwner() == name && analysis.IsInCloud(n) {

@@ -28,18 +28,20 @@ func CauseOf(b Blocker) Blocker {
 }
 
 // FollowsConfig reports whether a blocker clears as soon as the node's active configuration is corrected.
-func FollowsConfig(b Blocker) bool {
-	ids := []string{etcd.ArgumentsID, kubernetes.KubeletID, nodes.ControllersID, nodes.DiagnosticsID, nodes.TimeServersID}
-	return slices.Contains(ids, b.check)
-}
+func FollowsConfig(b Blocker) bool { return b.followsConfig }
 
 // ConcernsEtcd reports whether a blocker is known to be about the node's etcd member.
-func ConcernsEtcd(b Blocker) bool { return b.check == etcd.ArgumentsID || b.check == etcd.PeersID }
+func ConcernsEtcd(b Blocker) bool { return b.concernsEtcd }
+
+// configChecks are the checks whose symptoms block a boot because of the active configuration.
+var configChecks = []string{etcd.ArgumentsID, kubernetes.KubeletID, nodes.ControllersID, nodes.DiagnosticsID, nodes.TimeServersID}
 
 // identifiedBy returns the blocker with the faults of a symptom. A component that is down is a single fault, because a
 // crash loop cycles through several symptoms.
 func (b Blocker) identifiedBy(s *diagnosis.Symptom) Blocker {
-	b.isWarning, b.check = s.IsWarning(), s.Check
+	b.isWarning = s.IsWarning()
+	b.followsConfig = slices.Contains(configChecks, s.Check) || s.Is(&etcd.FirewallBlocksPeers)
+	b.concernsEtcd = s.Check == etcd.ArgumentsID || s.Check == etcd.PeersID
 	isDown := !b.isWarning && slices.Contains([]string{etcd.VotersID, etcd.LeaderID, kubernetes.APIServerID}, b.ID)
 	if isDown || s.IsMissingFact {
 		return b

@@ -95,7 +95,7 @@ func (p *Policy) addTargetBlockers(blockers []Blocker, r Request) []Blocker {
 	if slices.ContainsFunc(blockers, isAlarm) {
 		target = slices.DeleteFunc(target, isAlarm)
 	}
-	return slices.Concat(blockers, p.checkDirectPaths(), p.checkElections(r.VIPs), target)
+	return slices.Concat(blockers, p.checkDirectPaths(), p.checkElections(r.VIPs), p.checkFirewall(r), target)
 }
 
 // checkInvariants returns the violations of the conditions that must hold before and after a drill. If owner is set,

@@ -76,4 +76,6 @@ func symptomBlockerID(symptom *diagnosis.Symptom, action Action, node string) st
 }
 
 // isPastFailure reports whether a symptom blocks actions only because a failure may recur.
-func isPastFailure(s *diagnosis.Symptom) bool { return s.Severity == diagnosis.Note || s.IsLatent }
+func isPastFailure(s *diagnosis.Symptom) bool {
+	return s.Severity == diagnosis.Note || (s.IsLatent && len(s.Blocks) == 0)
+}

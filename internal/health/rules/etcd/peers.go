@@ -3,8 +3,11 @@ package etcd
 import (
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // PeersID is the ID of PeersCheck.
@@ -21,11 +24,14 @@ var PeersCheck = diagnosis.Check{
 		diagnosis.Addresses,
 		diagnosis.EtcdStatus,
 		diagnosis.EtcdMembers,
+		firewallRules,
 	},
-	Rules: []diagnosis.Rule{checkPeerConnections, checkDialedAddresses},
+	Rules: []diagnosis.Rule{checkFirewall, checkPeerConnections, checkDialedAddresses},
 	Details: []string{
 		"Port 2380 must be open in both directions between the nodes, and the network must carry full-size packets " +
 			"(MTU).",
+		"A new firewall rule can spare established connections, so that etcd works until a member restarts. vipctl evaluates the " +
+			"rules of the Talos ingress firewall. It detects any other firewall only while connection attempts are pending.",
 		"The check is skipped if your role or the Talos version does not allow vipctl to list a node's " +
 			"connections. If a node is unreachable or the request fails, the result is unknown.",
 		"In a three-member cluster, two followers that cannot reach each other both report that they are healthy " +
@@ -41,10 +47,11 @@ const peerConnectionNeeds = diagnosis.Machine | diagnosis.Network | diagnosis.La
 var (
 	partitioned = diagnosis.Type{
 		Check: PeersID, Severity: diagnosis.Fail,
-		Breaks: diagnosis.PeerLinks, Needs: peerConnectionNeeds, Logs: evidence.Network,
-		Summary:  "etcd members {partition}",
-		Evidence: "Connections to port 2380 get no response.",
-		Fix:      []string{checkPeerNetwork},
+		Breaks: diagnosis.PeerLinks, Needs: peerConnectionNeeds, MayBlock: diagnosis.WithBoot, Logs: evidence.Network,
+		Summary:     "etcd members {partition}",
+		BlockReason: "etcd may be unable to reconnect to its peers after a boot, because {partition} on port 2380",
+		Evidence:    "Connections to port 2380 get no response.",
+		Fix:         []string{checkPeerNetwork},
 	}
 	allPartitioned = diagnosis.Type{
 		Check: PeersID, Severity: diagnosis.Fail,
@@ -71,7 +78,7 @@ var (
 		Supersedes: []*diagnosis.Type{&inboundBlocked},
 		Summary:    "new connections to port 2380 on {nodes} get no response",
 		Evidence:   "The etcd members still have their established connections.",
-		Impact:     "A member that restarts may be unable to rejoin etcd. Do not reboot these nodes.",
+		Impact:     "A member that restarts may be unable to rejoin etcd. Do not reboot {blocked}.",
 		Fix:        inboundBlocked.Fix,
 	}
 	renumberedPeers = diagnosis.Type{
@@ -93,8 +100,10 @@ func checkPeerConnections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	for _, gap := range d.Etcd.Peers.Filtered {
 		found.Add(&inboundBlocked, gap.There...).With("clients", gap.Here)
 	}
-	if dropping := d.Etcd.Peers.NodesDroppingConnections(); len(dropping) > 1 {
-		found.Add(&newConnectionsDropped, dropping...)
+	checkDroppedConnections(d, found)
+	isUnexplained := func(p [2]*analysis.Member) bool { return !isSeparatedByFirewall(d, p) }
+	if !slices.ContainsFunc(d.Etcd.Peers.Partitioned, isUnexplained) {
+		return
 	}
 	count := len(d.Snapshot.Nodes)
 	if pairs := count * (count - 1) / 2; count > 2 && len(d.Etcd.Peers.Partitioned) == pairs {
@@ -103,12 +112,33 @@ func checkPeerConnections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	}
 	for _, gap := range d.Etcd.Peers.Partitions() {
 		s := found.Add(&partitioned, slices.Concat(gap.Here, gap.There)...).With("partition", gap.String())
+		s.BlockedNodes = slices.DeleteFunc(s.BlockedNodes, func(name string) bool { return !mayFailToReconnect(d, d.Nodes.Node(name)) })
 		if len(gap.Here) == 1 && len(gap.There) > 1 {
 			s.Summary = "etcd member {partition}"
 			s.Fix = []string{
 				"Check the firewall, host and {uplink} of {node}. Port 2380 must be open in both directions, and carry full-size packets (MTU).",
 			}
 		}
+	}
+}
+
+// mayFailToReconnect reports whether a reboot can take a partitioned member out of etcd. A reboot cannot make an unhealthy member
+// worse, and corrects a wrong peer address.
+func mayFailToReconnect(d *diagnosis.Diagnosis, n *cluster.Node) bool {
+	return d.Etcd.HasHealthyMember(n) && !analysis.UnassignedPeerAddress(d.Snapshot, d.Etcd.MemberOn(n), n).IsValid()
+}
+
+// checkDroppedConnections reports the nodes that accept no new peer connection. If there are several, the clients may be
+// behind the same firewall. A single node can still dial its peers.
+func checkDroppedConnections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	servers, clients := d.Etcd.Peers.DroppedConnections()
+	switch {
+	case len(servers) > 1:
+		s := found.Add(&newConnectionsDropped, servers...)
+		s.Affected, s.BlockedNodes = clients, text.AppendUnique(s.BlockedNodes, clients...)
+		s.With("blocked", slices.Sorted(slices.Values(s.BlockedNodes)))
+	case len(servers) == 1 && len(d.Etcd.Peers.Filtered) == 0:
+		found.Add(&newConnectionsDropped, servers...).With("blocked", servers).Severity = diagnosis.Warn
 	}
 }
 

@@ -195,7 +195,7 @@ func adviseOnUnelectedOwner(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *ana
 	isOnOtherNode := func(f vip.Finding) bool { return f.Kind == vip.LeftoverAddress && !s.Affects(f.Node) }
 	switch {
 	case d.Nodes.IsExternallyManaged(v):
-		s.Severity, s.Breaks, s.Needs = diagnosis.Warn, 0, 0
+		s.Severity, s.Breaks, s.Needs, s.Harm = diagnosis.Warn, 0, 0, diagnosis.PossiblyIntended
 		s.Evidence, s.Impact = "No node has the address configured as a VIP.", "vipctl cannot move the VIP or predict its next owner."
 		s.AddFix("Find the pod that manages the address, such as kube-vip or keepalived:", "$ kubectl get pods -A -o wide")
 	case kind == vip.StaticAddress && analysis.IsDHCPAddress(d.Nodes.Node(s.Nodes[0]), v.Addr):
