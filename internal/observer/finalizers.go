@@ -11,9 +11,24 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+// readConfiguredCampaigns reads the interface of each VIP from the nodes that have fewer finalizers than VIPs. That is normal
+// for two VIPs on one interface, so the queries that must be fast require a node without any finalizer.
+func (o *Observer) readConfiguredCampaigns(ctx context.Context, snap *cluster.Snapshot) {
+	var wg sync.WaitGroup
+	for _, n := range snap.Each() {
+		hasFewerFinalizers := n.Services.Known() && n.Campaigns.Known() && len(n.Campaigns.Value) < len(n.VIPs.Value)
+		isNeeded := hasFewerFinalizers && (analysis.HasNoCampaigns(n) || o.Facts.HasDetails())
+		if isNeeded && o.isAdmin() {
+			wg.Go(func() { n.ConfiguredCampaigns = o.Talos.ConfiguredCampaigns(ctx, *n) })
+		}
+	}
+	wg.Wait()
+}
+
 // explainMissingFinalizers collects the evidence that shows whether the nodes without a VIP finalizer are in the election:
-// their logs, or else the election in etcd.
+// their configuration and their logs, or else the election in etcd.
 func (o *Observer) explainMissingFinalizers(ctx context.Context, snap *cluster.Snapshot) {
+	o.readConfiguredCampaigns(ctx, snap)
 	mayLackFinalizer := func(n *cluster.Node) bool {
 		return len(n.VIPs.Value) > 0 && n.Services.Known() && analysis.HasNoCampaigns(n)
 	}

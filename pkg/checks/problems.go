@@ -39,7 +39,12 @@ type Problem struct {
 	Alternatives []string `json:"alternatives,omitempty"`
 	// Explains lists the checks that fail or cannot be evaluated because of this problem.
 	Explains []string `json:"explains"`
+
+	isInconclusive bool
 }
+
+// IsInconclusive reports whether the problem is a warning only because the evidence that could show a failure is missing.
+func (p Problem) IsInconclusive() bool { return p.isInconclusive && p.Severity == string(Warn) }
 
 // Problems returns the root causes behind the results, most severe first. Consequences are reported with
 // their cause, not as separate problems.
@@ -75,7 +80,7 @@ func (a *Assessment) newProblem(cause *diagnosis.Symptom) Problem {
 	p := Problem{
 		ID: cause.Check, Severity: string(cause.Severity), Nodes: append([]string{}, cause.Nodes...),
 		What: cause.SummaryText(), Evidence: cause.EvidenceText(), So: cause.ImpactText(),
-		Explains: cause.OtherAffectedChecks(),
+		Explains: cause.OtherAffectedChecks(), isInconclusive: cause.IsInconclusive,
 	}
 	if cause.Severity == diagnosis.Unknown {
 		p.Severity = string(Warn)

@@ -282,6 +282,9 @@ type Node struct {
 	// share one finalizer, which Talos deletes when any of them is removed. It is collected only if Campaigns is empty
 	// for no other known reason.
 	LostFinalizers Fact[[]Campaign] `json:"lostFinalizers,omitzero"`
+	// ConfiguredCampaigns lists each VIP with the interface that the configuration selects, which need not exist. It requires
+	// os:admin, and is collected only if the node has more VIPs than Campaigns.
+	ConfiguredCampaigns Fact[[]Campaign] `json:"configuredCampaigns,omitzero"`
 	// KubernetesName is the node's name in Kubernetes: its hostname, including the domain if registerWithFQDN
 	// is set.
 	KubernetesName Fact[string] `json:"kubernetesName,omitzero"`

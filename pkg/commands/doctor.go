@@ -183,7 +183,7 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 		if opts.period > 0 {
 			doc.Timeline = assessment.Timeline(opts.period)
 		}
-		code := opts.exitCode(assessment, doc.Verdict)
+		code := opts.exitCode(assessment, doc.Verdict, doc.Problems)
 		reason := "none of the checks could be evaluated"
 		if len(doc.Problems) > 0 {
 			reason = doc.Problems[0].What
@@ -198,13 +198,15 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 	}
 }
 
-func (opts *doctorOptions) exitCode(assessment *checks.Assessment, verdict checks.Status) cli.ExitCode {
+func (opts *doctorOptions) exitCode(assessment *checks.Assessment, verdict checks.Status, problems []checks.Problem) cli.ExitCode {
 	isSplitBrain := func(v checks.VIP) bool { return v.Verdict == vip.SplitBrain }
 	switch {
 	case verdict == checks.Fail && slices.ContainsFunc(assessment.VIPs, isSplitBrain):
 		return cli.ExitSplitBrain
 	case verdict == checks.Fail, verdict == checks.Warn && opts.FailOn == "warn":
 		return cli.ExitProblemFound
+	case slices.ContainsFunc(problems, checks.Problem.IsInconclusive):
+		return cli.ExitInconclusive
 	}
 	return cli.ExitOK
 }

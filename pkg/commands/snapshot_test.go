@@ -150,6 +150,21 @@ func editedSnapshot(t *testing.T, edit func(*cluster.Snapshot)) string {
 	return path
 }
 
+func TestUnconfirmedCandidateIsInconclusive(t *testing.T) {
+	path := editedSnapshot(t, func(s *cluster.Snapshot) {
+		n := s.Node("cp-1")
+		n.Campaigns.Value, n.EtcdConfig = nil, cluster.Got(cluster.EtcdConfig{ChangedAt: s.TakenAt})
+		for i := range n.Services.Value {
+			n.Services.Value[i].Since = s.TakenAt.Add(-time.Hour)
+		}
+	})
+	for flags, want := range map[string]cli.ExitCode{"": 7, "--fail-on warn": 3, "--skip vip-campaigns": 0} {
+		if stdout, _, code := vipctl(t, "doctor --from "+path+" "+flags); code != want {
+			t.Errorf("vipctl doctor %s = %d; want %d\n%s", flags, code, want, stdout)
+		}
+	}
+}
+
 // The most severe verdict determines the exit code. A node with an unknown VIP configuration may have a VIP.
 func TestOwnersOfSeveralVIPs(t *testing.T) {
 	unowned := cluster.VIP{Addr: netip.MustParseAddr("10.5.0.51")}

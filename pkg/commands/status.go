@@ -25,7 +25,8 @@ func newStatusCommand(f *factory.Factory) *cobra.Command {
 		Short: "Get a one-line health summary of one or many clusters",
 		Long: `Show one row per cluster, least healthy first: the VIP, its owner, the number of
 reachable nodes and healthy etcd members, and the most severe problem. The exit
-code is 3 if a check fails, and 1 if a cluster cannot be queried.
+code is 3 if a check fails, 7 if the result is inconclusive, and 1 if a cluster
+cannot be queried.
 
 Use "vipctl doctor" for the impact and fix of each problem, and
 "vipctl dashboard" for a live view.`,
@@ -72,6 +73,8 @@ func showStatus(ctx context.Context, f *factory.Factory) error {
 			code = cli.WorstExitCode(code, cli.ExitFailed)
 		case clusters[i].Verdict == checks.Fail:
 			code = cli.WorstExitCode(code, cli.ExitProblemFound)
+		case clusters[i].IsInconclusive():
+			code = cli.WorstExitCode(code, cli.ExitInconclusive)
 		}
 	}
 	stop()

@@ -41,7 +41,12 @@ type ClusterStatus struct {
 	Agents []string `json:"agents,omitzero"`
 
 	brief string // an optional short form of the first problem, for the table
+
+	isInconclusive bool
 }
+
+// IsInconclusive reports whether one of the problems may be a failure, for which the evidence is missing.
+func (s ClusterStatus) IsInconclusive() bool { return s.isInconclusive }
 
 // VIPStatus is the state of one VIP. Owner is empty if no owner is known.
 type VIPStatus struct {
@@ -93,6 +98,7 @@ func NewClusterStatus(context string, assessment *checks.Assessment, problems []
 			continue
 		}
 		s.Problems, s.ProblemIDs = append(s.Problems, p.What), append(s.ProblemIDs, p.ID)
+		s.isInconclusive = s.isInconclusive || p.IsInconclusive()
 		if severityRank(checks.Status(p.Severity)) > severityRank(s.Verdict) {
 			s.Verdict = checks.Status(p.Severity)
 		}

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 
 	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -33,6 +35,26 @@ func (c *Client) LostFinalizers(ctx context.Context, n cluster.Node) cluster.Fac
 		err = newMissingError(cluster.Absent, "the controller log is truncated")
 	}
 	return cluster.See(append([]cluster.Campaign{}, log.withoutFinalizer...), err)
+}
+
+// ConfiguredCampaigns reads cluster.Node.ConfiguredCampaigns. It requires the os:admin role.
+func (c *Client) ConfiguredCampaigns(ctx context.Context, n cluster.Node) cluster.Fact[[]cluster.Campaign] {
+	return cluster.See(readFromNode(ctx, c, n, readConfiguredCampaigns))
+}
+
+// readConfiguredCampaigns reads the specs of the VIP operators, in which Talos has resolved selectors and aliases.
+func readConfiguredCampaigns(ctx context.Context, c *connection) ([]cluster.Campaign, error) {
+	operators, err := safe.StateListAll[*network.OperatorSpec](ctx, c.COSI)
+	if err != nil {
+		return nil, c.classifyError(err)
+	}
+	campaigns := []cluster.Campaign{}
+	for operator := range operators.All() {
+		if spec := operator.TypedSpec(); spec.Operator == network.OperatorVIP {
+			campaigns = append(campaigns, cluster.Campaign{VIP: spec.VIP.IP.Unmap(), Link: spec.LinkName})
+		}
+	}
+	return campaigns, nil
 }
 
 // operatorLogParser follows the VIP operators of one boot through the controller log (Talos v1.14

@@ -4,7 +4,25 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/siderolabs/talos/pkg/machinery/resources/network"
+
+	"github.com/vipctl/vipctl/pkg/cluster"
+	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
+
+func TestConfiguredCampaigns(t *testing.T) {
+	runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
+		dhcp, vip := network.NewOperatorSpec(network.NamespaceName, "dhcp4/eth0"), network.NewOperatorSpec(network.NamespaceName, "vip/eth9")
+		*dhcp.TypedSpec() = network.OperatorSpecSpec{Operator: network.OperatorDHCP4, LinkName: "eth0"}
+		*vip.TypedSpec() = network.OperatorSpecSpec{Operator: network.OperatorVIP, LinkName: "eth9", VIP: network.VIPOperatorSpec{IP: talostest.VIP}}
+		w.StartNode("cp-1", "10.5.0.2").PutResources(dhcp, vip)
+		got := newTestClient(t, w, "10.5.0.2").ConfiguredCampaigns(t.Context(), cluster.Node{Addr: cp1})
+		if want := "[{10.5.0.50 eth9}]"; fmt.Sprint(got.Value) != want {
+			t.Errorf("campaigns = %+v; want %s", got, want)
+		}
+	})
+}
 
 func TestOperatorLogShowsLostFinalizers(t *testing.T) {
 	const first, second = "vip/eth0/10.5.0.50", "vip/eth0/fd00::50"

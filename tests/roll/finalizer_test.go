@@ -29,6 +29,8 @@ func TestMissingFinalizerBlocksNoRoll(t *testing.T) {
 			return r, r.Code == code && strings.Contains(r.Stdout, text)
 		})
 	}
+	patchOthers(`"name":"10.5.0.70","link":"eth9"`)
+	awaitDoctor(3, "the VIP is configured on eth9")
 	patchOthers(`"name":"10.5.0.70","link":"eth0"`)
 	awaitDoctor(3, "10.5.0.70 on")
 	patchOthers(`"name":"10.5.0.70","$patch":"delete"`)

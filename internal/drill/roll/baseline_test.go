@@ -209,6 +209,42 @@ func TestBaselineExcusesOnlyWhatTheClusterHad(t *testing.T) {
 	})
 }
 
+// Neither the log, the election nor the configuration is readable.
+func TestBaselineExplainsAMissingFinalizer(t *testing.T) {
+	losesFinalizer := func(i int) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) {
+			n.Campaigns.Value = nil
+			n.Services.Value[0].Since, n.EtcdConfig.Value.ChangedAt = snap.TestTime.Add(-time.Hour), snap.TestTime
+		})
+	}
+	for name, tt := range map[string]struct {
+		before, after []netip.Addr // the VIPs of cp-2
+		want          string
+		wantDone      int
+	}{
+		"added VIP":         {after: []netip.Addr{snap.TestVIP}, want: "cp-2 is not in the election"},
+		"changed interface": {before: []netip.Addr{snap.TestVIP}, after: []netip.Addr{snap.TestVIP}, want: "cp-2 is not in the election"},
+		"removed VIP":       {before: []netip.Addr{snap.TestVIP, newVIP}, after: []netip.Addr{snap.TestVIP}, want: "cannot confirm", wantDone: 1},
+		"replaced VIP":      {before: []netip.Addr{newVIP}, after: []netip.Addr{snap.TestVIP}, want: "cannot confirm", wantDone: 1},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.applyProfile = func(s *cluster.Snapshot) {
+				if len(c.acted) > 0 {
+					together(snap.SetConfiguredVIPs(2, tt.after...), losesFinalizer(2))(s)
+				} else if snap.SetConfiguredVIPs(2, tt.before...)(s); len(tt.before) == 0 {
+					snap.SetCampaigningLinks(2)(s)
+				}
+			}
+			r := c.newPatchRoll(noChange, vips.ConfiguredID)
+			r.All, r.Left = false, []string{"cp-2"}
+			_, err := c.run(t.Context(), r)
+			if got := fmt.Sprint(err, describeProblems(r)); len(r.Done) != tt.wantDone || !strings.Contains(got, tt.want) {
+				t.Errorf("done = %q with %q; want %d nodes and %q", r.Done, got, tt.wantDone, tt.want)
+			}
+		})
+	}
+}
+
 func TestRollTellsAnIssuerRepairFromItsSpread(t *testing.T) {
 	const pinned = "https://192.0.2.1:6443"
 	for issuer, harm := range map[string]diagnosis.Harm{pinned: diagnosis.Harmless, oldIssuer: diagnosis.PossiblyIntended} {

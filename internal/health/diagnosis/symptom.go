@@ -27,6 +27,8 @@ type Type struct {
 	Breaks, Needs Components
 	// IsLatent means that nothing is broken yet, so the symptom does not prevent drills.
 	IsLatent bool
+	// IsInconclusive marks a suspected failure that would show in no other way, so the cluster must not count as healthy.
+	IsInconclusive bool
 	// CausesFailures marks a warning that can explain failures. It is then shown as a failure, but its check still warns.
 	CausesFailures bool
 	// IsExemption marks a note that the check does not apply.

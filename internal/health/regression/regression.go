@@ -71,6 +71,7 @@ func (c Comparison) Problems() (problems []Problem) {
 	compared := diagnosis.NewReport(c.After)
 	c.checkLostVIPs(compared)
 	c.checkAddedVIPs(compared)
+	c.checkElections(compared)
 	c.checkVIPResponses(compared)
 	c.checkIssuers(compared)
 	c.checkEndpoints(compared)

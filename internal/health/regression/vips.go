@@ -27,6 +27,18 @@ var (
 		Summary:  "{nodes} already had {vip} before it became a VIP",
 		Evidence: "If a program such as kube-vip still manages the address, it will have two owners after a failover.",
 	}
+	notInElection = diagnosis.Type{
+		Check: vips.ElectionID, Severity: diagnosis.Fail, Harm: diagnosis.Unintended, Needs: diagnosis.Machine | diagnosis.LinkUp,
+		Summary:  "{nodes} {is|are} not in the election for {vip}",
+		Evidence: missingFinalizerEvidence,
+		Fix:      checkInterface,
+	}
+	electionUnconfirmed = diagnosis.Type{
+		Check: vips.ElectionID, Severity: diagnosis.Unknown, Harm: diagnosis.PossiblyIntended,
+		Summary:  "cannot confirm that {nodes} {is|are} in the election for {vip}",
+		Evidence: missingFinalizerEvidence + " The removal of another VIP can have deleted it.",
+		Fix:      checkInterface,
+	}
 	vipStoppedResponding = diagnosis.Type{
 		Check: vips.ResponseID, Severity: diagnosis.Fail, Harm: diagnosis.Unintended, Needs: diagnosis.ResponseNeeds,
 		Summary:  "{vip} no longer responds",
@@ -37,6 +49,10 @@ var (
 		},
 	}
 )
+
+const missingFinalizerEvidence = "Talos shows no VIP finalizer after the change."
+
+var checkInterface = []string{"Configure the VIP on an interface that exists and is up:", diagnosis.EditConfig}
 
 // LostVIPs returns the VIPs that are no longer configured on at least one node.
 func LostVIPs(before, after *cluster.Snapshot) (lost []netip.Addr) {
@@ -95,6 +111,32 @@ func (c Comparison) checkAddedVIPs(found *diagnosis.Report) {
 			default:
 				found.Add(&vipWasAssigned, was.Name).On(v.Addr).Steps = c.removeVIPSteps(v.Addr)
 			}
+		}
+	}
+}
+
+// checkElections decides the missing finalizers that a single snapshot cannot explain. Only the removal of another VIP deletes
+// the finalizer of a node that is in the election.
+func (c Comparison) checkElections(found *diagnosis.Report) {
+	for _, v := range c.After.VIPs {
+		var absent, unconfirmed []string
+		for _, n := range c.After.Nodes.Each() {
+			was := c.earlierStateOf(n)
+			isNew := lacksVIP(was, v.Addr) || len(was.Campaigns.Value) > 0
+			if !isNew || !vips.IsCandidacyUnconfirmed(c.After, n, v.Addr) {
+				continue
+			}
+			if slices.ContainsFunc(was.VIPs.Value, func(addr netip.Addr) bool { return lacksVIP(n, addr) }) {
+				unconfirmed = append(unconfirmed, n.Name)
+			} else {
+				absent = append(absent, n.Name)
+			}
+		}
+		if len(absent) > 0 {
+			found.Add(&notInElection, absent...).On(v.Addr)
+		}
+		if len(unconfirmed) > 0 {
+			found.Add(&electionUnconfirmed, unconfirmed...).On(v.Addr)
 		}
 	}
 }

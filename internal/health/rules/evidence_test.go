@@ -39,7 +39,7 @@ func TestSavedSnapshotsShowFactsAndNoNoise(t *testing.T) {
 		{name: "../causes/issuer-changed-on-one-node", want: `reject each other's.*seems to be in progress`, reject: `fail vip-configured`},
 		{name: "../causes/shared-storage-lost-under-all-nodes", want: `nodes share.*storage server.*Each of the nodes`, reject: `reset`},
 		{name: "../causes/new-endpoint-locks-the-pods-out", want: `warn apiserver-ready.*old issuer`, reject: `note apiserver-ready`},
-		{name: "../causes/second-vip-removed", want: `probably still campaign`, reject: `kubelet restart`},
+		{name: "../causes/second-vip-removed", want: `cannot confirm that cp-2 and cp-3 are in the election`, reject: `kubelet restart`},
 		{name: "../causes/firewall-blocks-only-the-vip", want: `firewall.*Keep this kubeconfig`, reject: `talosctl.* kubeconfig`},
 		{name: "../causes/talos-main-first-node-after-power-cut", want: `no quorum`, reject: `requires a reboot`},
 		{name: "../causes/talos-main-quorum-just-returned", want: `Wait up to`, reject: `Find out why the kubelet`},

@@ -11,13 +11,32 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
+// changedVIPsOn makes node i's VIPs newer than its boot.
+func changedVIPsOn(i int) snap.Change {
+	return snap.EditNode(i, func(n *cluster.Node) {
+		n.Services.Value[0].Since, n.EtcdConfig.Value.ChangedAt = snap.TestTime.Add(-time.Hour), snap.TestTime.Add(-time.Minute)
+	})
+}
+
+// configuredOn sets the interfaces that node i's configuration selects for the first VIP.
+func configuredOn(i int, links ...string) snap.Change {
+	return snap.EditNode(i, func(n *cluster.Node) {
+		var campaigns []cluster.Campaign
+		for _, link := range links {
+			campaigns = append(campaigns, cluster.Campaign{VIP: snap.TestVIP, Link: link})
+		}
+		n.ConfiguredCampaigns = cluster.Got(campaigns)
+	})
+}
+
 // cp-1 owns the VIP, and cp-2 is the only other node that has it configured.
 func TestMissingFinalizer(t *testing.T) {
 	logShows := func(campaigns ...cluster.Campaign) snap.Change {
 		return snap.EditNode(2, func(n *cluster.Node) { n.LostFinalizers = cluster.Got(campaigns) })
 	}
-	changedVIPs := snap.EditNode(2, func(n *cluster.Node) {
-		n.Services.Value[0].Since, n.EtcdConfig.Value.ChangedAt = snap.TestTime.Add(-time.Hour), snap.TestTime.Add(-time.Minute)
+	changedVIPs := changedVIPsOn(2)
+	hasOtherVIP := snap.EditNode(2, func(n *cluster.Node) {
+		n.VIPs.Value, n.Campaigns.Value = append(n.VIPs.Value, snap.NodeAddr(60)), []string{"eth0"}
 	})
 	campaign := cluster.Campaign{VIP: snap.TestVIP, Link: "eth0"}
 	withKey, withoutKey := snap.AddElectionView(9, "cp-1", "cp-2"), snap.AddElectionView(9, "cp-1")
@@ -28,7 +47,13 @@ func TestMissingFinalizer(t *testing.T) {
 	}{
 		"the log shows the removal of a second VIP":   {[]snap.Change{changedVIPs, logShows(campaign)}, checks.Warn, "yes"},
 		"the queue has the node's key":                {[]snap.Change{changedVIPs, withKey}, checks.Warn, "yes"},
-		"the VIPs have changed, and nothing is known": {[]snap.Change{changedVIPs}, checks.Warn, "unknown"},
+		"the VIPs have changed, and nothing is known": {[]snap.Change{changedVIPs}, checks.Unknown, "unknown"},
+		"the configured interface is up":              {[]snap.Change{changedVIPs, configuredOn(2, "eth0")}, checks.Warn, "yes"},
+		"the configured interface is missing":         {[]snap.Change{changedVIPs, configuredOn(2, "eth9")}, checks.Fail, "no"},
+		"a key remains from the earlier interface":    {[]snap.Change{changedVIPs, configuredOn(2, "eth9"), withKey}, checks.Fail, "no"},
+		"the selector matches no interface":           {[]snap.Change{changedVIPs, configuredOn(2)}, checks.Fail, "no"},
+		"the only finalizer is that of another VIP":   {[]snap.Change{hasOtherVIP, configuredOn(2, "eth9")}, checks.Fail, "no"},
+		"another VIP shares the finalizer":            {[]snap.Change{hasOtherVIP, configuredOn(2, "eth0")}, checks.Pass, "yes"},
 		"the log shows no operator":                   {[]snap.Change{changedVIPs, logShows()}, checks.Fail, "no"},
 		"a stopped operator has left its key":         {[]snap.Change{changedVIPs, logShows(), withKey}, checks.Fail, "no"},
 		"the queue lacks the node's key":              {[]snap.Change{changedVIPs, withoutKey}, checks.Fail, "no"},
@@ -54,6 +79,17 @@ func TestOwnerWithoutFinalizerIsAWarning(t *testing.T) {
 	if got := electionStatus(checks.Assess(snap.Healthy(3, isElected, snap.SetCampaigningLinks(1)))); got != checks.Warn {
 		t.Errorf("vip-campaigns = %s; want a warning", got)
 	}
+}
+
+func TestClientsMoveOnlyToAVIPWithConfirmedCandidates(t *testing.T) {
+	const moves, stays = "kubectl config set-cluster", "Keep the current address"
+	endpointIsVIP := snap.SetClusterEndpoint(vipURL)
+	expectAdvice(t, map[string]adviceCase{
+		"no evidence":           {want: stays, reject: moves},
+		"only the kubeconfig":   {changes: []snap.Change{endpointIsVIP}, want: "Keep this kubeconfig", reject: "fetch a new kubeconfig"},
+		"a missing interface":   {changes: []snap.Change{configuredOn(3, "eth9")}, want: "configured on eth9.*" + stays, reject: moves},
+		"only a lost finalizer": {changes: []snap.Change{configuredOn(3, "eth0")}, want: moves, reject: stays},
+	}, snap.SetCampaigningLinks(3), changedVIPsOn(3))
 }
 
 func electionStatus(a *checks.Assessment) checks.Status {

@@ -109,15 +109,16 @@ var fetchKubeconfig = []string{"With the os:admin role, fetch a new kubeconfig:"
 // switchToVIP returns the steps that make a client use a VIP.
 type switchToVIP func(d *diagnosis.Diagnosis, found *diagnosis.Report, s *diagnosis.Symptom) []remedy.Step
 
-// isHealthy reports whether the VIP serves this machine from its only owner. It relies on the symptoms of the earlier checks.
+// isHealthy reports whether the VIP serves this machine from its only owner, and no node is or may be kept out of the election
+// by its configuration. It relies on the symptoms of the earlier checks.
 func isHealthy(d *diagnosis.Diagnosis, found *diagnosis.Report, addr netip.Addr) bool {
 	response := d.Snapshot.VIP(addr).APIServer.Value
 	if !response.Answered || response.Status >= 500 || d.VIP(addr).Ownership != vip.Owned {
 		return false
 	}
 	return !slices.ContainsFunc(found.Symptoms, func(s *diagnosis.Symptom) bool {
-		affectsClients := slices.Contains([]string{OwnerID, SourcesID, ResponseID, ResponderID}, s.Check)
-		return s.VIP == addr && affectsClients && s.Severity == diagnosis.Fail
+		affectsClients := slices.Contains([]string{OwnerID, SourcesID, ResponseID, ResponderID, ElectionID}, s.Check)
+		return s.VIP == addr && affectsClients && (s.Severity == diagnosis.Fail || s.IsInconclusive)
 	})
 }
 

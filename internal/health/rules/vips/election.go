@@ -33,8 +33,9 @@ var ElectionCheck = diagnosis.Check{
 		"The check only warns if a node is out of the election for a temporary reason, such as a boot, an etcd " +
 			"alarm, or an unhealthy etcd member or kubelet. The node rejoins automatically afterward.",
 		"*Evidence:* Talos adds a finalizer to the KubeletLifecycle resource for each interface that is in a VIP " +
-			"election (`talosctl -n NODE get kubeletlifecycle -o yaml`). If it is missing, vipctl reads the node's log, " +
-			"or else the election in etcd. *Source:* " +
+			"election (`talosctl -n NODE get kubeletlifecycle -o yaml`). If it is missing, vipctl reads the node's log and, " +
+			"with `os:admin`, the configured interface and the election in etcd. Without that evidence, the result is " +
+			"unknown, and `doctor` and `status` exit with 7. *Source:* " +
 			"[siderolabs/talos#8662](https://github.com/siderolabs/talos/issues/8662).",
 	},
 }
@@ -58,13 +59,12 @@ var (
 		Fix:      []string{"A reboot restores the finalizer. Reboot one node at a time, and the owner last. Start with:", "$ vipctl roll {node}"},
 	}
 	electionUnconfirmed = diagnosis.Type{
-		Check: ElectionID, Severity: diagnosis.Warn, IsLatent: true,
+		Check: ElectionID, Severity: diagnosis.Unknown, IsLatent: true, IsInconclusive: true,
 		Summary: "cannot confirm that {nodes} {is|are} in the election for {vip}",
 		Evidence: "{node} has no VIP finalizer, and its VIPs may have changed since it booted. " +
-			"Removing one of two VIPs from an interface deletes the finalizer that they share.",
-		Impact: "The nodes probably still campaign, but a shutdown no longer waits until the VIP is released.",
+			"Either the VIP's interface does not exist, or the removal of another VIP has deleted the finalizer that they shared.",
 		Fix: []string{
-			"Check that the VIP is configured on an interface that exists and is up:",
+			"Run doctor with the os:admin role, or check that the VIP is configured on an interface that exists and is up:",
 			listInterfaces,
 			"If it is, a reboot restores the finalizer. Reboot one node at a time, and the owner last. Start with:",
 			"$ vipctl roll {node}",
@@ -98,6 +98,8 @@ func checkCandidate(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.
 	if !analysis.HasNoCampaigns(n) {
 		if analysis.CampaignsOnlyForOtherVIPs(n, addr) {
 			found.Add(&electionPending, n.Name).On(addr).With("reason", "The node is only in the election of another VIP.")
+		} else if lacksInterface(n, addr) {
+			reportNotInElection(d, found, n, addr)
 		}
 		return
 	}
@@ -126,7 +128,11 @@ func reportNotInElection(d *diagnosis.Diagnosis, found *diagnosis.Report, n *clu
 	if len(up) == 0 {
 		s.Evidence = ""
 	}
-	if other := analysis.FindFirst(d.Nodes.Each(), func(n *cluster.Node) bool { return len(n.Campaigns.Value) > 0 }); other != nil {
+	if configured := configuredLinks(n, addr); len(configured) > 0 && lacksInterface(n, addr) {
+		s.With("configured", configured).Evidence = "On {node}, the VIP is configured on {configured}. " + s.Evidence
+	}
+	isCandidate := func(other *cluster.Node) bool { return len(other.Campaigns.Value) > 0 && !lacksInterface(other, addr) }
+	if other := analysis.FindFirst(d.Nodes.Each(), isCandidate); other != nil {
 		s.With("candidate", other.Name).With("used", other.Campaigns.Value).Evidence += " {candidate} is in the election on {used}."
 	}
 	if analysis.IsInCloud(n) {

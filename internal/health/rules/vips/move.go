@@ -51,7 +51,7 @@ func PredictMove(d *diagnosis.Diagnosis, v *analysis.VIP, down ...string) Move {
 		case !hasElectionFacts(n):
 			serves, why = diagnosis.Unknown, "whose VIP election status is unknown"
 		}
-		isUnconfirmed := campaignsWithoutFinalizer(d, n, v.Addr) == diagnosis.Unknown
+		isUnconfirmed := IsCandidacyUnconfirmed(d, n, v.Addr)
 		move.To = append(move.To, Successor{Node: n.Name, Serves: serves, Why: why, isUnconfirmed: isUnconfirmed})
 	}
 	return move
@@ -73,7 +73,7 @@ func mayBeCandidate(d *diagnosis.Diagnosis, n *cluster.Node, v *analysis.VIP) bo
 	if analysis.HasNoCampaigns(n) {
 		return campaignsWithoutFinalizer(d, n, v.Addr) != diagnosis.Fail
 	}
-	return !analysis.CampaignsOnlyForOtherVIPs(n, v.Addr)
+	return !analysis.CampaignsOnlyForOtherVIPs(n, v.Addr) && !lacksInterface(n, v.Addr)
 }
 
 // wouldServeAsOwner reports whether the node would serve clients if it owned the VIP, and if not, why.
