@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/settings"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/userfile"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -31,7 +33,8 @@ func (r *Roll) changeOf(n *cluster.Node) *runstate.Change {
 
 // beginChange replaces the record of a node before the command runs.
 func (r *Roll) beginChange(ctx context.Context, n *cluster.Node) {
-	change := runstate.Change{Node: n.Name, Inputs: r.digestInputs(n), Settings: settings.Change{Before: r.readSettings(ctx, n)}}
+	change := runstate.Change{Node: n.Name, Inputs: r.digestInputs(n), HasAllDocuments: true}
+	change.Settings.Before = settings.Parse(r.readConfig(ctx, n))
 	if earlier := r.changeOf(n); earlier != nil {
 		*earlier = change
 		return
@@ -45,12 +48,27 @@ func (s *step) endChange(ctx context.Context) {
 		return
 	}
 	if n := s.latest.find(s.turn.node); n != nil {
-		s.changeOf(s.turn.node).Settings.After = s.readSettings(ctx, n)
+		s.changeOf(s.turn.node).Settings.After = settings.Parse(s.readConfig(ctx, n))
 	}
 }
 
-// readSettings returns nil if the node's configuration cannot be read.
-func (r *Roll) readSettings(ctx context.Context, n *cluster.Node) settings.Digests {
+// readEffect returns the recorded effect of the command on a node, and the node's present settings in the same documents.
+func (r *Roll) readEffect(ctx context.Context, n *cluster.Node, change runstate.Change) (effect settings.Change, now settings.Digests) {
+	const sendsStringSince = 12
+	config, was := r.readConfig(ctx, n), cmp.Or(r.inBaseline(n), n)
+	if change.HasAllDocuments || analysis.RunsTalosMinorAtLeast(was, sendsStringSince) {
+		effect, now = change.Settings, settings.Parse(config)
+	} else {
+		effect, now = change.Settings.LimitToFirstDocument(config)
+	}
+	if effect.After == nil { // vipctl was killed during the turn
+		effect.After = now
+	}
+	return effect, now
+}
+
+// readConfig returns nil if the node's configuration cannot be read.
+func (r *Roll) readConfig(ctx context.Context, n *cluster.Node) []byte {
 	if !n.Reachable.Known() {
 		return nil
 	}
@@ -58,7 +76,7 @@ func (r *Roll) readSettings(ctx context.Context, n *cluster.Node) settings.Diges
 	if err != nil {
 		return nil
 	}
-	return settings.Parse(config)
+	return config
 }
 
 // digestInputs returns the digest of each file that the command reads for a node, or nil if those files are unknown.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
-	"github.com/vipctl/vipctl/internal/drill/settings"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/pause"
@@ -166,10 +165,9 @@ func (r *Roll) hasActionSucceeded(ctx context.Context, n *cluster.Node) bool {
 		return hasImageChanged(r.Attempt.Node, n)
 	case change == nil:
 		return false
-	case change.Settings.After == nil:
-		return settings.Change{Before: change.Settings.Before, After: r.readSettings(ctx, n)}.HasEffect()
 	}
-	return change.Settings.HasEffect()
+	effect, _ := r.readEffect(ctx, n, *change)
+	return effect.HasEffect()
 }
 
 // isInterrupted reports whether the roll has already acted on a node that is not done.

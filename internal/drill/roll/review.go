@@ -83,11 +83,8 @@ func (r *Roll) examine(ctx context.Context, n *cluster.Node) evidence {
 		change = *recorded
 	}
 	calls := slices.Concat(callList(change.Calls), r.task().planned)
-	now, inputs := r.readSettings(ctx, n), r.digestInputs(n)
-	effect := change.Settings
-	if effect.After == nil { // vipctl was killed during the turn
-		effect.After = now
-	}
+	effect, now := r.readEffect(ctx, n, change)
+	inputs := r.digestInputs(n)
 	areInputsKnown := change.Inputs != nil && inputs != nil && len(change.Inputs) == len(inputs)
 	e := evidence{
 		isConfigChange: r.NoReboot || calls.has(talosctl.Call.ChangesConfig) || effect.HasEffect(),

@@ -68,6 +68,8 @@ type Change struct {
 	Inputs   map[string]string `json:"inputs,omitzero"`
 	Calls    []talosctl.Call   `json:"calls,omitempty"`
 	Settings settings.Change   `json:"settings,omitzero"`
+	// HasAllDocuments is false if an earlier release saved Settings, which then cover only the first document of Talos 1.11 and older.
+	HasAllDocuments bool `json:"hasAllDocuments,omitempty"`
 }
 
 // SkippedNode is a node for which a roll did not run or repeat its action. Reason consists of full sentences.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -20,9 +21,11 @@ type Digests map[string]string
 
 // Parse returns the digests of a machine configuration, or nil if it is not valid YAML. Comments and the order of keys and
 // documents have no effect. The key of the value digests is machine.token, so that a weak password cannot be guessed from them.
-func Parse(config []byte) Digests {
-	values := map[string]string{}
-	for decoder := yaml.NewDecoder(bytes.NewReader(config)); ; {
+func Parse(config []byte) Digests { return parse(config, math.MaxInt) }
+
+func parse(config []byte, maxDocuments int) Digests {
+	values, decoder := map[string]string{}, yaml.NewDecoder(bytes.NewReader(config))
+	for range maxDocuments {
 		var document map[string]any
 		err := decoder.Decode(&document)
 		if errors.Is(err, io.EOF) {
@@ -77,6 +80,20 @@ func digest(key, message string) string {
 type Change struct {
 	Before Digests `json:"before,omitempty"`
 	After  Digests `json:"after,omitempty"`
+}
+
+// LimitToFirstDocument returns the change and the digests of a later configuration, both without the other documents of that
+// configuration.
+func (c Change) LimitToFirstDocument(config []byte) (limited Change, now Digests) {
+	all, now := Parse(config), parse(config, 1)
+	limited = Change{Before: maps.Clone(c.Before), After: maps.Clone(c.After)}
+	for path := range all {
+		if now[path] == "" {
+			delete(limited.Before, path)
+			delete(limited.After, path)
+		}
+	}
+	return limited, now
 }
 
 // IsKnown reports whether both configurations are known.
