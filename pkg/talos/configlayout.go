@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cosi-project/runtime/pkg/resource"
+	"github.com/cosi-project/runtime/pkg/resource/protobuf"
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
@@ -48,19 +49,31 @@ func readFromNode[T any](ctx context.Context, c *Client, n cluster.Node, read re
 	return read(ctx, conn)
 }
 
+// readMachineConfig returns all documents of the configuration. Talos 1.11 and older send those documents as the YAML of the
+// spec, of which Spec keeps only the first. Later releases send one YAML string that contains them.
 func readMachineConfig(ctx context.Context, c *connection) ([]byte, error) {
-	spec, _, err := readSpec[any](ctx, c, config.NamespaceName, config.MachineConfigType, config.ActiveID)
+	active := resource.NewMetadata(config.NamespaceName, config.MachineConfigType, config.ActiveID, resource.VersionUndefined)
+	found, err := c.COSI.Get(ctx, active, state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
 	if err != nil {
 		return nil, err
 	}
-	return encodeMachineConfig(spec)
-}
-
-func encodeMachineConfig(spec any) ([]byte, error) {
-	if source, isText := spec.(string); isText {
-		return []byte(source), nil
+	undecoded, err := protobuf.FromResource(found)
+	if err != nil {
+		return nil, err
 	}
-	return yaml.Marshal(spec) // older releases embed the v1alpha1 document
+	message, err := undecoded.Marshal()
+	if err != nil {
+		return nil, err
+	}
+	spec := []byte(message.GetSpec().GetYamlSpec())
+	if len(spec) == 0 {
+		return nil, errEmpty
+	}
+	var unquoted string
+	if yaml.Unmarshal(spec, &unquoted) == nil && unquoted != "" {
+		return []byte(unquoted), nil
+	}
+	return spec, nil
 }
 
 func readConfigLayout(ctx context.Context, c *connection) (cluster.ConfigLayout, error) {

@@ -2,8 +2,12 @@ package talos
 
 import (
 	"reflect"
+	"strconv"
+	"strings"
 	"testing"
 
+	cosiapi "github.com/cosi-project/runtime/api/v1alpha1"
+	"github.com/cosi-project/runtime/pkg/resource/protobuf"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
@@ -34,13 +38,44 @@ cluster: {apiServer: {certSANs: [api.example], extraArgs: {api-audiences: a}}}
 	})
 }
 
+// Talos 1.8 to 1.11 send the documents themselves, and later releases send one string that contains them.
+func TestMachineConfigHasAllDocuments(t *testing.T) {
+	const v1alpha1Document, firewall = "version: v1alpha1\n", "kind: NetworkDefaultActionConfig\ningress: block\n"
+	const both = v1alpha1Document + "---\n" + firewall
+	for name, tt := range map[string]struct{ spec, want string }{
+		"raw YAML":                   {spec: both, want: both},
+		"raw YAML with one document": {spec: v1alpha1Document, want: v1alpha1Document},
+		"raw YAML in another order":  {spec: "---\n" + firewall + "---\n" + v1alpha1Document, want: "---\n" + firewall + "---\n" + v1alpha1Document},
+		"a string":                   {spec: strconv.Quote(both), want: both},
+		"no YAML":                    {},
+	} {
+		runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
+			active, err := protobuf.Unmarshal(&cosiapi.Resource{
+				Metadata: &cosiapi.Metadata{Namespace: config.NamespaceName, Type: config.MachineConfigType, Id: config.ActiveID, Version: "1", Phase: "running"},
+				Spec:     &cosiapi.Spec{YamlSpec: tt.spec},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.StartNode("cp-1", "10.5.0.2").PutResources(active)
+			c, n := newTestClient(t, w, "10.5.0.2"), cluster.Node{Addr: cp1}
+			if got, err := c.MachineConfig(t.Context(), n); string(got) != tt.want || (err == nil) != (tt.want != "") {
+				t.Errorf("%s: configuration = %q, %v; want %q", name, got, err, tt.want)
+			}
+			if layout, _ := c.ConfigLayout(t.Context(), n); len(layout.Kinds) != strings.Count(tt.want, "kind:") {
+				t.Errorf("%s: kinds = %q; want those of %q", name, layout.Kinds, tt.want)
+			}
+		})
+	}
+}
+
 func TestParseConfigLayoutOfOtherReleases(t *testing.T) {
 	for name, tt := range map[string]struct {
-		spec any
+		spec string
 		want cluster.ConfigLayout
 	}{
-		"embedded document": {
-			spec: map[string]any{"cluster": map[string]any{"apiServer": map[string]any{"certSANs": []any{"a"}}}},
+		"v1alpha1 document": {
+			spec: "cluster: {apiServer: {certSANs: [a]}}",
 			want: cluster.ConfigLayout{CertSANs: []string{"a"}},
 		},
 		"Kubernetes documents": {
@@ -52,8 +87,7 @@ func TestParseConfigLayoutOfOtherReleases(t *testing.T) {
 			want: cluster.ConfigLayout{Kinds: []string{"FutureConfig"}},
 		},
 	} {
-		source, _ := encodeMachineConfig(tt.spec)
-		if got, err := parseConfigLayout(source); err != nil || !reflect.DeepEqual(got, tt.want) {
+		if got, err := parseConfigLayout([]byte(tt.spec)); err != nil || !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%s: layout = %+v, %v; want %+v", name, got, err, tt.want)
 		}
 	}
