@@ -253,3 +253,57 @@ func TestRecoveryIgnoresOnlyEarlierBlockers(t *testing.T) {
 		t.Error("Recovered = nil, although the drill broke the kube-apiserver on cp-3")
 	}
 }
+
+func TestRecoveryAwaitsTheNextPreflight(t *testing.T) {
+	controllers := func(isReady bool) snap.Change {
+		return snap.EditNode(1, func(n *cluster.Node) {
+			n.StaticPods = cluster.Got([]cluster.StaticPod{
+				{Name: "kube-apiserver", Status: n.StaticPod.Value},
+				{Name: "kube-controller-manager", Status: cluster.APIServerPod{Phase: "Running", Ready: isReady}},
+			})
+		})
+	}
+	awaits := func(pods string) snap.Change {
+		return snap.SetStage(1, cluster.Stage{Stage: cluster.StageRunning, Unmet: []string{"staticPods: " + pods}})
+	}
+	const apiServer, manager = "kube-system/kube-apiserver-cp-1 not ready", "kube-system/kube-controller-manager-cp-1 not ready"
+	proxied := snap.EditNode(1, func(n *cluster.Node) { n.Via, n.ViaReason = "cp-2", "timeout" })
+	otherSubnet := snap.EditNode(1, func(n *cluster.Node) {
+		n.Addresses.Value[0].Prefix = netip.PrefixFrom(n.Addr, 30)
+	})
+	reportsNoPods := func(i int) snap.Change { return apiServerState(i, snap.APIServerResponse(i, 200), noPod) }
+	justBooted := snap.EditNode(1, func(n *cluster.Node) {
+		n.BootTime, n.Kernel.Value.Uptime = cluster.Got(snap.TestTime.Add(-time.Minute)), 60
+	})
+	noThirdCandidate := snap.SetConfiguredVIPs(3)
+	for name, tt := range map[string]struct {
+		existing, caused []snap.Change
+		accept           []string
+		wantRecovered    bool
+	}{
+		"all pods are ready":                      {caused: []snap.Change{controllers(true)}, wantRecovered: true},
+		"the kubelet has not reported a pod":      {caused: []snap.Change{controllers(false)}},
+		"a stale kube-apiserver hides a pod":      {caused: []snap.Change{controllers(false), awaits(apiServer + ", " + manager)}},
+		"a stale kube-apiserver hides a user pod": {caused: []snap.Change{awaits(apiServer + ", default/own-cp-1 not ready")}},
+		"the only successor is not a candidate":   {existing: []snap.Change{noThirdCandidate}, caused: []snap.Change{snap.SetCampaigningLinks(1)}},
+		"the election has a stale key":            {caused: []snap.Change{snap.AddElectionView(9, "cp-2", "cp-1", "cp-3", "cp-1")}},
+		"the target is not directly reachable":    {caused: []snap.Change{proxied}},
+		"a pod was never reported":                {existing: []snap.Change{controllers(false)}, wantRecovered: true},
+		"no kubelet has ever reported a pod": {
+			existing: []snap.Change{snap.ForEachNode(reportsNoPods), controllers(false)}, caused: []snap.Change{justBooted}, wantRecovered: true,
+		},
+		"the target was never directly reachable":  {existing: []snap.Change{proxied}, wantRecovered: true},
+		"the old owner was never a good successor": {existing: []snap.Change{otherSubnet}, wantRecovered: true},
+		"a failed pod was accepted": {
+			existing: []snap.Change{controllers(false), awaits(manager)}, accept: []string{nodes.ReadyID}, wantRecovered: true,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			before, now := snap.Healthy(3, tt.existing...), snap.Healthy(3, slices.Concat(tt.existing, []snap.Change{snap.MoveVIP(2)}, tt.caused)...)
+			err := Assess(now).Recovered(before, DrillTarget{VIP: snap.TestVIP, Target: "cp-1", Accept: tt.accept}, false)
+			if (err == nil) != tt.wantRecovered {
+				t.Errorf("Recovered = %v; want recovered: %t", err, tt.wantRecovered)
+			}
+		})
+	}
+}

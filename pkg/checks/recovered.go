@@ -2,7 +2,9 @@ package checks
 
 import (
 	"net/netip"
+	"slices"
 
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -21,8 +23,9 @@ type DrillTarget struct {
 }
 
 // Recovered returns nil once the cluster has recovered from a drill: the required checks pass, every kube-apiserver
-// was seen serving, any one node owns the VIP, and etcd has the same members as before. If reboots is true, the target
-// must also have rebooted. If a condition is unmet, Recovered returns the first such condition as a *GuardError.
+// was seen serving, any one node owns the VIP, etcd has the same members as before, and nothing new would refuse a
+// further drill. If reboots is true, the target must also have rebooted. If a condition is unmet, Recovered returns the
+// first such condition as a *GuardError.
 func (a *Assessment) Recovered(before *cluster.Snapshot, drill DrillTarget, reboots bool) error {
 	earlier := Assess(before).policy
 	var existing Scope
@@ -38,9 +41,19 @@ func (a *Assessment) Recovered(before *cluster.Snapshot, drill DrillTarget, rebo
 	}
 	remaining := existing.Remaining(a.policy.WithoutOldExtensionFailures(earlier, unmet), drill.Accept)
 	if len(remaining) == 0 {
+		remaining = a.newDrillBlockers(earlier, drill.VIP)
+	}
+	if len(remaining) == 0 {
 		return nil
 	}
 	return guardError(remaining[:1])
+}
+
+// newDrillBlockers returns what could refuse a further drill, except for the problems that the cluster already had.
+func (a *Assessment) newDrillBlockers(earlier *safety.Policy, addr netip.Addr) []Blocker {
+	existing := Scope{}.With(earlier.CheckNextDrill(addr)...).With(earlier.CheckOwnersAsSuccessors()...)
+	existed := func(b Blocker) bool { return existing.Covers(b) || existing.Covers(safety.CauseOf(b)) }
+	return slices.DeleteFunc(a.policy.WithoutOldExtensionFailures(earlier, a.policy.CheckNextDrill(addr)), existed)
 }
 
 // Whole calls Recovered.

@@ -73,7 +73,7 @@ const (
 	BlockerOwner = "owner"
 
 	// BlockerSuccessor means that no other node would acquire the VIP and serve the Kubernetes API.
-	// Rules: checkMove, checkMoveFromOwner, checkLastAPIServer, checkFailoverSuccessor, checkReconfiguration.
+	// Rules: checkMove, checkMoveFromOwner, checkLastAPIServer, checkFailoverSuccessor, checkReconfiguration, CheckOwnersAsSuccessors.
 	BlockerSuccessor = "successor"
 
 	// BlockerReturn means that the kubelet, etcd or kube-apiserver would not start again after a boot. Most causes are

@@ -10,6 +10,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
+	"github.com/vipctl/vipctl/internal/health/rules/vips"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -25,6 +26,35 @@ func (p *Policy) CheckHealth(addr netip.Addr) []Blocker {
 		unmet[i].Overridable = slices.Contains(OverridableBlockerIDs(), unmet[i].ID)
 	}
 	return unmet
+}
+
+// CheckNextDrill returns what could refuse a further drill on any node, now or as soon as Talos has updated a machine status.
+// That status omits the pods that the kubelet has not reported yet, and the required checks tolerate it if it may be stale.
+func (p *Policy) CheckNextDrill(addr netip.Addr) (blockers []Blocker) {
+	remaining, request := p.withoutRetired(), Request{Action: Reboot, Procedure: Drill}
+	if addr.IsValid() {
+		request.VIPs = []netip.Addr{addr}
+	}
+	for _, n := range remaining.nodes.Each() {
+		blockers = append(blockers, remaining.checkStaticPods(n)...)
+		if n.Stage.Known() && !analysis.IsReady(n) {
+			blockers = append(blockers, certainBlocker(nodes.ReadyID, "Talos reports %s as not ready", n.Name).causedBy(n.Name))
+		}
+		request.Node = n.Name
+		blockers = append(blockers, remaining.Blockers(request)...)
+	}
+	return blockers
+}
+
+// CheckOwnersAsSuccessors returns the blockers that the present owners would cause as successors, after their VIPs have moved.
+func (p *Policy) CheckOwnersAsSuccessors() (blockers []Blocker) {
+	for i := range p.diagnosis.VIPs {
+		v := &p.diagnosis.VIPs[i]
+		if owner := v.SoleOwner(); slices.Contains(notServing(vips.PredictMove(p.diagnosis, v)), owner) {
+			blockers = append(blockers, certainBlocker(BlockerSuccessor, "%s may not serve %s", owner, v.Addr).causedBy(owner))
+		}
+	}
+	return blockers
 }
 
 // WithoutOldExtensionFailures removes the blockers of nodes that are not ready only because of extension services that

@@ -12,6 +12,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/rules/kubernetes"
 	"github.com/vipctl/vipctl/internal/health/rules/nodes"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -77,14 +78,8 @@ func (p *Policy) Failures(addrs []netip.Addr) []Blocker {
 				failures = append(failures, b.causedBy(n.Name).withFaults(service.ID))
 			}
 		}
-		for _, pod := range n.StaticPods.Value {
-			if !pod.Status.Ready && !p.nodes.APIServers.AreAllPodsUnreported() {
-				b := certainBlocker(pod.Name, "the %s pod on %s is not ready", pod.Name, n.Name).causedBy(n.Name)
-				if !p.nodes.APIServers.IsServing(n) {
-					b = b.Restating(kubernetes.APIServerID)
-				}
-				failures = append(failures, b)
-			}
+		if !p.nodes.APIServers.AreAllPodsUnreported() {
+			failures = append(failures, p.checkStaticPods(n)...)
 		}
 	}
 	addrs = p.remainingVIPs(addrs)
@@ -94,6 +89,21 @@ func (p *Policy) Failures(addrs []netip.Addr) []Blocker {
 		}
 	}
 	return append(failures, p.checkVIPsRespond(addrs)...)
+}
+
+// checkStaticPods returns a blocker for each control plane pod that the node's kubelet has not reported as ready.
+func (p *Policy) checkStaticPods(n *cluster.Node) (blockers []Blocker) {
+	for _, pod := range n.StaticPods.Value {
+		if pod.Status.Ready {
+			continue
+		}
+		b := certainBlocker(pod.Name, "the %s pod on %s is not ready", pod.Name, n.Name).causedBy(n.Name)
+		if !p.nodes.APIServers.IsServing(n) {
+			b = b.Restating(kubernetes.APIServerID)
+		}
+		blockers = append(blockers, b)
+	}
+	return blockers
 }
 
 // Risks returns the problems of a node that need not affect the cluster now: the node would not survive its next boot,
