@@ -116,4 +116,6 @@ type ConfigLayout struct {
 	HasTokenArguments bool `json:"hasTokenArguments,omitempty"`
 	// Interfaces lists the interfaces that are known to have an entry in machine.network.interfaces, by name or by selector.
 	Interfaces []string `json:"interfaces,omitempty"`
+	// EtcdImage is the etcd image that the configuration for the next boot pins, or "" if it has none.
+	EtcdImage string `json:"etcdImage,omitempty"`
 }

@@ -467,6 +467,8 @@ type EtcdConfig struct {
 	AdvertisedSubnets []string `json:"advertisedSubnets,omitempty"`
 	// ExtraArgs maps additional etcd flags, without leading dashes, to their last value.
 	ExtraArgs map[string]string `json:"extraArgs,omitempty"`
+	// Image is the image of the machine configuration, or else the default of the Talos release. Older snapshots do not have it.
+	Image string `json:"image,omitempty"`
 	// ChangedAt is the time of the last change by the node's clock, or zero if unknown. A change takes effect
 	// when etcd next starts.
 	ChangedAt time.Time `json:"changedAt,omitzero"`
@@ -584,6 +586,8 @@ type EtcdStatus struct {
 	Learner      bool     `json:"learner"`
 	Version      string   `json:"version,omitempty"`
 	Errors       []string `json:"errors,omitempty"` // the errors that the member reports, excluding alarms
+	// StorageVersion is the version of the member's data, such as 3.6.0. It requires Talos 1.11 or later.
+	StorageVersion string `json:"storageVersion,omitempty"`
 	// Alarms lists the alarms of all members, as known to this member. Unlike the alarm list, the status can
 	// be read without quorum.
 	Alarms []Alarm `json:"alarms,omitempty"`

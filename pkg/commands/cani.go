@@ -154,7 +154,7 @@ func printUpgradeHints(streams *cli.Streams, snapshot *cluster.Snapshot, image s
 	for _, p := range items {
 		var fixes []string
 		for _, b := range p.Blockers {
-			if b.ID == safety.Upgrade.Name {
+			if b.ID == safety.Upgrade.Name || safety.ConcernsImage(b) {
 				fixes = append(fixes, b.Fix())
 			}
 		}

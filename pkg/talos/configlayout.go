@@ -2,6 +2,7 @@ package talos
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -27,6 +28,9 @@ type apiServerSettings struct {
 	ExtraArgs     map[string]any `yaml:"extraArgs"`
 }
 
+// etcdSettings has the keys of cluster.etcd and of EtcdMemberConfig.
+type etcdSettings struct{ Image string }
+
 // MachineConfig returns the active machine configuration of a node, which contains the cluster's keys. It requires the os:admin
 // role.
 func (c *Client) MachineConfig(ctx context.Context, n cluster.Node) ([]byte, error) {
@@ -49,11 +53,15 @@ func readFromNode[T any](ctx context.Context, c *Client, n cluster.Node, read re
 	return read(ctx, conn)
 }
 
-// readMachineConfig returns all documents of the configuration. Talos 1.11 and older send those documents as the YAML of the
-// spec, of which Spec keeps only the first. Later releases send one YAML string that contains them.
 func readMachineConfig(ctx context.Context, c *connection) ([]byte, error) {
-	active := resource.NewMetadata(config.NamespaceName, config.MachineConfigType, config.ActiveID, resource.VersionUndefined)
-	found, err := c.COSI.Get(ctx, active, state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
+	return readConfigDocuments(ctx, c, config.ActiveID)
+}
+
+// readConfigDocuments returns all documents of a configuration. Talos 1.11 and older send those documents as the YAML of the
+// spec, of which Spec keeps only the first. Later releases send one YAML string that contains them.
+func readConfigDocuments(ctx context.Context, c *connection, id resource.ID) ([]byte, error) {
+	pointer := resource.NewMetadata(config.NamespaceName, config.MachineConfigType, id, resource.VersionUndefined)
+	found, err := c.COSI.Get(ctx, pointer, state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
 	if err != nil {
 		return nil, err
 	}
@@ -86,6 +94,11 @@ func readConfigLayout(ctx context.Context, c *connection) (cluster.ConfigLayout,
 		return cluster.ConfigLayout{}, newMissingError(cluster.Absent, "the machine configuration has an unknown format")
 	}
 	layout.Interfaces = readConfiguredInterfaces(ctx, c)
+	if persistent, err := readConfigDocuments(ctx, c, config.PersistentID); err == nil && !bytes.Equal(persistent, source) {
+		if staged, err := parseConfigLayout(persistent); err == nil {
+			layout.EtcdImage = staged.EtcdImage
+		}
+	}
 	return layout, nil
 }
 
@@ -110,6 +123,7 @@ func addDocument(layout *cluster.ConfigLayout, document *yaml.Node) error {
 		Kind    string
 		Cluster struct {
 			APIServer apiServerSettings `yaml:"apiServer"`
+			Etcd      etcdSettings
 		}
 	}
 	if err := document.Decode(&content); err != nil {
@@ -118,6 +132,13 @@ func addDocument(layout *cluster.ConfigLayout, document *yaml.Node) error {
 	if content.Kind != "" {
 		layout.Kinds = text.AppendUnique(layout.Kinds, content.Kind)
 	}
+	member := content.Cluster.Etcd
+	if content.Kind == "EtcdMemberConfig" {
+		if err := document.Decode(&member); err != nil {
+			return err
+		}
+	}
+	layout.EtcdImage = cmp.Or(member.Image, layout.EtcdImage)
 	server := content.Cluster.APIServer
 	if content.Kind == "KubeAPIServerConfig" {
 		if err := document.Decode(&server); err != nil {

@@ -27,10 +27,17 @@ cluster: {apiServer: {certSANs: [api.example], extraArgs: {api-audiences: a}}}
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.StartNode("cp-1", "10.5.0.2").PutResources(config.NewMachineConfig(provider), network.NewDeviceConfig("eth0/000", &v1alpha1.Device{}))
+		staged, err := configloader.NewFromBytes([]byte("version: v1alpha1\ncluster: {etcd: {image: staged}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := w.StartNode("cp-1", "10.5.0.2")
+		n.PutResources(config.NewMachineConfig(provider), network.NewDeviceConfig("eth0/000", &v1alpha1.Device{}))
+		n.PutResources(config.NewMachineConfigWithID(staged, config.PersistentID))
 		got := readNode(t, newTestClient(t, w, "10.5.0.2"), Direct(cp1), Past).ConfigLayout
 		want := cluster.Got(cluster.ConfigLayout{
 			Kinds: []string{"Layer2VIPConfig"}, CertSANs: []string{"api.example"}, HasTokenArguments: true, Interfaces: []string{"eth0"},
+			EtcdImage: "staged",
 		})
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("layout = %+v; want %+v", got, want)
@@ -82,6 +89,8 @@ func TestParseConfigLayoutOfOtherReleases(t *testing.T) {
 			spec: "version: v1alpha1\n---\nkind: KubeAPIServerConfig\ncertExtraSANs: [a]\nextraArgs: {service-account-issuer: [b, c]}\n---\n",
 			want: cluster.ConfigLayout{Kinds: []string{"KubeAPIServerConfig"}, CertSANs: []string{"a"}, HasTokenArguments: true},
 		},
+		"pinned etcd image": {spec: "cluster: {etcd: {image: a}}\n---\nkind: Other\nimage: b", want: cluster.ConfigLayout{Kinds: []string{"Other"}, EtcdImage: "a"}},
+		"etcd document":     {spec: "kind: EtcdMemberConfig\nimage: a", want: cluster.ConfigLayout{Kinds: []string{"EtcdMemberConfig"}, EtcdImage: "a"}},
 		"arguments of another program": {
 			spec: "kind: FutureConfig\nextraArgs: [api-audiences]",
 			want: cluster.ConfigLayout{Kinds: []string{"FutureConfig"}},

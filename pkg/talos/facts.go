@@ -135,8 +135,9 @@ func readEtcdConfig(ctx context.Context, c *connection) (cluster.EtcdConfig, err
 	spec, md, err := readSpec[struct {
 		AdvertiseValidSubnets []string                `yaml:"advertiseValidSubnets"`
 		ExtraArgs             map[string]etcdArgument `yaml:"extraArgs"`
+		Image                 string                  `yaml:"image"`
 	}](ctx, c, etcd.NamespaceName, etcd.ConfigType, etcd.ConfigID)
-	config := cluster.EtcdConfig{AdvertisedSubnets: spec.AdvertiseValidSubnets, ChangedAt: md.Updated()}
+	config := cluster.EtcdConfig{AdvertisedSubnets: spec.AdvertiseValidSubnets, Image: spec.Image, ChangedAt: md.Updated()}
 	for name, arg := range spec.ExtraArgs {
 		if len(arg.values) > 0 {
 			if config.ExtraArgs == nil {
@@ -342,7 +343,8 @@ func readEtcdStatus(ctx context.Context, c *connection) (cluster.EtcdStatus, err
 	out := cluster.EtcdStatus{
 		MemberID: formatMemberID(s.GetMemberId()), Leader: formatMemberID(s.GetLeader()),
 		Term: s.GetRaftTerm(), Index: s.GetRaftIndex(), AppliedIndex: s.GetRaftAppliedIndex(),
-		DBSize: s.GetDbSize(), DBInUse: s.GetDbSizeInUse(), Learner: s.GetIsLearner(), Version: s.GetProtocolVersion(),
+		DBSize: s.GetDbSize(), DBInUse: s.GetDbSizeInUse(), Learner: s.GetIsLearner(),
+		Version: s.GetProtocolVersion(), StorageVersion: s.GetStorageVersion(),
 	}
 	// Each member reports the alarms of all members as errors, in the form "memberID:14110624312194729768
 	// alarm:NOSPACE" (etcd v3.6.12 server/etcdserver/api/v3rpc/maintenance.go). The separator is one or two

@@ -108,13 +108,18 @@ func (t *turn) findPolicyObstacle(call heldCall, isRetry bool) *condition {
 	}
 	obstacle := &condition{stage: "the blocker " + blockers[0].ID + " clears", limit: repairLimit, err: &checks.BlockedError{Blockers: blockers}}
 	switch {
-	case slices.ContainsFunc(blockers, func(b checks.Blocker) bool { return isAboutImage(b) || b.IsPermanent() }):
+	case slices.ContainsFunc(blockers, isFinal):
 		obstacle.limit = 0
 	case t.observed.has(talosctl.Call.MayRestart): // a repair can take time to show
 	case slices.ContainsFunc(blockers, checks.Scope{}.With(earlier...).Covers):
 		obstacle.limit = statusDelay
 	}
 	return obstacle
+}
+
+// isFinal reports whether waiting cannot clear a blocker.
+func isFinal(b checks.Blocker) bool {
+	return b.IsPermanent() || (b.ID == safety.Upgrade.Name && b.Certain)
 }
 
 // isTargetAlreadyDown reports whether an earlier call has taken the target down, so that a further call cannot cause more
@@ -129,7 +134,7 @@ func (t *turn) isTargetAlreadyDown(queryErr error) bool {
 // blockersOfDisruption returns the blockers of a call that takes the target down, and those that preceded the command.
 func (t *turn) blockersOfDisruption(call heldCall, isRetry bool) (blockers, earlier []checks.Blocker) {
 	name := cmp.Or(t.latest.find(t.node), t.node).Name
-	blockers, earlier = t.queryPolicy(actionOfCall(call.Call), t.target, name)
+	blockers, earlier = t.queryPolicy(t.latest.withTarget(t.actionOfCall(call.Call), name), t.target, name)
 	precedesCommand := checks.Scope{}.With(earlier...).Covers
 	isFailure := checks.Scope{}.With(t.latest.policy.Failures(t.vips)...).Covers
 	calls := append(slices.Clip(t.observed), call.Call)
@@ -137,7 +142,7 @@ func (t *turn) blockersOfDisruption(call heldCall, isRetry bool) (blockers, earl
 		// The target can share a time server with the other nodes, but needs only its own to boot.
 		isOwn := slices.Equal(b.Nodes(), []string{name}) || b.ID == nodes.TimeServersID
 		switch {
-		case isAboutImage(b):
+		case safety.ConcernsImage(b):
 			return false
 		case isOwn && precedesCommand(b) && t.isAssumedRepaired(b, calls, name), t.remainsOnlyOnOtherNodes(b, earlier, name):
 			return true
@@ -163,13 +168,16 @@ func (t *turn) blockersOfChange(name string) []checks.Blocker {
 }
 
 // queryPolicy returns the blockers of an action on a node that the user has not accepted, and all its blockers from before
-// the command. The plan did not know this action, so the accepted IDs also cover the faults that preceded the command.
+// the command. The plan did not know this action, so the accepted IDs also cover the faults that preceded the command,
+// and those of the action's image.
 func (t *turn) queryPolicy(action checks.Action, nameBefore, nameNow string) (remaining, earlier []checks.Blocker) {
 	earlier = t.before.policy.Blockers(t.request(action, nameBefore))
-	accepted, _ := checks.Override(earlier, t.accept)
 	request := t.request(action, nameNow)
 	request.Restarts = slices.Concat(request.Restarts, t.changes)
-	return t.accepted.With(accepted...).Remaining(t.latest.policy.Blockers(request), t.accept), earlier
+	current := t.latest.policy.Blockers(request)
+	ofImage := slices.DeleteFunc(slices.Clone(current), func(b checks.Blocker) bool { return !safety.ConcernsImage(b) })
+	accepted, _ := checks.Override(slices.Concat(earlier, ofImage), t.accept)
+	return t.accepted.With(accepted...).Remaining(current, t.accept), earlier
 }
 
 // changesExcept returns the changes that the command has made to other nodes than the given ones.
@@ -209,12 +217,17 @@ func (t *turn) checkChange(change checks.Restart) error {
 	return t.checkSettled(change.Node, t.now.Sub(change.From) >= stablePeriod, false)
 }
 
-func isAboutImage(b checks.Blocker) bool { return b.ID == safety.Upgrade.Name && b.Certain }
-
 // actionOfCall returns the action of a call that takes a node down. A roll requires each node to return, so a shutdown or a
-// reset counts as a reboot.
-func actionOfCall(call talosctl.Call) checks.Action {
-	if call.Verb != talosctl.Upgrade {
+// reset counts as a reboot. A reboot after an installation completes an upgrade, and a rollback discards that installation.
+func (t *turn) actionOfCall(call talosctl.Call) checks.Action {
+	installation, isPending := t.pendingInstallation()
+	switch {
+	case call.Verb == talosctl.Upgrade:
+	case call.Verb == talosctl.Rollback && !isPending:
+		return safety.Rollback
+	case call.Verb != talosctl.Rollback && call.Reboots() && isPending:
+		call = installation
+	default:
 		return safety.Reboot
 	}
 	upgrade := safety.Upgrade

@@ -116,6 +116,8 @@ func (t task) action() checks.Action {
 			upgrade.Roles = strings.Join(t.roles, ",")
 		}
 		return upgrade
+	case calls.does(talosctl.Rollback) && (isCertain || !t.noReboot):
+		return safety.Rollback
 	case !t.noReboot || (isCertain && calls.has(talosctl.Call.TakesNodeDown)):
 		return safety.Reboot
 	}

@@ -41,7 +41,7 @@ func (t *turn) recordIncidents(queryErr error) {
 		}
 	}
 
-	if t.latest.etcd.Quorum.CurrentStatus() != quorum.Lost {
+	if t.latest.etcd.Quorum.CurrentStatus() != quorum.Lost || t.before.etcd.Quorum.CurrentStatus() == quorum.Lost {
 		t.leaderlessSince = time.Time{}
 		return
 	}

@@ -18,10 +18,11 @@ func (t task) mayStartDespite(b checks.Blocker, now *state, node string) bool {
 	if !b.Overridable || !slices.Contains(b.Nodes(), node) {
 		return false
 	}
-	if t.isCheckedAfterChanges() && safety.FollowsConfig(b) {
+	isVisible := safety.ConcernsImage(b) || !t.planned.changesNextBoot() // the policy also reads a staged etcd image
+	if t.isCheckedAfterChanges() && safety.FollowsConfig(b) && isVisible {
 		return true
 	}
-	if b.ID != checks.BlockerReturn {
+	if b.ID != checks.BlockerReturn || safety.ConcernsImage(b) {
 		return false
 	}
 	if t.runsOnlyTalosctl() && t.planned.appliesConfigIn(talosctl.ModeReboot) {
@@ -30,12 +31,13 @@ func (t task) mayStartDespite(b checks.Blocker, now *state, node string) bool {
 	return node == t.reconfiguredBefore && now.isAlreadyDownFor(b, node)
 }
 
-// isCheckedAfterChanges reports whether the command changes only the active configuration, and the gate sees its reboot.
+// isCheckedAfterChanges reports whether the command may repair a node, and the gate is certain to see its reboot.
 func (t task) isCheckedAfterChanges() bool {
 	if !t.hasShim || !talosctl.UsesOnlyPath(t.command) {
 		return false
 	}
-	return t.planned.has(talosctl.Call.ChangesConfig) && !t.planned.changesNextBoot() && t.planned.has(talosctl.Call.Reboots)
+	mayRepair := t.planned.has(talosctl.Call.ChangesConfig) || t.planned.does(talosctl.EtcdDowngrade)
+	return mayRepair && t.planned.has(talosctl.Call.Reboots)
 }
 
 // changesNextBoot reports whether a call changes the configuration, with no effect before the node boots.

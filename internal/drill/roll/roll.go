@@ -15,6 +15,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -60,6 +61,8 @@ type Env struct {
 	ReadConfig func(context.Context, cluster.Node) ([]byte, error)
 	// ReadLayout returns the properties of that configuration that determine the form of a patch.
 	ReadLayout func(context.Context, cluster.Node) (cluster.ConfigLayout, error)
+	// ReadPreviousRelease returns the Talos release to which a node rolls back, or "" if that is unknown.
+	ReadPreviousRelease func(context.Context, cluster.Node) string
 	// ProbeEndpoint resolves and probes a cluster endpoint.
 	ProbeEndpoint func(ctx context.Context, snapshot *cluster.Snapshot, endpoint string) regression.EndpointProbe
 	// Confirm reports new problems, and returns ErrDeclined if the user does not want to continue with the next node.
@@ -152,14 +155,20 @@ func (r *Roll) save() error {
 	return nil
 }
 
-// collect queries the cluster.
-func (r *Roll) collect(ctx context.Context) (*state, error) {
+// collect queries the cluster, including what the safety policy needs for the upcoming calls.
+func (r *Roll) collect(ctx context.Context, upcoming callList) (*state, error) {
 	begun := time.Now()
 	collected, err := r.Env.Collect(ctx)
 	if collected.Snapshot == nil {
 		return nil, err
 	}
+	if upcoming.does(talosctl.Upgrade, talosctl.Rollback) {
+		collected.Snapshot = r.withLayouts(ctx, collected.Snapshot)
+	}
 	now := r.compare(ctx, collected)
+	if upcoming.does(talosctl.Rollback) {
+		now.previousReleases = r.readPreviousReleases(ctx, collected.Snapshot)
+	}
 	now.queryTime = time.Since(begun)
 	return now, err
 }
@@ -169,7 +178,7 @@ func (r *Roll) collect(ctx context.Context) (*state, error) {
 func (r *Roll) refresh(ctx context.Context, j *journal) error {
 	deadline := time.Now().Add(min(r.NodeTimeout, restartLimit))
 	for {
-		now, err := r.collect(ctx)
+		now, err := r.collect(ctx, r.task().planned)
 		r.latest = cmp.Or(now, r.latest)
 		if err == nil || ctx.Err() != nil || errors.Is(err, chaos.ErrSplitBrain) || time.Now().After(deadline) {
 			return err

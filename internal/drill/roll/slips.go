@@ -74,8 +74,11 @@ func appliesFixedFile(call talosctl.Call) bool {
 func (r *Roll) Warnings(now chaos.State) []string {
 	warnings := r.describeSlips()
 	policy := newState(now).policy
+	if r.task().planned.does(talosctl.Rollback) { // only the roll's own query has read the configurations
+		policy = r.latest.policy
+	}
 	for _, node := range r.Left {
-		warnings = text.AppendUnique(warnings, policy.Warnings(r.task().action(), node)...)
+		warnings = text.AppendUnique(warnings, policy.Warnings(r.latest.withTarget(r.task().action(), node), node)...)
 	}
 	if r.mayReinstall() {
 		warnings = append(warnings, r.Attempt.Node.Name+": "+strings.TrimSuffix(reinstallWarning, "."))

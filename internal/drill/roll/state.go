@@ -26,6 +26,8 @@ type state struct {
 	diagnosis *diagnosis.Diagnosis
 	policy    *safety.Policy
 	queryTime time.Duration
+	// previousReleases is set only before a rollback (see downgrade.go).
+	previousReleases map[string]string
 	// The remaining fields are relative to the baseline of the roll.
 	problems    []regression.Problem
 	removedVIPs []netip.Addr

@@ -115,9 +115,9 @@ func (s *step) query(ctx, detached context.Context) {
 	}
 	queryCtx, cancel := context.WithCancel(detached)
 	defer cancel()
-	result := make(chan queried, 1)
+	result, upcoming := make(chan queried, 1), s.turn.upcomingCalls()
 	go func() {
-		now, err := s.collect(queryCtx)
+		now, err := s.collect(queryCtx, upcoming)
 		result <- queried{state: now, err: err}
 	}()
 	for s.turn.phase != ended {

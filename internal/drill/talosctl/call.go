@@ -20,6 +20,7 @@ const (
 	Service           Verb = "service"
 	EtcdLeave         Verb = "etcd leave"
 	EtcdRemoveMember  Verb = "etcd remove-member"
+	EtcdDowngrade     Verb = "etcd downgrade"
 	UpgradeKubernetes Verb = "upgrade-k8s"
 )
 
@@ -41,7 +42,7 @@ type Call struct {
 	Help       bool `json:"help,omitempty"`
 	DryRun     bool `json:"dryRun,omitempty"`
 
-	// The connection flags are parsed only for the commands that have a constant. If Nodes is empty, talosctl uses the nodes
+	// The connection flags are parsed only for the commands that can disrupt a node. If Nodes is empty, talosctl uses the nodes
 	// of the talosconfig context.
 	Nodes       []string `json:"nodes,omitempty"`
 	Endpoints   []string `json:"endpoints,omitempty"`

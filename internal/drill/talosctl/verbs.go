@@ -22,7 +22,7 @@ var readOnlyVerbs = []Verb{
 
 // otherVerbs change something, but neither take a node down nor apply a given configuration.
 var otherVerbs = []Verb{
-	"bootstrap", "cluster", "conformance", "debug", "etcd alarm disarm", "etcd defrag", "etcd downgrade", "etcd forfeit-leadership",
+	"bootstrap", "cluster", "conformance", "debug", "etcd alarm disarm", "etcd defrag", EtcdDowngrade, "etcd forfeit-leadership",
 	"image pull", "image remove", "meta", "restart", "rotate-ca", "wipe",
 }
 

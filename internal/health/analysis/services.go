@@ -75,7 +75,7 @@ var causePatterns = []struct {
 	{InvalidArgument, regexp.MustCompile(`unknown (shorthand )?flag|flag provided but not defined|invalid (boolean )?(value|argument) .* for |` +
 		`verify(ing)? flags|unknown field|unrecognized feature gate|\] should be `)},
 	{UsageOnly, regexp.MustCompile(`Usage:`)},
-	{Outdated, regexp.MustCompile(`invalid downgrade`)},
+	{Outdated, regexp.MustCompile(`invalid downgrade|version \\?"3\.\d+\.\d+\\?" is not supported`)},
 	{TooManyLearners, regexp.MustCompile(`membership: too many learner`)}, // the error of a rejected join starts with "etcdserver:"
 	{DataCorrupt, regexp.MustCompile(`Was the raft log corrupted|walpb: crc mismatch|invalid database|checksum error|Page expected to be|` +
 		`freepages: failed|already been bootstrapped|find database snapshot file`)},

@@ -64,7 +64,7 @@ var fixByCause = map[analysis.FailureCause][]string{
 	analysis.NoMount:          {"Check that the directory exists on {nodes}, and correct the path of the mount:", EditConfig},
 	analysis.NoSettings:       {"The service is waiting for its configuration. Apply an ExtensionServiceConfig document with the service's name."},
 	analysis.BrokenImage:      {"The image on {node} is damaged, or is built for another CPU architecture."},
-	analysis.Outdated:         {"The other members run a newer etcd version. Upgrade {nodes} to the same Talos release as the other nodes."},
+	analysis.Outdated:         {"The etcd on {nodes} is older than the cluster's version, so it cannot read its data. Do not wipe that data."},
 	analysis.InvalidArgument:  {"Correct or remove the rejected setting on every node whose machine configuration has it:", EditConfig},
 	analysis.UsageOnly:        {"Correct or remove the rejected argument on every node that has it:", EditConfig},
 	analysis.TooManyLearners: {

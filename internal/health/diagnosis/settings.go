@@ -46,6 +46,7 @@ var settings = map[string]setting{
 	"timeSetting":        {path: "machine.time.servers", document: "ntp.servers of TimeSyncConfig", since: 12},
 	"etcdArgsSetting":    {path: "cluster.etcd.extraArgs", document: "extraArgs of EtcdMemberConfig", since: etcdDocumentsSince},
 	"etcdSubnetsSetting": {path: "cluster.etcd.advertisedSubnets", document: "advertisedSubnets of EtcdMemberConfig", since: etcdDocumentsSince},
+	"etcdImageSetting":   {path: "cluster.etcd.image", document: "image of EtcdMemberConfig", since: etcdDocumentsSince},
 	"etcdCASetting":      {path: "cluster.etcd.ca", document: "EtcdCAConfig", since: etcdDocumentsSince},
 	"controllerManagerSetting": {
 		path:     "cluster.controllerManager",

@@ -24,6 +24,7 @@ type Blocker struct {
 	faults        string // see FaultsOf
 	isWarning     bool
 	followsConfig bool // see FollowsConfig
+	concernsImage bool // see ConcernsImage
 	concernsEtcd  bool // see ConcernsEtcd
 }
 
@@ -78,7 +79,7 @@ const (
 
 	// BlockerReturn means that the kubelet, etcd or kube-apiserver would not start again after a boot. Most causes are
 	// symptoms in internal/health/rules that block diagnosis.WithBoot.
-	// Rules: checkServicesStartAfterBoot, checkUnreadFirewalls, checkSymptoms, Risks.
+	// Rules: checkServicesStartAfterBoot, checkUnreadFirewalls, checkEtcdDowngrade, checkSymptoms, Risks.
 	BlockerReturn = "return"
 
 	// BlockerStability means that other nodes failed recently. It does not apply to drills.

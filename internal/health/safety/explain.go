@@ -24,6 +24,8 @@ func (p *Policy) WhySafe(action Action, name string) (why string) {
 		why = name + " is unreachable and not an etcd member, so it may have been retired"
 	case n != nil && analysis.IsUnreachable(n):
 		why = name + " is unreachable, but etcd has quorum without it"
+	case p.isRepairOfDowngrade(Request{Action: action, Node: name}):
+		why = "etcd on " + name + " is already down, and requires a newer Talos release"
 	case action.Leaves:
 		why = fmt.Sprintf("etcd will have %s left (quorum %d)", text.Count(len(rest.Votes), "member", "members"), rest.QuorumSize())
 	default:
@@ -55,7 +57,7 @@ func (p *Policy) Warnings(action Action, name string) (warnings []string) {
 		}
 	}
 	boots := slices.Contains(diagnosis.WithBoot, action.Name) && !analysis.IsUnreachable(n)
-	warnings = slices.Concat(warnings, p.overdueRestarts(name), p.diagnosis.Caveats(name, boots))
+	warnings = slices.Concat(warnings, p.overdueRestarts(name), p.rollbackWarnings(action, n), p.diagnosis.Caveats(name, boots))
 	if action.Name == Upgrade.Name {
 		warnings = slices.Concat(warnings, imageWarnings(n, action.Image), preUpgradeSteps(n))
 	}

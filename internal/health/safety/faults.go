@@ -33,6 +33,9 @@ func FollowsConfig(b Blocker) bool { return b.followsConfig }
 // ConcernsEtcd reports whether a blocker is known to be about the node's etcd member.
 func ConcernsEtcd(b Blocker) bool { return b.concernsEtcd }
 
+// ConcernsImage reports whether a blocker is about the image that an upgrade or a rollback would boot.
+func ConcernsImage(b Blocker) bool { return b.concernsImage || (b.ID == Upgrade.Name && b.Certain) }
+
 // configChecks are the checks whose symptoms block a boot because of the active configuration.
 var configChecks = []string{etcd.ArgumentsID, kubernetes.KubeletID, nodes.ControllersID, nodes.DiagnosticsID, nodes.TimeServersID}
 

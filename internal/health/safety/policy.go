@@ -53,6 +53,8 @@ func (p *Policy) findBlockers(r Request) []Blocker {
 	switch {
 	case r.Action == Failover:
 		found = p.checkFailover(r)
+	case p.isRepairOfDowngrade(r):
+		found = p.checkImage(r.Action, r.Node)
 	case r.Procedure == Manual:
 		found = append(p.checkDisruption(r), p.checkMaintenance(r)...)
 	case r.Procedure == Roll:
@@ -136,7 +138,7 @@ func (p *Policy) checkTarget(r Request) []Blocker {
 func (p *Policy) checkDisruption(r Request) []Blocker {
 	ofEtcd := p.checkEtcd(r.Action, r.Node)
 	current, recent := p.checkSymptoms(r, ofEtcd)
-	blockers := slices.Concat(p.checkUpgrade(r.Action, r.Node), ofEtcd, current, p.checkServesAfterBoot(r.Action, r.Node))
+	blockers := slices.Concat(p.checkImage(r.Action, r.Node), ofEtcd, current, p.checkServesAfterBoot(r.Action, r.Node))
 	isOnlyNode := len(p.snapshot.Nodes) == 1 && slices.ContainsFunc(blockers, Blocker.IsPermanent)
 	if isOnlyNode { // the quorum blocker already reports that nothing can take over
 		return blockers

@@ -13,7 +13,7 @@ type Action struct {
 	Does string
 	// Leaves is true if the node's member leaves etcd permanently.
 	Leaves bool
-	// Image is the installer image of an upgrade, or "" if it is unknown.
+	// Image is the installer image of an upgrade or a rollback, or "" if it is unknown.
 	Image string
 	// Roles lists the roles of the talosconfig that runs an upgrade, separated by commas. It is "" if they are unknown.
 	Roles string
@@ -23,6 +23,7 @@ type Action struct {
 var (
 	Reboot      = Action{Name: "reboot", Does: "talosctl reboot"}
 	Shutdown    = Action{Name: "shutdown", Does: "talosctl shutdown"}
+	Rollback    = Action{Name: "reboot", Does: "talosctl rollback"}
 	Upgrade     = Action{Name: "upgrade", Does: "talosctl upgrade, which reboots the node"}
 	Reset       = Action{Name: "reset", Does: "talosctl reset, which removes the node from etcd and wipes it", Leaves: true}
 	Remove      = Action{Name: "remove", Does: "talosctl etcd remove-member, for a permanently lost node", Leaves: true}

@@ -102,6 +102,17 @@ func DescribeBlockedDrain(node string, budgets []string) string {
 	return fmt.Sprintf("Draining %s would be blocked by %s %s.", node, kind, text.List(budgets))
 }
 
+// checkImage returns the reasons why the node cannot install or run the image of an action.
+func (p *Policy) checkImage(action Action, node string) (blockers []Blocker) {
+	if action.Name == Upgrade.Name {
+		blockers = p.checkUpgrade(action, node)
+	}
+	if slices.ContainsFunc(blockers, func(b Blocker) bool { return b.fix == stepwise }) { // the installer rejects the image
+		return blockers
+	}
+	return append(blockers, p.checkEtcdDowngrade(action, node)...)
+}
+
 // checkUpgrade returns the reasons why Talos would reject an upgrade of the node.
 func (p *Policy) checkUpgrade(action Action, node string) (blockers []Blocker) {
 	if action.Roles != "" && !slices.Contains(strings.Split(action.Roles, ","), "os:admin") {

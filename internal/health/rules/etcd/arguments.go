@@ -20,7 +20,7 @@ var ArgumentsCheck = diagnosis.Check{
 	Title:    "all etcd arguments are valid in the current and the next etcd release",
 	Impact:   "etcd cannot start on the node.",
 	Evidence: []diagnosis.Evidence{diagnosis.EtcdConfig.Required()},
-	Rules:    []diagnosis.Rule{checkInvalidArguments, checkRemovedFlags, checkPendingSettings},
+	Rules:    []diagnosis.Rule{checkInvalidArguments, checkRemovedFlags, checkPinnedImage, checkPendingSettings},
 	Details: []string{
 		"Talos accepts a machine configuration with invalid `cluster.etcd.extraArgs`. Before Talos 1.15, etcd reads the " +
 			"arguments only at its next start, usually at a reboot. Since 1.15, the arguments can also be in `EtcdMemberConfig`, " +
@@ -28,6 +28,7 @@ var ArgumentsCheck = diagnosis.Check{
 		"An argument is invalid if etcd rejects its value, if the flag is unknown to etcd or has been removed, " +
 			"or if Talos sets the flag itself. The check also warns about flags that etcd no longer supports in a " +
 			"later Talos release.",
+		"The check also reports an etcd image that is older than the version of the etcd cluster. Such an etcd exits at its start.",
 	},
 }
 
@@ -39,6 +40,14 @@ var (
 		Impact:      "etcd cannot start with this configuration. A member that is still running will fail at its next restart.",
 		BlockReason: "etcd would not restart until you correct {arguments} in {etcdArgsSetting}",
 		Fix:         []string{"Correct or remove the rejected setting in {etcdArgsSetting} on every node that has it:", diagnosis.EditConfig},
+	}
+	imageTooOld = diagnosis.Type{
+		Check: ArgumentsID, Severity: diagnosis.Warn, Breaks: diagnosis.EtcdArguments, Blocks: diagnosis.WithBoot,
+		Summary:     "the etcd image of {nodes} is too old for the cluster",
+		Evidence:    "{etcdImageSetting} selects etcd {version}, but the cluster's version is {required}.",
+		Impact:      "etcd cannot start with this image. A member that is still running will fail at its next restart.",
+		BlockReason: "etcd would not restart, because {etcdImageSetting} selects etcd {version} and the cluster's version is {required}",
+		Fix:         []string{"Remove {etcdImageSetting}, or set it to etcd {required}:", diagnosis.EditConfig},
 	}
 	settingsPending = diagnosis.Type{
 		Check: ArgumentsID, Severity: diagnosis.Note,
@@ -99,6 +108,22 @@ func checkRemovedFlags(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 				s.With("replacements", replacements).With("since", etcdflags.RenameRelease)
 				s.AddFix("In Talos 1.{since} and later, you can set {replacements} instead.")
 			}
+		}
+	}
+}
+
+// checkPinnedImage reports an etcd image in the machine configuration that is older than the cluster's version.
+func checkPinnedImage(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	required := d.Etcd.ClusterVersion()
+	for _, n := range d.Nodes.Each() {
+		version := analysis.OverriddenEtcdVersion(n)
+		if !version.IsOlderThan(required) {
+			continue
+		}
+		s := found.Add(&imageTooOld, n.Name).With("version", version).With("required", required)
+		if analysis.IsEtcdStopped(n) {
+			s.Severity = diagnosis.Fail
+			s.AddEtcdRestart()
 		}
 	}
 }

@@ -211,7 +211,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 		return
 	}
 	cause, unmatchedSubnets := analysis.EtcdFailureCause(n), analysis.UnmatchedSubnets(n, n.EtcdConfig.Value.AdvertisedSubnets)
-	if d.Nodes.Boots.IsStarting(n) && len(unmatchedSubnets) == 0 {
+	if d.Nodes.Boots.IsStarting(n) && len(unmatchedSubnets) == 0 && cause != analysis.Outdated {
 		s := found.Add(&memberInTransition, n.Name).With("stage", cluster.StageBooting)
 		s.Breaks, s.Needs = diagnosis.AllOfNode, diagnosis.EtcdNeeds
 		s.Wait.Elapsed = d.Snapshot.TakenAt.Sub(n.BootTime.Value)
@@ -282,8 +282,8 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 		return analysis.RunsNewerTalos(n, other) && !analysis.IsEtcdStopped(other)
 	}
 	mayBeCausedByUpgrade := slices.Contains([]analysis.FailureCause{"", analysis.TooManyLearners, analysis.DataSuspect}, s.Cause)
-	keepsOldSettings := slices.Contains([]analysis.FailureCause{analysis.InvalidArgument, analysis.UsageOnly, analysis.BrokenImage}, s.Cause) ||
-		(s.Cause == analysis.NoAddress && !strings.HasPrefix(service.Why, "Waiting"))
+	ofSettings := []analysis.FailureCause{analysis.InvalidArgument, analysis.UsageOnly, analysis.BrokenImage, analysis.Outdated}
+	keepsOldSettings := slices.Contains(ofSettings, s.Cause) || (s.Cause == analysis.NoAddress && !strings.HasPrefix(service.Why, "Waiting"))
 	switch {
 	case s.Cause == analysis.UnknownAuthority:
 		s.AddFix(useSameSecrets)
@@ -291,6 +291,8 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 		s.AddReboot(remedy.ConfirmedBySnapshot(), "The other members reject this member's certificate. Reboot the node to renew it:")
 	case s.Cause == analysis.ForeignClusterData:
 		s.AddDataComparison()
+	case d.Etcd.IsDowngradedTooFar(n):
+		addReturnToNewerEtcd(s)
 	case service.State == cluster.ServiceRunning:
 	case s.Cause == analysis.DataCorrupt, s.Cause == analysis.RemovedMemberData:
 		s.AddRejoin(remedy.ConfirmedBySnapshot())
@@ -302,6 +304,14 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 	case s.Cause == analysis.DataSuspect:
 		s.AddRejoin(remedy.OnlyIf("the error is a panic or a checksum mismatch that recurs at every start"))
 	}
+}
+
+// addReturnToNewerEtcd undoes a downgrade. Only a newer etcd can have written the data, so the previous image has that etcd.
+func addReturnToNewerEtcd(s *diagnosis.Symptom) {
+	s.AddDisruptiveSteps(remedy.ConfirmedBySnapshot(),
+		"Return {node} to the Talos release that it ran before, which reboots the node:", "$ talosctl -n {address} rollback",
+		"If the node was downgraded twice, upgrade it instead. Without quorum, that requires --drain=false, or --force before Talos 1.13.",
+		"Then get the next step:", diagnosis.CheckAgain)
 }
 
 const useSameSecrets = "The etcd members reject each other's certificates. Generate every node's machine configuration from the same secrets, " +

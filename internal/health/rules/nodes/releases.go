@@ -136,6 +136,9 @@ func checkVersions(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	if mustWait {
 		mixed.Fix = waitWithUpgrade
 	}
+	if d.Nodes.Any(d.Etcd.IsDowngradedTooFar) {
+		mixed.Impact, mixed.Fix = "A Talos downgrade is incomplete.", []string{"Do not downgrade any other node."}
+	}
 	if obstacle != nil {
 		deferUpgrade(d, mixed, obstacle)
 		mixed.Nodes = slices.Clone(obstacle.Nodes)
