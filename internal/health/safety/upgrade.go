@@ -96,12 +96,6 @@ func UpgradeWarning(image string) string {
 	return "vipctl has no data for Talos " + version + ", so the Kubernetes versions that it supports were not checked"
 }
 
-// DescribeBlockedDrain returns a sentence about the PodDisruptionBudgets that would block the drain of a node.
-func DescribeBlockedDrain(node string, budgets []string) string {
-	kind := text.SingularOrPlural(budgets, "PodDisruptionBudget", "PodDisruptionBudgets")
-	return fmt.Sprintf("Draining %s would be blocked by %s %s.", node, kind, text.List(budgets))
-}
-
 // checkImage returns the reasons why the node cannot install or run the image of an action.
 func (p *Policy) checkImage(action Action, node string) (blockers []Blocker) {
 	if action.Name == Upgrade.Name {
