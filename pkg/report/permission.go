@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
@@ -20,7 +22,8 @@ type Permission struct {
 	// Causes lists the etcd problems found when the action is not allowed. It is omitted for the items of a
 	// PermissionList.
 	Causes []checks.Problem `json:"causes,omitempty"`
-	// Blocking lists the PodDisruptionBudgets that would currently block a drain, as namespace/name.
+	// Blocking lists the PodDisruptionBudgets that would currently block a drain, as namespace/name. Before Talos 1.13,
+	// they delay an upgrade by five minutes, and the pods are then stopped anyway.
 	Blocking []string `json:"blocking,omitempty"`
 }
 
@@ -39,6 +42,7 @@ type Permissions struct {
 	Blocking map[string][]string // blocking PodDisruptionBudgets by node name
 
 	header     Look
+	snapshot   cluster.Snapshot
 	renderer   remedy.Renderer
 	singleNode bool
 	causes     []checks.Problem // etcd problems, if the action is not allowed
@@ -49,6 +53,7 @@ type Permissions struct {
 // exist, the error is a *checks.UnknownNameError.
 func NewPermissions(a *checks.Assessment, action checks.Action, node ...string) (*Permissions, error) {
 	doc := &Permissions{header: newSnapshotHeader(KindPermission, a), renderer: remedy.For(a.Snapshot), singleNode: len(node) > 0}
+	doc.snapshot = *a.Snapshot
 	for _, v := range a.VIPs {
 		if v.IsDown() || v.Verdict == vip.Unowned {
 			doctor := doc.renderer.Command("vipctl doctor")
@@ -142,11 +147,12 @@ func multiNodePermissionGrid(permissions []checks.Permission) Grid {
 	return g.withoutColumnIfEmpty("BLOCKER")
 }
 
-// blockedDrainNotes returns a note for each node whose drain a PodDisruptionBudget would block.
+// blockedDrainNotes returns a note for each node whose drain a PodDisruptionBudget would delay.
 func (p *Permissions) blockedDrainNotes() (lines []string) {
 	for _, permission := range p.Items {
 		if budgets := p.Blocking[permission.Node]; len(budgets) > 0 {
-			lines = append(lines, "NOTE  "+safety.DescribeBlockedDrain(permission.Node, budgets))
+			n := cmp.Or(p.snapshot.Node(permission.Node), &cluster.Node{Name: permission.Node})
+			lines = append(lines, "NOTE  "+safety.DescribeBlockedDrain(safety.Drain{}, n, budgets))
 		}
 	}
 	return lines

@@ -68,4 +68,7 @@ func TestPlanWarnsAboutABlockedDrain(t *testing.T) {
 			t.Errorf("want exit code 0, and %d times %q\n%s", wantWarnings, warning, r)
 		}
 	}
+	if r := l.shell("vipctl roll --all" + upgrade + " --legacy 2>&1"); r.Code != 0 || !strings.Contains(r.Stdout, "would violate") {
+		t.Errorf("want exit code 0, and a warning that Talos violates the budget\n%s", r)
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/health/safety"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // callList holds the talosctl calls of the command for one node.
@@ -30,5 +32,14 @@ func (l callList) appliesConfigIn(modes ...string) bool {
 	return l.has(func(c talosctl.Call) bool { return c.ChangesConfig() && slices.Contains(modes, c.Mode) })
 }
 
-// Drains reports whether the command is known to drain each node.
-func (r *Roll) Drains() bool { return r.task().calls().has(talosctl.Call.Drains) }
+// Drains returns the known drains of a node by the command. It returns none if n is nil.
+func (r *Roll) Drains(n *cluster.Node) (drains []safety.Drain) {
+	for _, c := range r.task().calls() {
+		drain := safety.Drain{IsReboot: c.Does(talosctl.Reboot), IsLegacy: c.Legacy, IsStaged: c.Stage, IsDisabled: c.NoDrain || c.NoReboot}
+		mayDrain := c.Does(talosctl.Upgrade) || (drain.IsReboot && c.Drain)
+		if n != nil && mayDrain && drain.Evicts(n) {
+			drains = append(drains, drain)
+		}
+	}
+	return drains
+}

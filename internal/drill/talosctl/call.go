@@ -60,6 +60,7 @@ type Call struct {
 	SchematicID  string `json:"schematicID,omitempty"`
 	NoReboot     bool   `json:"noReboot,omitempty"` // false with --legacy, which always reboots
 	Stage        bool   `json:"stage,omitempty"`
+	Legacy       bool   `json:"legacy,omitempty"`
 
 	// Drain is the flag of reboot. NoDrain is --drain=false for an upgrade, and is false with --legacy, which always drains.
 	Drain   bool `json:"drain,omitempty"`
@@ -104,14 +105,6 @@ func (c Call) MayRestart() bool { return c.ChangesConfig() && c.Mode != ModeStag
 // Reboots reports whether the call reboots its nodes or powers them off.
 func (c Call) Reboots() bool {
 	return c.Does(Reboot, Shutdown, Reset, Rollback) || (c.Does(Upgrade) && !c.NoReboot) || (c.ChangesConfig() && c.Mode == ModeReboot)
-}
-
-// Drains reports whether the call is a reboot or an upgrade that first evicts the pods of its nodes.
-func (c Call) Drains() bool {
-	if c.Does(Upgrade) {
-		return !c.NoReboot && !c.NoDrain
-	}
-	return c.Does(Reboot) && c.Drain
 }
 
 // StopsEtcd reports whether the call stops or removes an etcd member without a reboot.

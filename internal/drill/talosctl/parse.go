@@ -81,7 +81,7 @@ func parseFlags(verb Verb, s grammar, args []string) (c Call, stray []string) {
 		Talosconfig: last("talosconfig"), Context: last("context"), Cluster: last("cluster"), Insecure: isSet("insecure"),
 		Mode:  cmp.Or(last("mode"), last("reboot-mode")),
 		Image: last("image"), TalosVersion: last("talos-version"), SchematicID: last("schematic-id"),
-		NoReboot: isSet("no-reboot") && !isSet("legacy"), Stage: isSet("stage"),
+		NoReboot: isSet("no-reboot") && !isSet("legacy"), Stage: isSet("stage"), Legacy: isSet("legacy"),
 		Drain: isSet("drain"), NoDrain: flags.Changed("drain") && !isSet("drain") && !isSet("legacy"),
 		Graceful: isSet("graceful") || (verb == Reset && !flags.Changed("graceful")), Reboot: isSet("reboot"),
 		WipeMode: last("wipe-mode"), WipeLabels: splitLists(all("system-labels-to-wipe")),

@@ -86,23 +86,6 @@ func TestEffects(t *testing.T) {
 	}
 }
 
-func TestDrains(t *testing.T) {
-	for args, want := range map[string]bool{
-		"upgrade":                        true,
-		"upgrade --drain=false":          false,
-		"upgrade --drain=false --legacy": true,
-		"upgrade --no-reboot":            false,
-		"upgrade --help":                 false,
-		"reboot":                         false,
-		"reboot --drain":                 true,
-		"reboot --drain=false":           false,
-	} {
-		if got := Parse(strings.Fields(args)).Drains(); got != want {
-			t.Errorf("%q drains: %t; want %t", args, got, want)
-		}
-	}
-}
-
 func TestCallContainsNoPatch(t *testing.T) {
 	for _, args := range []string{"patch mc -p SECRET", "apply -f cp.yaml --config-patch=SECRET", "patch mc --new SECRET", "meta write 1 SECRET", "SECRET"} {
 		if stored, err := json.Marshal(Parse(strings.Fields(args))); err != nil || strings.Contains(string(stored), "SECRET") {
