@@ -2,6 +2,7 @@ package checks
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
@@ -97,8 +98,13 @@ func (a *Assessment) permissionFor(action Action, name string) Permission {
 	for _, b := range a.Blockers(Request{Action: action, Node: name}) {
 		p.Block(b)
 	}
+	var ofDrain []string // a roll derives these warnings from the flags of its command instead
+	if action.Name == safety.Upgrade.Name {
+		ofDrain = a.policy.DrainWarnings(safety.Drain{}, name)
+	}
+	p.Warnings = append(p.Warnings, ofDrain...)
 	if p.Answer == Yes {
-		p.Reason = a.policy.WhySafe(action, name)
+		p.Reason = strings.Join(append([]string{a.policy.WhySafe(action, name)}, ofDrain...), "; ")
 	}
 	return p
 }

@@ -35,7 +35,10 @@ func (l callList) appliesConfigIn(modes ...string) bool {
 // Drains returns the known drains of a node by the command. It returns none if n is nil.
 func (r *Roll) Drains(n *cluster.Node) (drains []safety.Drain) {
 	for _, c := range r.task().calls() {
-		drain := safety.Drain{IsReboot: c.Does(talosctl.Reboot), IsLegacy: c.Legacy, IsStaged: c.Stage, IsDisabled: c.NoDrain || c.NoReboot}
+		drain := safety.Drain{
+			IsReboot: c.Does(talosctl.Reboot), IsLegacy: c.Legacy, IsStaged: c.Stage,
+			IsDisabled: c.NoDrain || c.NoReboot, HasEndpoint: c.HasDrainEndpoint,
+		}
 		mayDrain := c.Does(talosctl.Upgrade) || (drain.IsReboot && c.Drain)
 		if n != nil && mayDrain && drain.Evicts(n) {
 			drains = append(drains, drain)

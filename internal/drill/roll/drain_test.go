@@ -37,3 +37,29 @@ func TestEffectOfABudgetDependsOnTheCommand(t *testing.T) {
 		})
 	}
 }
+
+func TestPlanWarnsIfTalosctlCannotDrain(t *testing.T) {
+	for command, want := range map[string]string{
+		upgrade + ":v1.14.1":                                       "--drain=false",
+		reboot + " --drain":                                        "omit --drain",
+		"sh -c " + patch + " && " + reboot + " --drain":            "omit --drain",
+		upgrade + ":v1.14.1 --drain=false":                         "",
+		upgrade + ":v1.14.1 --legacy":                              "",
+		upgrade + ":v1.14.1 --k8s-endpoint https://192.0.2.1:6443": "",
+		reboot + " --drain --k8s-endpoint=https://192.0.2.1:6443":  "",
+		reboot: "",
+	} {
+		simulate(t, command, func(t *testing.T, c *simulation) {
+			c.during(0, forever, snap.EndpointResolvesTo())
+			r := c.newRoll(command)
+			r.NoReboot = false
+			if _, _, err := r.Plan(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			got := strings.Join(r.Warnings(r.latest.State), "\n")
+			if !strings.Contains(got, want) || strings.Count(got, "cannot resolve") != min(1, len(want)) {
+				t.Errorf("warnings = %q; want %q", got, want)
+			}
+		})
+	}
+}

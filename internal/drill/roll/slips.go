@@ -79,6 +79,9 @@ func (r *Roll) Warnings(now chaos.State) []string {
 	}
 	for _, node := range r.Left {
 		warnings = text.AppendUnique(warnings, policy.Warnings(r.latest.withTarget(r.task().action(), node), node)...)
+		for _, drain := range r.Drains(now.Snapshot.Node(node)) {
+			warnings = text.AppendUnique(warnings, policy.DrainWarnings(drain, node)...)
+		}
 	}
 	if r.mayReinstall() {
 		warnings = append(warnings, r.Attempt.Node.Name+": "+strings.TrimSuffix(reinstallWarning, "."))

@@ -65,6 +65,8 @@ type Call struct {
 	// Drain is the flag of reboot. NoDrain is --drain=false for an upgrade, and is false with --legacy, which always drains.
 	Drain   bool `json:"drain,omitempty"`
 	NoDrain bool `json:"noDrain,omitempty"`
+	// HasDrainEndpoint is true if --k8s-endpoint replaces the cluster endpoint for the drain.
+	HasDrainEndpoint bool `json:"hasDrainEndpoint,omitempty"`
 
 	// The flags of reset.
 	Graceful   bool     `json:"graceful,omitempty"`

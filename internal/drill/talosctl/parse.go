@@ -83,7 +83,8 @@ func parseFlags(verb Verb, s grammar, args []string) (c Call, stray []string) {
 		Image: last("image"), TalosVersion: last("talos-version"), SchematicID: last("schematic-id"),
 		NoReboot: isSet("no-reboot") && !isSet("legacy"), Stage: isSet("stage"), Legacy: isSet("legacy"),
 		Drain: isSet("drain"), NoDrain: flags.Changed("drain") && !isSet("drain") && !isSet("legacy"),
-		Graceful: isSet("graceful") || (verb == Reset && !flags.Changed("graceful")), Reboot: isSet("reboot"),
+		HasDrainEndpoint: last("k8s-endpoint") != "",
+		Graceful:         isSet("graceful") || (verb == Reset && !flags.Changed("graceful")), Reboot: isSet("reboot"),
 		WipeMode: last("wipe-mode"), WipeLabels: splitLists(all("system-labels-to-wipe")),
 		File: last("file"), HasPatch: flags.Changed("config-patch"),
 	}
