@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -43,6 +44,10 @@ type Permission struct {
 	Blockers []Blocker `json:"blockers,omitempty"`
 	// Warnings lists the risks that do not block the action. If the answer is yes, Reason repeats them.
 	Warnings []string `json:"warnings,omitempty"`
+	// Do lists the steps of an allowed reset or removal of an unreachable node, as commands and sentences.
+	Do []string `json:"do,omitempty"`
+	// Alternatives are the commands in Do, which need the user's decision.
+	Alternatives []string `json:"alternatives,omitempty"`
 }
 
 // MovedVIP is a VIP whose owner goes down.
@@ -105,13 +110,16 @@ func (a *Assessment) permissionFor(action Action, name string) Permission {
 	p.Warnings = append(p.Warnings, ofDrain...)
 	if p.Answer == Yes {
 		p.Reason = strings.Join(append([]string{a.policy.WhySafe(action, name)}, ofDrain...), "; ")
+		if steps := a.policy.RemovalSteps(action, name); len(steps) > 0 {
+			p.Do, p.Alternatives = remedy.For(a.Snapshot).Steps(steps...)
+		}
 	}
 	return p
 }
 
 // Block adds a blocker and updates the answer. The first certain blocker decides, or else the first blocker.
 func (p *Permission) Block(b Blocker) {
-	p.Blockers = append(p.Blockers, b)
+	p.Blockers, p.Do, p.Alternatives = append(p.Blockers, b), nil, nil
 	if p.Answer == No || (p.Answer == CannotSay && !b.Certain) {
 		return
 	}

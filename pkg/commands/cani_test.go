@@ -71,3 +71,45 @@ func TestCanIOmitsANodeThatIsPoweringOffAfterItsReset(t *testing.T) {
 		t.Errorf("exit code %d, stdout %q; want 0, and the three members", code, stdout)
 	}
 }
+
+func TestCanIPrintsTheRemovalOfANodeThatIsOff(t *testing.T) {
+	const removal = "talosctl -n 192.0.2.1 -e 192.0.2.1 etcd remove-member "
+	isUnconfigured := snap.EditNode(3, func(n *cluster.Node) { n.Reachable.Reason = cluster.Maintenance })
+	newLeader := snap.ForEachNode(func(i int) snap.Change { return snap.SetEtcdLeader(i, snap.MemberID(2)) })
+	for _, tt := range []struct {
+		name, args string
+		snapshot   *cluster.Snapshot
+		want       string // the command, or "" for none
+		wantWipe   bool
+		wantCode   int
+	}{
+		{name: "reset", args: "reset cp-3", snapshot: snap.Healthy(3, snap.PoweredOff(3)), want: removal + "a3", wantWipe: true},
+		{name: "remove", args: "remove cp-3", snapshot: snap.Healthy(3, snap.PoweredOff(3)), want: removal + "a3", wantWipe: true},
+		{name: "all nodes", args: "remove", snapshot: snap.Healthy(3, snap.PoweredOff(3)), want: removal + "a3", wantWipe: true, wantCode: 3},
+		{
+			name: "the first node's etcd is stopped", args: "remove cp-5",
+			snapshot: snap.Healthy(5, newLeader, snap.MoveVIP(2), snap.EtcdStopped(1), snap.PoweredOff(5)),
+			want:     "talosctl -n 192.0.2.2 -e 192.0.2.2 etcd remove-member a5", wantWipe: true,
+		},
+		{name: "maintenance mode", args: "reset cp-3", snapshot: snap.Healthy(3, snap.PoweredOff(3), isUnconfigured), want: removal + "a3"},
+		{name: "already removed", args: "reset cp-4", snapshot: snap.Healthy(4, snap.Retired(4)), wantWipe: true},
+		{name: "only etcd is down", args: "remove cp-3", snapshot: snap.Healthy(3, snap.EtcdStopped(3))},
+		{name: "a running node", args: "reset cp-3", snapshot: snap.Healthy(3)},
+		{name: "only the Talos API is down", args: "remove cp-3", snapshot: snap.Healthy(3, snap.TalosAPIDown(3)), wantCode: 3},
+		{name: "no quorum", args: "remove cp-3", snapshot: snap.Healthy(3, snap.PoweredOff(2), snap.PoweredOff(3)), wantCode: 3},
+		{name: "another action", args: "reboot cp-3", snapshot: snap.Healthy(3, snap.PoweredOff(3))},
+	} {
+		path := filepath.Join(t.TempDir(), "snapshot.json")
+		if err := saveSnapshot(path, tt.snapshot); err != nil {
+			t.Fatal(err)
+		}
+		for _, format := range []string{"table", "json"} {
+			stdout, _, code := vipctl(t, "can-i "+tt.args+" -o "+format+" --from "+path)
+			hasRemoval := strings.Contains(stdout, "-e 192.0.2") && strings.Contains(stdout, "remove-member")
+			hasWipe := strings.Contains(stdout, "Wipe the machine")
+			if int(code) != tt.wantCode || !strings.Contains(stdout, tt.want) || hasRemoval != (tt.want != "") || hasWipe != tt.wantWipe {
+				t.Errorf("%s: exit code %d; want %d, the command %q, and a wipe: %t\n%s", tt.name, code, tt.wantCode, tt.want, tt.wantWipe, stdout)
+			}
+		}
+	}
+}

@@ -72,8 +72,10 @@ func loadStoredSnapshots(t *testing.T) (snapshots []*cluster.Snapshot) {
 func renderAllAdvice(t *testing.T, a *checks.Assessment) string {
 	t.Helper()
 	docs := []any{report.NewDoctor(a, a.Run(checks.All()), false), report.NewOwnership(a), report.NewEtcd(a)}
-	if permissions, err := report.NewPermissions(a, safety.Shutdown); err == nil {
-		docs = append(docs, permissions)
+	for _, action := range []checks.Action{safety.Shutdown, safety.Remove} {
+		if permissions, err := report.NewPermissions(a, action); err == nil {
+			docs = append(docs, permissions)
+		}
 	}
 	var out bytes.Buffer
 	for _, doc := range docs {

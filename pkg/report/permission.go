@@ -99,10 +99,10 @@ func (p *Permissions) Grids(bool) []Grid {
 	var g, advice Grid
 	if p.singleNode {
 		g = singleNodePermissionGrid(p.Items[0])
-		g.Footer = slices.Concat(g.Footer, p.outages, p.blockedDrainNotes())
+		g.Footer = slices.Concat(g.Footer, p.outages, p.blockedDrainNotes(), p.steps())
 	} else {
 		g = multiNodePermissionGrid(p.Items)
-		advice.Footer = slices.Concat(p.outages, p.blockedDrainNotes(), p.multiNodeAdvice())
+		advice.Footer = slices.Concat(p.outages, p.blockedDrainNotes(), p.steps(), p.multiNodeAdvice())
 	}
 	return append([]Grid{g, advice}, problemGrids(p.causes)...)
 }
@@ -154,6 +154,14 @@ func (p *Permissions) blockedDrainNotes() (lines []string) {
 			n := cmp.Or(p.snapshot.Node(permission.Node), &cluster.Node{Name: permission.Node})
 			lines = append(lines, "NOTE  "+safety.DescribeBlockedDrain(safety.Drain{}, n, budgets))
 		}
+	}
+	return lines
+}
+
+// steps returns the steps of every permission.
+func (p *Permissions) steps() (lines []string) {
+	for _, permission := range p.Items {
+		lines = append(lines, markCommands(permission.Do, permission.Alternatives, "  "+prompt)...)
 	}
 	return lines
 }

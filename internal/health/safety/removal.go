@@ -3,6 +3,8 @@ package safety
 import (
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
+	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
 // checkRemoval blocks the removal of an etcd member that is still running.
@@ -44,4 +46,45 @@ func (p *Policy) resetWarnings(action Action, node string) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// RemovalSteps returns how to carry out an allowed reset or removal of a node that talosctl cannot reach.
+func (p *Policy) RemovalSteps(action Action, name string) (steps []remedy.Step) {
+	n := p.snapshot.Node(name)
+	isReachable := n != nil && !analysis.IsUnreachable(n)
+	if !action.Leaves || isReachable {
+		return nil
+	}
+	if action.Name == Reset.Name {
+		steps = append(steps, remedy.Instruction("talosctl reset would fail, because it cannot reach "+name+"."))
+	}
+	if len(p.checkRemoval(Remove, name)) > 0 || p.nodes.Any(p.etcd.MayHaveForeignData) {
+		doctor := remedy.For(p.snapshot).Command("vipctl doctor")
+		return append(steps, remedy.Instruction("The node's etcd may be running, or its data may be needed. Run \""+doctor+"\"."))
+	}
+	m := analysis.FindFirst(p.etcd.Members, func(m *analysis.Member) bool { return m.Name() == name })
+	if current := p.etcd.MemberOn(n); current != nil {
+		m = current // a stale member can have the same name
+	}
+	if m != nil {
+		steps = append(steps, p.memberRemovalSteps(m)...)
+	}
+	isWiped := n != nil && n.Reachable.Reason == cluster.Maintenance
+	isReplaced := m != nil && m.State == analysis.Replaced // the machine is a working member under another ID
+	if !isWiped && !isReplaced {
+		steps = append(steps, remedy.Instruction("Wipe the machine before it returns to the cluster, because etcd rejects the data of a removed member."))
+	}
+	return steps
+}
+
+// memberRemovalSteps returns the command that removes a member through a healthy voting member.
+func (p *Policy) memberRemovalSteps(m *analysis.Member) []remedy.Step {
+	relay := analysis.FindFirst(p.etcd.Members, func(other *analysis.Member) bool {
+		return other.Node != nil && analysis.TalosAPIResponds(other.Node) && isHealthyVoter(p.etcd, other.Name())
+	})
+	if relay == nil {
+		return nil
+	}
+	return remedy.GuardDisruptiveSteps(remedy.OnlyIf("%s will never return with its etcd data", m.Name()), p.etcd.Quorum.CurrentStatus(),
+		remedy.Instruction("Remove the member from etcd:"), p.diagnosis.Talosctl(relay.Node, "etcd", "remove-member", m.ID))
 }
