@@ -141,7 +141,6 @@ func (c comparison) checkTalosVersion() bool {
 	c.difference = "Only the nodes with Talos {newer} are affected, and {older} works on {working}."
 	if c.errorFix() == nil && len(c.Steps) == 0 {
 		c.AddRollback(remedy.OnlyIf("the problem began with the upgrade of %s", c.Nodes[0]))
-		c.Steps = remedy.AsAlternatives(c.Steps)
 	}
 	return true
 }
@@ -159,7 +158,7 @@ func (c comparison) checkConfigChange() bool {
 	c.difference = "Only the nodes whose machine configuration changed in the last {configAge} are affected."
 	if c.errorFix() == nil && !slices.Contains(c.Fix, EditConfig) {
 		revert := c.ExpandSteps("If the problem began then, revert that change, and apply it to no other node:", EditConfig)
-		c.Steps = slices.Concat(remedy.AsAlternatives(revert), c.Steps)
+		c.Steps = remedy.AsAlternatives(slices.Concat(revert, c.Steps)) // a restart is useless without the fix
 	}
 	return true
 }

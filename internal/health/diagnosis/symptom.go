@@ -68,7 +68,8 @@ type Type struct {
 	BlockReason string
 	// Wait is set if the symptom may resolve automatically. The fix then applies after the wait.
 	Wait Wait
-	// Fix lists what to do. A step that starts with "$ " is a command.
+	// Fix lists what to do. A step that starts with "$ " is a command. A disruptive command that is right only under a
+	// stated condition starts with "? " instead, and becomes an alternative.
 	Fix []string
 	// FixIfUnexplained precedes Fix, unless the failing component's own error is known.
 	FixIfUnexplained []string

@@ -39,6 +39,10 @@ func (s *Symptom) Expand(template string) string {
 // ExpandSteps fills in the placeholders of step templates. An edit that can restart etcd is limited to one node at a time.
 func (s *Symptom) ExpandSteps(templates ...string) (steps []remedy.Step) {
 	for _, template := range templates {
+		if command, isConditional := strings.CutPrefix(template, "? "); isConditional {
+			steps = append(steps, remedy.AsAlternatives(s.ExpandSteps("$ "+command))...)
+			continue
+		}
 		command, isCommand := strings.CutPrefix(template, "$ ")
 		if !isCommand {
 			steps = append(steps, remedy.Instruction(s.Expand(template)))

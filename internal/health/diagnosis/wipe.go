@@ -55,7 +55,11 @@ func (d *Diagnosis) WipeSteps(wipes ...Wipe) (steps []remedy.Step, isWipe bool) 
 		for _, guard := range slices.Backward(wipe.Guards) {
 			reset = reset.After(guard)
 		}
-		steps = append(steps, remedy.Instruction(explanation+":"), reset)
+		last := []remedy.Step{remedy.Instruction(explanation + ":"), reset}
+		if !n.Type.Known() || !isKnown {
+			last = remedy.AsAlternatives(last)
+		}
+		steps = append(steps, last...)
 	}
 	return steps, true
 }

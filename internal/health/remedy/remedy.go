@@ -5,6 +5,7 @@ package remedy
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/quorum"
 )
@@ -25,12 +26,17 @@ func OnlyIf(format string, args ...any) Proof { return Proof{condition: fmt.Spri
 
 // GuardDisruptiveSteps returns steps that stop, wipe or restore something, preceded by the proof's condition if
 // it has one. It returns nothing without a proof, or unless the rest of the cluster keeps quorum.
-func GuardDisruptiveSteps(proof Proof, rest quorum.VoteResult, steps ...Step) (allowed []Step) {
+//
+// The steps depend on each other, so a condition on the proof or on any step makes all of them alternatives.
+func GuardDisruptiveSteps(proof Proof, rest quorum.VoteResult, steps ...Step) []Step {
 	if proof == (Proof{}) || rest != quorum.Won {
 		return nil
 	}
 	if proof.condition != "" {
-		allowed = append(allowed, Instruction("Do the following only if "+proof.condition+":"))
+		return AsAlternatives(append([]Step{Instruction("Do the following only if " + proof.condition + ":")}, steps...))
 	}
-	return append(allowed, steps...)
+	if slices.ContainsFunc(steps, func(s Step) bool { return s.isAlternative }) {
+		return AsAlternatives(steps)
+	}
+	return steps
 }

@@ -58,10 +58,25 @@ func TestConsecutiveRebootsAreOneNote(t *testing.T) {
 
 func TestCommandsThatNeedADecisionAreAlternatives(t *testing.T) {
 	kubeletFails := withService(3, cluster.Service{ID: "kubelet", State: cluster.ServiceFailed})
+	etcdFailed := withService(3, cluster.Service{ID: "etcd", State: cluster.ServiceFailed, Why: "exit status 1"})
+	typeIsUnknown := snap.EditNode(3, func(n *cluster.Node) { n.Type = snap.Missing[string](cluster.Silent) })
+	configChangedAgo := func(i int, age time.Duration) snap.Change {
+		return snap.EditNode(i, func(n *cluster.Node) {
+			n.ConfigChangedAt = cluster.Got(snap.TestTime.Add(-age))
+			n.Services.Value = append(n.Services.Value, cluster.Service{ID: "trustd", State: cluster.ServiceRunning, Since: snap.TestTime.Add(-time.Hour)})
+		})
+	}
+	configChanged := func(i int) snap.Change { return configChangedAgo(i, 2*time.Hour) }
+	failedAfterEdit := snap.Healthy(3, snap.EtcdStopped(3), etcdFailed, snap.ForEachNode(configChanged), configChangedAgo(3, 2*time.Minute))
 	for command, s := range map[string]*cluster.Snapshot{
-		"bootstrap": snapshot(t, "../causes/bootstrap-forgotten"),
-		"rollback":  snap.Healthy(3, snap.SetTalosRelease(3, "v1.14.1"), kubeletFails),
-		"uncordon":  snap.Healthy(3, isCordoned(3)),
+		"bootstrap":        snapshot(t, "../causes/bootstrap-forgotten"),
+		"rollback":         snap.Healthy(3, snap.SetTalosRelease(3, "v1.14.1"), kubeletFails),
+		"uncordon":         snap.Healthy(3, isCordoned(3)),
+		"remove-member a4": snap.Healthy(5, snap.PoweredOff(4), snap.PoweredOff(5)),
+		"remove-member a3": learnerFor(time.Hour, typeIsUnknown), // precedes a conditional wipe
+		"reset":            learnerFor(time.Hour, typeIsUnknown),
+		"disarm":           snap.Healthy(3, snap.RaiseAlarm(snap.MemberID(3), "CORRUPT"), typeIsUnknown),
+		"reboot":           failedAfterEdit, // follows a conditional edit
 	} {
 		p := problemsOf(s)[0]
 		if strings.Contains(fmt.Sprint(p.Commands), command) || !strings.Contains(fmt.Sprint(p.Alternatives), command) {

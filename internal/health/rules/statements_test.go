@@ -1,6 +1,7 @@
 package rules_test
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -318,7 +319,34 @@ func defectOfFix(p checks.Problem) string {
 	if i := slices.IndexFunc(p.Commands, adminOnlyPattern.MatchString); i >= 0 && !namesRole {
 		return fmt.Sprintf("does not state that %q requires os:admin", p.Commands[i])
 	}
-	return defectOfWait(p)
+	return cmp.Or(defectOfCondition(p), defectOfWait(p))
+}
+
+var (
+	conditionPattern = regexp.MustCompile(`^(If|Unless|Otherwise|Only)\b|\. (If|Unless|Otherwise)\b|[Oo]nly if`)
+	// decisionPattern matches the commands that a script must not run if their condition is false.
+	decisionPattern = regexp.MustCompile(
+		`^(talosctl|kubectl) (.* )?(reboot|reset|rollback|shutdown|remove-member|bootstrap|apply-config|restart|delete|disarm|uncordon)( |$)`)
+)
+
+// defectOfCondition reports a disruptive command that follows a condition, but is no alternative.
+func defectOfCondition(p checks.Problem) string {
+	condition := ""
+	for _, step := range p.Do {
+		if slices.Contains(p.Commands, step) && condition != "" && decisionPattern.MatchString(step) {
+			return fmt.Sprintf("lists %q as a command, although it follows %q", step, condition)
+		}
+		isGuard := strings.HasPrefix(condition, "Do the following only if")
+		isCommand := slices.Contains(p.Commands, step) || slices.Contains(p.Alternatives, step)
+		if isGuard || isCommand {
+			continue
+		}
+		condition = ""
+		if conditionPattern.MatchString(step) {
+			condition = step
+		}
+	}
+	return ""
 }
 
 // withEmptyLogs returns a copy of a snapshot in which the logs of each reachable node were read and have no errors.

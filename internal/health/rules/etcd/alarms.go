@@ -121,7 +121,7 @@ func adviseOnCorruption(d *diagnosis.Diagnosis, s *diagnosis.Symptom, alarm clus
 			return
 		}
 	}
-	s.Steps = append(s.Steps, s.ExpandSteps("After the corrupt data has been replaced, disarm the alarm:", disarmAlarm)...)
+	s.Steps = append(s.Steps, remedy.AsAlternatives(s.ExpandSteps("After the corrupt data has been replaced, disarm the alarm:", disarmAlarm))...)
 }
 
 // adviseOnFullDatabase adds the steps that free space in the databases and disarm the alarm.

@@ -76,14 +76,14 @@ const backUpForRestore = "If etcd cannot regain quorum, save the remaining data.
 
 // restoreSteps returns the steps that restore a backup on a node without data.
 func restoreSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
-	return []remedy.Step{
+	return remedy.AsAlternatives([]remedy.Step{
 		remedy.Instruction(diagnosis.UseOriginalSecrets),
 		remedy.Instruction("If the cluster ran before, restore it on one node. FILE is the copy that vipctl's backup selected, " +
 			"or else the snapshot whose data you want:"),
 		d.Talosctl(n, "bootstrap", "--recover-from=FILE"),
 		remedy.Instruction("A database file that you copied without vipctl also requires --recover-skip-hash-check."),
 		remedy.Instruction(diagnosis.RestartWatchers),
-	}
+	})
 }
 
 var awaitBootstrap = []remedy.Step{
@@ -95,7 +95,7 @@ var awaitBootstrap = []remedy.Step{
 // each command has its condition. The restore comes first, because Talos refuses a bootstrap after it.
 func bootstrapSteps(d *diagnosis.Diagnosis, n *cluster.Node) []remedy.Step {
 	create := []remedy.Step{remedy.Instruction("Only for a new cluster, bootstrap an empty etcd instead:"), d.Talosctl(n, "bootstrap")}
-	return slices.Concat(remedy.AsAlternatives(slices.Concat(restoreSteps(d, n), create)), awaitBootstrap)
+	return slices.Concat(restoreSteps(d, n), remedy.AsAlternatives(create), awaitBootstrap)
 }
 
 // reportFailedRestore reports the node on which a restore has failed, and returns whether there is one.

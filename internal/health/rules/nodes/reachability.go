@@ -93,6 +93,7 @@ var (
 
 const (
 	applyConfig          = "$ talosctl apply-config --insecure -n {each} -f FILE"
+	mayApplyConfig       = "? talosctl apply-config --insecure -n {each} -f FILE"
 	runningNodeEvidence  = "{node} is running, because its {service} responds."
 	talosAPIOutageImpact = "talosctl cannot reach {nodes}, and the health of {its etcd member|their etcd members} is unknown."
 )
@@ -137,7 +138,7 @@ var fixByReason = map[cluster.Reason][]string{
 	cluster.WrongCertificate: {
 		"Use the talosconfig of the cluster that the node belongs to.",
 		"If the node has lost its machine configuration, apply the configuration again:",
-		applyConfig,
+		mayApplyConfig,
 	},
 }
 
@@ -311,7 +312,7 @@ func adviseOnOfflineNode(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluste
 func retirementFix(d *diagnosis.Diagnosis, n *cluster.Node) []string {
 	steps := []string{
 		"If {nodes} {was|were} retired, this clears within 30 minutes. Delete {it|each} from Kubernetes, unless you already have:",
-		"$ kubectl delete node {node}",
+		"? kubectl delete node {node}",
 	}
 	if slices.ContainsFunc(d.Snapshot.Endpoints, func(e cluster.Endpoint) bool { return slices.Contains(e.Addresses, n.Addr) }) {
 		steps = append(steps, "Then remove {addresses} from the talosconfig.")

@@ -59,7 +59,7 @@ var (
 		Impact:   noNewPodsImpact,
 		FixIfUnexplained: []string{
 			"If the Node object was deleted, restart the kubelet to register the node again. Manually set labels and taints are not restored:",
-			"$ talosctl -n {each} service kubelet restart",
+			"? talosctl -n {each} service kubelet restart",
 		},
 	}
 	notReadyInTalos = diagnosis.Type{

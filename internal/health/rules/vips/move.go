@@ -153,7 +153,7 @@ func handoverSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP
 			return nil
 		}
 		steps := s.ExpandSteps("If clients cannot wait for the fix, restart the kubelet, which makes Talos move {vip} to another node:",
-			"$ talosctl -n {address} service kubelet restart")
+			"? talosctl -n {address} service kubelet restart")
 		if len(failing) > 0 {
 			s.With("failing", text.ListAlternatives(failing))
 			steps = append(steps, s.ExpandSteps("If {failing} acquires the VIP, get the command that moves it on to a working node:", diagnosis.CheckAgain)...)
