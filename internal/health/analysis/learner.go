@@ -35,6 +35,13 @@ func (s *Nodes) isNewLearner(n *cluster.Node) bool {
 // (promoteMember in v1.14.1 internal/app/machined/pkg/system/services/etcd.go).
 const PromotionLimit = 10 * time.Minute
 
+// HasPromotionLimit reports whether PromotionLimit is known to apply to the node. Since 1.15, Talos never stops trying
+// (internal/app/machined/pkg/controllers/etcd/membership.go).
+func HasPromotionLimit(n *cluster.Node) bool {
+	mayBeNewer := !n.Version.Known() && IsRequestFailure(n.EtcdMembership)
+	return !RestartsEtcdOnChange(n) && !mayBeNewer
+}
+
 // isLogStuck reports whether the node's Raft log did not advance between two samples, unless it has all of the leader's entries.
 func (s *Etcd) isLogStuck(n *cluster.Node) bool {
 	status := n.LatestEtcd().Value

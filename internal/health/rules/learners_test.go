@@ -1,6 +1,7 @@
 package rules_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,33 @@ func TestLearnerIsOneProblem(t *testing.T) {
 			problems: "fail etcd-learners [cp-2]; note nodes-up [cp-2]; note endpoint-not-vip []",
 		},
 	})
+}
+
+// doctor's output is in testdata/doctor-learners-retried.txt.
+func TestLearnerIsNotWipedIfTalosKeepsTrying(t *testing.T) {
+	const problem, promotionError = "fail etcd-learners [cp-3]", "etcdserver: re-configuration failed due to not enough started members"
+	runsTalos115 := snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosRelease(i, "v1.15.0") })
+	hasError := snap.EditNode(3, func(n *cluster.Node) {
+		n.EtcdMembership = cluster.Got(cluster.EtcdMembership{Phase: "learner", MemberID: snap.MemberID(3), Error: promotionError})
+	})
+	releaseIsUnknown := snap.EditNode(3, func(n *cluster.Node) {
+		n.Version, n.EtcdMembership = snap.Missing[cluster.Version](cluster.Silent), snap.Missing[cluster.EtcdMembership](cluster.Silent)
+	})
+	cases := []doctorCase{
+		{name: "the learner is new", snapshot: learnerFor(time.Minute, runsTalos115, hasError), problems: problem},
+		{name: "the promotion keeps failing", snapshot: learnerFor(time.Hour, runsTalos115, hasError), problems: problem},
+		{name: "the learner cannot catch up", snapshot: learnerFor(time.Hour, snap.LearnerStuck(3), runsTalos115, hasError), problems: problem},
+		{name: "the membership is unknown", snapshot: learnerFor(time.Hour, runsTalos115), problems: problem},
+		{name: "the release is unknown", snapshot: learnerFor(time.Hour, releaseIsUnknown), problems: problem},
+	}
+	givesUp := regexp.MustCompile(`will not promote|stopped trying|has rebooted| reset |remove-member`)
+	for _, tt := range cases {
+		output, _ := doctorOutput(tt.snapshot)
+		if givesUp.MatchString(output) || !strings.Contains(output, tt.snapshot.Node("cp-3").EtcdMembership.Value.Error) {
+			t.Errorf("%s: want the error of the promotion, and no wipe:\n%s", tt.name, output)
+		}
+	}
+	expectProblems(t, "doctor-learners-retried.txt", cases)
 }
 
 func TestLearnerIsNotWipedWithoutQuorum(t *testing.T) {

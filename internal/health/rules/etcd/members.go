@@ -42,8 +42,8 @@ var LearnersCheck = diagnosis.Check{
 	Details: []string{
 		"A new member is a learner until it has caught up with the leader, which usually takes less than three " +
 			"minutes. Until then, no other node can join, because etcd allows only one learner at a time.",
-		"Talos tries to promote a learner for ten minutes, and not after a reboot. A learner that remains after that must " +
-			"be removed and wiped, so that its node joins again.",
+		"Through 1.14, Talos tries to promote a learner for ten minutes, and not after a reboot. A learner that remains after that must " +
+			"be removed and wiped, so that its node joins again. Later releases keep trying, and report the error.",
 		"*Source:* [siderolabs/talos#13710](https://github.com/siderolabs/talos/issues/13710).",
 	},
 }
@@ -158,15 +158,15 @@ func diagnoseMember(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis
 	}
 }
 
-// diagnoseLearner reports a learner that may be running. It advises a wipe only if the learner itself shows that it has caught up,
-// because any other learner would fail in the same way after joining again.
+// diagnoseLearner reports a learner that may be running. It advises a wipe only if Talos has stopped trying to promote
+// it, and the learner itself shows that it has caught up. Any other learner would fail in the same way after joining again.
 func diagnoseLearner(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis.Member) {
 	var age time.Duration
 	since := analysis.Service(m.Node, "etcd").Since
 	if !since.IsZero() {
 		age = d.Nodes.Clocks.Since(m.Node, since)
 	}
-	isOverdue := age >= analysis.PromotionLimit
+	isOverdue, hasLimit := age >= analysis.PromotionLimit, analysis.HasPromotionLimit(m.Node)
 	var s *diagnosis.Symptom
 	switch {
 	case m.State == analysis.Stuck:
@@ -179,8 +179,8 @@ func diagnoseLearner(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysi
 	case m.State == analysis.Learning && !m.Status().Learner: // the member list may predate the promotion
 		addLearnerSymptom(d, found, &stillLearning, m).AddFix(diagnosis.CheckAgain)
 		return
-	case isOverdue && d.Etcd.HasCaughtUp(m):
-		addLearnerSymptom(d, found, &abandonedLearner, m).With("elapsed", age).AddRejoin(proofOfAbandonment(m.Node))
+	case isOverdue && hasLimit && d.Etcd.HasCaughtUp(m):
+		addLearnerSymptom(d, found, &abandonedLearner, m).With("elapsed", age).AddRejoin(remedy.ConfirmedBySnapshot())
 		return
 	default:
 		s = addLearnerSymptom(d, found, &stillLearning, m)
@@ -192,16 +192,15 @@ func diagnoseLearner(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysi
 			s.Severity, s.Needs = diagnosis.Fail, s.Needs|diagnosis.TalosAPI
 		}
 	}
-	if isOverdue {
+	if isOverdue && hasLimit {
 		s.AddFix("Talos has stopped trying to promote the learner. After the fix, get the steps that let the node join again:", diagnosis.CheckAgain)
 	}
-}
-
-func proofOfAbandonment(n *cluster.Node) remedy.Proof {
-	if n.EtcdMembership.Known() { // these releases can leave the promotion to the operator
-		return remedy.OnlyIf("you do not promote learners manually")
+	if failure := m.Node.EtcdMembership.Value.Error; failure != "" {
+		s.With("failure", analysis.ShortenError(failure)).Evidence += ` The last attempt to promote the learner failed with "{failure}".`
 	}
-	return remedy.ConfirmedBySnapshot()
+	if analysis.RestartsEtcdOnChange(m.Node) {
+		s.Evidence += " Talos keeps trying to promote the learner."
+	}
 }
 
 // addLearnerSymptom adds the symptom of a learner, which blocks a reset of every other node.
@@ -209,6 +208,9 @@ func addLearnerSymptom(d *diagnosis.Diagnosis, found *diagnosis.Report, t *diagn
 	s := found.Add(t).With("member", m.Label())
 	if m.Node != nil {
 		s.Nodes = []string{m.Node.Name}
+		if !analysis.HasPromotionLimit(m.Node) {
+			s.Wait.Reason = "Talos promotes a learner automatically."
+		}
 	}
 	s.BlockedNodes = slices.DeleteFunc(d.Nodes.Names(), func(name string) bool { return name == m.Name() })
 	return s
