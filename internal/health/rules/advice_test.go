@@ -145,6 +145,18 @@ func TestAdviceFollowsTheEvidence(t *testing.T) {
 			reject:   "disk",
 		},
 		{
+			name:     "undo a downgrade, also while the nodes are booting",
+			snapshot: snapshot(t, "../causes/downgrade-takes-etcd-back"),
+			want:     `older than the cluster's version.*10.5.0.3 rollback`,
+			reject:   "starts automatically|Do not start an upgrade",
+		},
+		{
+			name:     "open the firewall instead of waiting for a boot",
+			snapshot: snapshot(t, "firewall-keeps-a-member-out"),
+			want:     `the Talos firewall on cp-1, cp-2 and cp-3.*NetworkRuleConfig`,
+			reject:   "starts automatically|MTU",
+		},
+		{
 			name:     "add the VIP that the endpoint uses",
 			snapshot: snapshot(t, "../causes/generator-drops-the-vip"),
 			want:     `no node has a VIP configured.*vipctl roll .*10.5.0.50`,

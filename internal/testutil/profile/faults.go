@@ -55,6 +55,7 @@ var nodeFaults = map[string]func(i int) snap.Change{
 	"member lists differ":   func(i int) snap.Change { return snap.EditMemberList(i, snap.WithoutLast) },
 	"etcd status forbidden": snap.EtcdStatusForbidden,
 	"inbound peers blocked": snap.BlocksInboundPeers,
+	"firewall blocks peers": snap.FirewallBlocksPeers,
 	"retransmissions": func(i int) snap.Change {
 		return together(snap.Retransmitting(i, 3, 6), snap.Retransmitting(3, i, 6))
 	},

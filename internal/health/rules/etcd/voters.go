@@ -214,6 +214,9 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	if d.Nodes.Boots.IsStarting(n) && len(unmatchedSubnets) == 0 && cause != analysis.Outdated {
 		s := found.Add(&memberInTransition, n.Name).With("stage", cluster.StageBooting)
 		s.Breaks, s.Needs = diagnosis.AllOfNode, diagnosis.EtcdNeeds
+		if len(d.Etcd.Peers.Firewall.BlockedClients(n)) > 0 {
+			s.Needs |= diagnosis.PeerLinks
+		}
 		s.Wait.Elapsed = d.Snapshot.TakenAt.Sub(n.BootTime.Value)
 		return
 	}
