@@ -66,3 +66,19 @@ func (s *state) withTarget(action checks.Action, node string) checks.Action {
 	}
 	return action
 }
+
+// installationWarnings returns why a node would not survive the boot of an image that the command only installs. The operator can
+// still prepare the cluster before that boot.
+func (t task) installationWarnings(policy *safety.Policy, node string) (warnings []string) {
+	if !t.planned.does(talosctl.Upgrade) || t.bootsNewImage(t.planned) {
+		return nil
+	}
+	boot := safety.Reboot
+	boot.Image = t.image()
+	for _, b := range policy.Blockers(t.request(boot, node)) {
+		if safety.ConcernsImage(b) {
+			warnings = append(warnings, "after its next boot, "+b.Reason)
+		}
+	}
+	return warnings
+}

@@ -77,3 +77,17 @@ func TestRollRefusesAnImageWhoseEtcdCannotStart(t *testing.T) {
 		})
 	}
 }
+
+func TestPlanWarnsOfAnInstalledImageWhoseEtcdCannotStart(t *testing.T) {
+	for release, want := range map[string]bool{"v1.13.9": true, "v1.14.1": false} {
+		simulate(t, release, func(t *testing.T, c *simulation) {
+			c.noReboot = true
+			c.during(0, forever, snap.ForEachNode(func(i int) snap.Change { return snap.RunsEtcd(i, "v1.14.2", "3.7.1", "3.7.0") }))
+			r := c.newRoll("talosctl -n {} upgrade --no-reboot -i registry.example/installer:" + release)
+			now, _, err := r.Plan(t.Context())
+			if warnings := strings.Join(r.Warnings(now), "\n"); err != nil || strings.Contains(warnings, "etcd would not start") != want {
+				t.Errorf("Plan = %v with the warnings %q; want a warning about etcd: %t", err, warnings, want)
+			}
+		})
+	}
+}

@@ -74,11 +74,12 @@ func appliesFixedFile(call talosctl.Call) bool {
 func (r *Roll) Warnings(now chaos.State) []string {
 	warnings := r.describeSlips()
 	policy := newState(now).policy
-	if r.task().planned.does(talosctl.Rollback) { // only the roll's own query has read the configurations
+	if r.task().planned.does(talosctl.Upgrade, talosctl.Rollback) { // only the roll's own query has read the configurations
 		policy = r.latest.policy
 	}
 	for _, node := range r.Left {
 		warnings = text.AppendUnique(warnings, policy.Warnings(r.latest.withTarget(r.task().action(), node), node)...)
+		warnings = append(warnings, r.task().installationWarnings(policy, node)...)
 		for _, drain := range r.Drains(now.Snapshot.Node(node)) {
 			warnings = text.AppendUnique(warnings, policy.DrainWarnings(drain, node)...)
 		}

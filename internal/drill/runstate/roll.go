@@ -131,6 +131,27 @@ func FindStoppedRoll(clusterID string) string {
 	return ""
 }
 
+// ReleaseBeforeUpgrade returns the Talos release that a node ran before the last roll that replaced its image. It returns "" if
+// there is no such roll, or the node has changed its release since.
+func ReleaseBeforeUpgrade(n cluster.Node) string {
+	isUpgrade := func(call talosctl.Call) bool { return call.Does(talosctl.Upgrade, talosctl.Rollback) }
+	hasUpgraded := func(c Change) bool { return c.Node == n.Name && slices.ContainsFunc(c.Calls, isUpgrade) }
+	for _, progress := range RollsOfCluster(runs.All(), n.Cluster.Value) {
+		for _, v := range progress.Versions {
+			if v.Node != n.Name {
+				continue
+			}
+			if v.After != n.Version.Value.Tag {
+				return ""
+			}
+			if v.Before != v.After || slices.ContainsFunc(progress.Changes, hasUpgraded) {
+				return v.Before
+			}
+		}
+	}
+	return ""
+}
+
 // CommandLogPath returns the path of the file in a run directory that receives the output of a roll's command for a node.
 func CommandLogPath(dir, node string) string { return filepath.Join(dir, node+".log") }
 
