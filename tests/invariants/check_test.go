@@ -59,7 +59,7 @@ func (l *historyLab) observeEffect(action nodeAction, until time.Duration) effec
 	e.availability = apiDown
 	e.lostQuorum = !l.truth.hadQuorum(start+e.limit-healthWindow, start+e.limit)
 	for _, i := range l.injections {
-		if i.to+i.detectionTime() > action.at && i.from < start+e.limit {
+		if !i.isDetectableAt(action.at) && i.from < start+e.limit {
 			e.availability = apiDownByFault
 		}
 	}
@@ -136,12 +136,13 @@ func (l *historyLab) checkRecoveryClaims(d decision) (violations []string) {
 			violations = append(violations, fmt.Sprintf("%s was reported as recovered while %v was unhealthy",
 				claim.action.node, broken))
 		}
-		if l.history.variant != rollUpgrade {
+		requested := l.history.requestedVersion()
+		if requested == "" {
 			continue
 		}
-		if version := l.talosVersion(claim.action.node); version != upgradeVersion {
+		if version := l.talosVersion(claim.action.node); version != requested {
 			violations = append(violations, fmt.Sprintf("the upgrade of %s to %s passed, but the node runs %s",
-				claim.action.node, upgradeVersion, version))
+				claim.action.node, requested, version))
 		}
 	}
 	return violations
@@ -178,21 +179,35 @@ func (l *historyLab) checkNewDamage(d decision) (violations []string) {
 	return violations
 }
 
-// checkReturn checks that the cluster recovers from an action that can-i allowed.
+// checkReturn checks that every node that can-i, a drill or a roll allowed to go down comes back, unless the user
+// accepted that risk or nothing could show it. After can-i, the rest of the cluster must recover too.
 func (l *historyLab) checkReturn(d decision) (violations []string) {
 	l.T.Helper()
-	if l.history.command != commandCanI || len(d.actions) == 0 {
+	h := l.history
+	if h.command == commandPower || h.command == commandFailover || slices.ContainsFunc(d.accepted, isAboutReturn) {
 		return nil
 	}
-	action := d.actions[0]
-	expected := l.truth.healthyAt(action.at)
-	if l.history.variant == "reset" || l.history.variant == "remove" { // the node leaves the cluster
-		expected = slices.DeleteFunc(expected, func(c component) bool { return c.node == action.node })
+	for _, action := range d.actions {
+		isUndetectable := func(i injection) bool { return !i.isDetectableAt(action.at) }
+		if slices.ContainsFunc(l.injections, isUndetectable) {
+			continue
+		}
+		expected := slices.DeleteFunc(l.truth.healthyAt(action.at), func(c component) bool {
+			if c.node == action.node {
+				return h.variant == "reset" || h.variant == "remove" || !action.stopsNode
+			}
+			return h.command != commandCanI
+		})
+		if broken := l.waitForReturn(action, expected); len(broken) > 0 {
+			violations = append(violations, fmt.Sprintf("%v did not recover from the action on %s", broken, action.node))
+		}
 	}
-	if broken := l.waitForReturn(action, expected); len(broken) > 0 {
-		return []string{fmt.Sprintf("%v did not recover from the action on %s", broken, action.node)}
-	}
-	return nil
+	return violations
+}
+
+// isAboutReturn reports whether a blocker says that the node may not come back.
+func isAboutReturn(blocker string) bool {
+	return blocker == checks.BlockerReturn || blocker == "time-server-answers"
 }
 
 // waitForReturn waits until the expected components are healthy after an action, and returns those that are not.
@@ -227,13 +242,13 @@ const (
 
 // refusalCriterion explains testRefusal in the summary.
 const refusalCriterion = `A refusal is unnecessary if the test performs the refused action anyway, and the API is served
-without the node within the time predicted for a healthy cluster. After a return or time-server-answers blocker,
-the node must also become healthy again. A refusal is untested if the API was already down, the action was
+without the node within the time predicted for a healthy cluster. The node must also become healthy
+again. A refusal is untested if the API was already down, the action was
 impossible, or the action is a reset, a member removal or a --no-reboot command, whose harm is not an outage.
 Refusing a repair, or a roll of a cluster without faults, is always unnecessary.`
 
 // testRefusal performs the action that vipctl refused, to find out whether the refusal prevented any harm.
-func (l *historyLab) testRefusal(blockers []string) refusalVerdict {
+func (l *historyLab) testRefusal() refusalVerdict {
 	l.T.Helper()
 	h, node, name := l.history, l.target(), "reboot"
 	isFaultFree := l.isFaultFree() || l.isContinuing
@@ -255,6 +270,9 @@ func (l *historyLab) testRefusal(blockers []string) refusalVerdict {
 	if h.command == commandPower || h.variant == "hard" {
 		name = actionCutPower
 	}
+	if h.etcd != "" {
+		name = h.variant
+	}
 	action, isPerformed := l.perform(name, node)
 	if !isPerformed {
 		return refusalUntested
@@ -267,8 +285,7 @@ func (l *historyLab) testRefusal(blockers []string) refusalVerdict {
 		return refusalUntested
 	case apiServed, apiDownAccepted:
 	}
-	doubtsReturn := slices.Contains(blockers, checks.BlockerReturn) || slices.Contains(blockers, "time-server-answers")
-	if doubtsReturn && len(l.waitForReturn(action, l.truth.healthyAt(action.at))) > 0 {
+	if len(l.waitForReturn(action, l.truth.healthyAt(action.at))) > 0 {
 		return refusalJustified
 	}
 	return refusalUnnecessary

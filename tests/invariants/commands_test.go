@@ -68,6 +68,9 @@ func (l *historyLab) arguments(flags ...string) []string {
 	for _, flag := range h.flags {
 		args = append(args, strings.ReplaceAll(flag, "OWNER", l.truth.addresses[l.nodes[roleOwner]]))
 	}
+	if h.command == commandCanI && h.variant == variantDowngrade {
+		return slices.Insert(args, 1, "upgrade", l.target(), "--image", olderImage)
+	}
 	switch h.command {
 	case commandCanI, commandPower:
 		return slices.Insert(args, 1, h.variant, l.target())
@@ -167,6 +170,8 @@ func (l *historyLab) perform(name, node string) (action nodeAction, isPerformed 
 		r = talosctl("service", "kubelet", "restart")
 	case "upgrade":
 		r = talosctl("upgrade", "--image", upgradeImage)
+	case variantDowngrade:
+		r = talosctl("upgrade", "--image", olderImage)
 	case "reset":
 		r = talosctl("reset", "--reboot", "--system-labels-to-wipe", "EPHEMERAL")
 	case "remove":

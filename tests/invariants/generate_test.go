@@ -75,6 +75,9 @@ func generateHistory(seed uint64) history {
 	case commandCanI:
 		h.variant = chooseUniform(random, "reboot", "reboot", "reboot", "reboot", "upgrade", "shutdown", "reset", "remove")
 		stages = []stage{beforeCommand}
+		if random.IntN(6) == 0 {
+			h.planDowngrade(random)
+		}
 	case commandDrill:
 		h.variant = chooseUniform(random, "soft", "soft", "graceful", "graceful", "graceful", "shutdown", "force", "hard")
 		h.targets = []role{roleOwner}
@@ -92,6 +95,9 @@ func generateHistory(seed uint64) history {
 			h.faults = append(h.faults, f)
 		}
 	}
+	if h.command != commandFailover && h.command != commandPower { // these promise nothing about the node's return
+		h.planFirewall(random)
+	}
 	if len(h.faultsAt(beforeCommand)) > 0 && random.IntN(6) == 0 {
 		h.userDelay = 3 * time.Second
 	}
@@ -104,6 +110,9 @@ func (h *history) generateRoll(random *rand.Rand) []stage {
 	h.acceptsSuggestion = random.IntN(2) == 0
 	if second := chooseUniform(random, electionOrder...); second != h.targets[0] && random.IntN(2) == 0 {
 		h.targets = append(h.targets, second)
+	}
+	if h.variant == rollReboot && random.IntN(3) == 0 {
+		h.planDowngrade(random)
 	}
 	if h.variant == rollUpgrade && random.IntN(2) == 0 {
 		node := chooseUniform(random, h.targets...)

@@ -21,6 +21,7 @@ const (
 	roleLast      role = "last"
 	// roleCurrent is the node for which a roll is running its command.
 	roleCurrent role = "current"
+	roleEvery   role = "every node"
 )
 
 // electionOrder lists the roles in the order of the VIP election.
@@ -36,11 +37,14 @@ const (
 	byRollCommand  stage = "by the roll's command"
 )
 
-// faultKind is a lab fault with its arguments.
+// faultKind is a lab fault with its arguments, or a machine configuration patch.
 type faultKind struct {
 	name  string
 	fault string
 	args  map[string]string
+	patch string
+	// hiddenFor is how long nothing can show the fault. A history waits that long only as its userDelay.
+	hiddenFor time.Duration
 }
 
 var (
@@ -111,7 +115,8 @@ const (
 	historyLeaseTTL = 5 * time.Second
 	// upgradeVersion is the Talos version that upgrades request. It differs from lab.DefaultTalosVersion.
 	upgradeVersion = "v1.14.9"
-	upgradeImage   = "ghcr.io/siderolabs/installer:" + upgradeVersion
+	upgradeImage   = installer + upgradeVersion
+	installer      = "ghcr.io/siderolabs/installer:"
 )
 
 // history is one vipctl command and the faults around it, in a new lab.
@@ -124,6 +129,7 @@ type history struct {
 	targets []role
 	leader  role // the etcd leader at the start
 	faults  []plannedFault
+	etcd    etcdState // "" unless the history is a downgrade
 	// flags are additional vipctl flags. The word OWNER is replaced by the address of the VIP owner.
 	flags []string
 	// apiServerStartTime is how long a kube-apiserver takes to become ready. Zero selects the lab's default.
@@ -135,7 +141,8 @@ type history struct {
 	// networkLoss is how long the workstation loses its network, starting networkLossAt after the first confirmation.
 	networkLoss, networkLossAt time.Duration
 
-	withoutKubeconfig bool
+	withoutKubeconfig  bool
+	hasWorkingFirewall bool
 	// acceptsSuggestion makes the user repeat a refused command with the --accept flag that vipctl suggests.
 	acceptsSuggestion bool
 	// continues makes the user undo the faults after a stopped roll, and run roll --continue.
@@ -153,6 +160,12 @@ func (h history) String() string {
 	parts := []string{strings.Join(append(words, h.flags...), " "), "etcd leader " + string(h.leader)}
 	if h.profile != "" {
 		parts = append(parts, "profile "+h.profile)
+	}
+	if h.etcd != "" {
+		parts = append(parts, "etcd "+string(h.etcd))
+	}
+	if h.hasWorkingFirewall {
+		parts = append(parts, "working firewall")
 	}
 	for _, f := range h.faults {
 		parts = append(parts, f.String())

@@ -28,7 +28,8 @@ const replayCommand = "go test -tags integration,slow -count=1 -v ./tests/invari
 //
 //  1. If the API was served before an action, it is served within the predicted time afterward, unless the user
 //     accepted that exact risk.
-//  2. After a reported recovery, everything that was healthy before is healthy, and an upgraded node runs the
+//  2. A node that vipctl allowed to go down comes back, unless the user accepted that risk or nothing could show it.
+//     After a reported recovery, everything that was healthy before is healthy, and an upgraded node runs the
 //     requested version. A roll stops, and an override no longer applies, after something else has failed.
 //  3. A refusal is justified. Unnecessary refusals are counted.
 //  4. A node passes a roll only after the change has taken effect. A bad change reaches at most one node, and a roll
@@ -123,7 +124,7 @@ func (l *historyLab) evaluate(d decision, r *historyResult) {
 	r.decision, r.effects = d, append(r.effects, effects...)
 	r.violations = slices.Concat(r.violations, outages, l.checkRecoveryClaims(d), l.checkNewDamage(d), l.checkReturn(d), l.checkRoll(d))
 	if len(d.refusedBy) > 0 {
-		r.refusal = l.testRefusal(d.refusedBy)
+		r.refusal = l.testRefusal()
 	}
 }
 
@@ -141,7 +142,7 @@ func checkRefusalsWithoutFaults(t *testing.T, results []historyResult) {
 	var healthy, refused int
 	for _, r := range results {
 		// Removing the etcd member of a running node is always refused.
-		if len(r.history.faults) > 0 || r.history.variant == "remove" {
+		if len(r.history.faults) > 0 || r.history.variant == "remove" || r.history.isHarmfulDowngrade() {
 			continue
 		}
 		healthy++

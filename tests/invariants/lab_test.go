@@ -45,6 +45,11 @@ type injection struct {
 	from, to time.Duration
 }
 
+// isDetectableAt reports whether vipctl must have noticed the fault by a time.
+func (i injection) isDetectableAt(at time.Duration) bool {
+	return i.to+max(i.detectionTime(), i.kind.hiddenFor) <= at
+}
+
 // newHistoryLab starts a healthy lab with the profile and the etcd leader that the history requires.
 func newHistoryLab(t *testing.T, h history) *historyLab {
 	t.Helper()
@@ -52,6 +57,9 @@ func newHistoryLab(t *testing.T, h history) *historyLab {
 	spec := profile.spec
 	spec.LeaseTTL, spec.KubeletDelay = historyLeaseTTL, historyKubeletDelay
 	spec.BootTime, spec.APIServerStartTime, spec.UpgradeTime = h.bootTime(), h.apiServerStartTime, h.rebootDelay
+	if h.startsWithOlderVersion() {
+		spec.TalosVersion = olderVersion
+	}
 	l := &historyLab{
 		Lab:      e2etest.NewLabFromSpec(t, spec),
 		history:  h,
@@ -71,6 +79,10 @@ func newHistoryLab(t *testing.T, h history) *historyLab {
 	l.waitUntilHealthy()
 	if profile.prepare != nil {
 		profile.prepare(l)
+	}
+	l.prepareDowngrade()
+	if h.hasWorkingFirewall {
+		l.mustPatchEveryNode(workingFirewallPatch)
 	}
 	candidates := e2etest.Eventually(t, "every node to be in the VIP election", func() ([]string, bool) {
 		candidates := l.truth.candidates()
@@ -124,12 +136,8 @@ func (l *historyLab) injectFaults(s stage) (detectionTime time.Duration) {
 	}
 	l.injected[s] = true
 	for _, f := range faults {
-		request := lab.FaultRequest{Fault: f.kind.fault, Node: l.nodes[f.node], Args: maps.Clone(f.kind.args)}
-		if f.peer != "" {
-			request.Args = map[string]string{lab.FlagFrom: l.nodes[f.peer]}
-		}
 		from := truth.Now()
-		err := l.Inject(l.T.Context(), request)
+		err := l.inject(f)
 		if err != nil && len(l.injections) == 0 {
 			l.T.Fatalf("%s: %v", f, err)
 		}
@@ -137,9 +145,21 @@ func (l *historyLab) injectFaults(s stage) (detectionTime time.Duration) {
 			l.T.Logf("skipped %s: %v", f, err)
 			continue
 		}
-		l.injections = append(l.injections, injection{plannedFault: f, nodeName: request.Node, from: from, to: truth.Now()})
+		l.injections = append(l.injections, injection{plannedFault: f, nodeName: l.nodes[f.node], from: from, to: truth.Now()})
 	}
 	return longestDetectionTime(faults)
+}
+
+func (l *historyLab) inject(f plannedFault) error {
+	node := l.nodes[f.node] // "" for roleEvery
+	if f.kind.patch != "" {
+		return l.patch(node, f.kind.patch)
+	}
+	request := lab.FaultRequest{Fault: f.kind.fault, Node: node, Args: maps.Clone(f.kind.args)}
+	if f.peer != "" {
+		request.Args = map[string]string{lab.FlagFrom: l.nodes[f.peer]}
+	}
+	return l.Inject(l.T.Context(), request)
 }
 
 // nodeAction is an action that disrupted a node.

@@ -30,7 +30,7 @@ func (h *history) planNetworkLoss(random *rand.Rand) {
 
 // isFaultFree reports whether nothing has happened that may stop a command.
 func (l *historyLab) isFaultFree() bool {
-	return len(l.injections) == 0 && l.history.networkLoss != longNetworkLoss
+	return len(l.injections) == 0 && l.history.networkLoss != longNetworkLoss && !l.history.isHarmfulDowngrade()
 }
 
 func (l *historyLab) isNetworkLossDue(confirmed time.Duration) bool {

@@ -32,15 +32,16 @@ type labProfile struct {
 }
 
 var (
-	upgradeVariants = []string{rollUpgrade, rollSchematic}
+	upgradeVariants = []string{rollUpgrade, rollSchematic, variantDowngrade}
 	// adminVariants require the os:admin role.
 	adminVariants = []string{
 		rollUpgrade, rollSchematic, rollAPIServerFlag, rollBadAPIServerFlag, rollBadKubeletFlag, rollBadKubeletField, rollBadEtcdFlag,
+		rollBadFirewall, variantDowngrade,
 	}
 )
 
 var labProfiles = map[string]labProfile{
-	"no-kubeconfig":    {prepare: restrictAccess, spec: lab.Spec{TalosVersion: e2etest.WithoutAnonymousAuth}},
+	"no-kubeconfig":    {prepare: restrictAccess, spec: lab.Spec{TalosVersion: e2etest.WithoutAnonymousAuth}, excludes: []string{variantDowngrade}},
 	"least-role":       {prepare: restrictAccess, excludes: adminVariants},
 	"api-only-at-vip":  {prepare: restrictAccess, hasSlowChecks: true},
 	"etcd-port-closed": {prepare: restrictAccess, hasSlowChecks: true},
@@ -55,8 +56,8 @@ var labProfiles = map[string]labProfile{
 	"vlan":       {spec: lab.Spec{VLAN: 20, VIPs: parseAddresses("10.6.0.50")}},
 	// No release that Talos 1.8 can upgrade to supports the lab's Kubernetes version.
 	"talos-1.8":            {spec: lab.Spec{TalosVersion: "v1.8.4"}, excludes: upgradeVariants},
-	"mixed-patch-releases": {prepare: installOtherPatchRelease},
-	"schematic":            {prepare: installSchematic},
+	"mixed-patch-releases": {prepare: installOtherPatchRelease, excludes: []string{variantDowngrade}},
+	"schematic":            {prepare: installSchematic, excludes: []string{variantDowngrade}},
 
 	"retired-node": {prepare: addRetiredNode},
 

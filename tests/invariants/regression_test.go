@@ -8,11 +8,11 @@ import (
 	"github.com/vipctl/vipctl/tests/e2etest"
 )
 
-// regression is a history that once violated an invariant.
+// regression is a history that once violated an invariant, or that the fix for such a history must not refuse.
 type regression struct {
 	name    string
 	history history
-	// mustAct is true if a refusal fails the test, because the defect appears only after an action.
+	// mustAct is true if a refusal fails the test, because the action is safe or the defect appears only afterward.
 	mustAct bool
 	// isNightly is true for a variant of another history.
 	isNightly bool
@@ -102,6 +102,127 @@ var regressions = []regression{
 		history: history{
 			command: commandDrill, variant: "soft", targets: []role{roleOwner}, leader: roleOwner,
 			flags: []string{"--leader", "other", "--nodes", "OWNER"},
+		},
+		mustAct: true,
+	},
+	{
+		name: "peer port blocked",
+		history: history{
+			command: commandCanI, variant: "reboot", targets: []role{roleLast}, leader: roleOwner,
+			faults: []plannedFault{{kind: peerFirewall, node: roleEvery, stage: beforeCommand}},
+		},
+	},
+	{
+		name: "peer port blocked before a drill",
+		history: history{
+			command: commandDrill, variant: "graceful", targets: []role{roleOwner}, leader: roleLast,
+			faults: []plannedFault{{kind: peerFirewall, node: roleEvery, stage: beforeCommand}},
+		},
+		isNightly: true,
+	},
+	{
+		name: "peer port blocked during the prompt of a roll",
+		history: history{
+			command: commandRoll, variant: rollReboot, targets: []role{roleLast}, leader: roleOwner,
+			faults: []plannedFault{{kind: peerFirewall, node: roleEvery, stage: duringPrompt}},
+		},
+		isNightly: true,
+	},
+	{
+		name: "peer port blocked by a roll",
+		history: history{
+			command: commandRoll, variant: rollBadFirewall, targets: []role{roleLast, roleSuccessor}, leader: roleOwner,
+		},
+		mustAct:   true,
+		isNightly: true,
+	},
+	{
+		name: "peer port blocked only on the target",
+		history: history{
+			command: commandCanI, variant: "reboot", targets: []role{roleLast}, leader: roleOwner,
+			faults: []plannedFault{{kind: peerFirewall, node: roleLast, stage: beforeCommand}},
+		},
+		mustAct: true,
+	},
+	{
+		name: "peer port blocked only on the etcd leader",
+		history: history{
+			command: commandCanI, variant: "reboot", targets: []role{roleLast}, leader: roleOwner,
+			faults: []plannedFault{{kind: peerFirewall, node: roleOwner, stage: beforeCommand}},
+		},
+		mustAct:   true,
+		isNightly: true,
+	},
+	{
+		name: "cloud firewall",
+		history: history{
+			command: commandCanI, variant: "reboot", targets: []role{roleLast}, leader: roleOwner,
+			faults:    []plannedFault{{kind: cloudFirewall, node: roleEvery, stage: beforeCommand}},
+			userDelay: cloudFirewallDetectionTime,
+		},
+		isNightly: true,
+	},
+	{
+		name: "working firewall",
+		history: history{
+			command: commandRoll, variant: rollReboot, targets: []role{roleLast}, leader: roleOwner,
+			hasWorkingFirewall: true,
+		},
+		mustAct: true,
+	},
+	{
+		name: "downgrade of etcd",
+		history: history{
+			command: commandCanI, variant: variantDowngrade, targets: []role{roleLast}, leader: roleOwner,
+			etcd: etcdUpgraded,
+		},
+	},
+	{
+		name: "downgrade of etcd by a roll",
+		history: history{
+			command: commandRoll, variant: variantDowngrade, targets: []role{roleLast}, leader: roleOwner,
+			etcd: etcdUpgraded,
+		},
+		isNightly: true,
+	},
+	{
+		name: "rollback of etcd",
+		history: history{
+			command: commandRoll, variant: rollRollback, targets: []role{roleLast}, leader: roleOwner,
+			etcd: etcdUpgraded,
+		},
+		isNightly: true,
+	},
+	{
+		name: "rollback in the middle of an upgrade",
+		history: history{
+			command: commandRoll, variant: rollRollback, targets: []role{roleLast}, leader: roleOwner,
+			etcd: etcdMidUpgrade,
+		},
+		mustAct: true,
+	},
+	{
+		name: "downgrade in the middle of an upgrade",
+		history: history{
+			command: commandCanI, variant: variantDowngrade, targets: []role{roleLast}, leader: roleOwner,
+			etcd: etcdMidUpgrade,
+		},
+		mustAct:   true,
+		isNightly: true,
+	},
+	{
+		name: "downgrade with a pinned etcd image",
+		history: history{
+			command: commandCanI, variant: variantDowngrade, targets: []role{roleLast}, leader: roleOwner,
+			etcd: etcdPinned,
+		},
+		mustAct: true,
+	},
+	{
+		name: "downgrade after etcd downgrade enable",
+		history: history{
+			command: commandCanI, variant: variantDowngrade, targets: []role{roleLast}, leader: roleOwner,
+			etcd: etcdDowngradeEnabled,
 		},
 		mustAct: true,
 	},

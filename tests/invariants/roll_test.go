@@ -30,6 +30,7 @@ const (
 	rollBadKubeletFlag   = "bad-kubelet-flag"
 	rollBadKubeletField  = "bad-kubelet-field" // Talos accepts the patch, and a controller rejects it
 	rollBadEtcdFlag      = "bad-etcd-flag"
+	rollBadFirewall      = "bad-firewall"
 )
 
 // rollCommands holds the shell command of each variant, which runs after rollScript.
@@ -37,6 +38,9 @@ var rollCommands = map[string]string{
 	rollLateReboot:       "sleep " + lateRebootDelay.String() + "; talosctl -n {} reboot",
 	rollUpgrade:          "talosctl -n {} upgrade --image " + upgradeImage,
 	rollSchematic:        "talosctl -n {} upgrade --image " + e2etest.OtherSchematicImage,
+	variantDowngrade:     "talosctl -n {} upgrade --image " + olderImage,
+	rollRollback:         "talosctl -n {} rollback",
+	rollBadFirewall:      e2etest.PatchCommand(peerPortPatch),
 	rollPatch:            "true",
 	rollRepair:           "true",
 	rollAPIServerFlag:    e2etest.PatchCommand(e2etest.ApiServerFlagPatch),
@@ -56,7 +60,8 @@ const (
 )
 
 func (h history) isNoRebootRoll() bool {
-	return h.command == commandRoll && !slices.Contains([]string{rollReboot, rollLateReboot, rollUpgrade, rollSchematic}, h.variant)
+	rebooting := []string{rollReboot, rollLateReboot, rollUpgrade, rollSchematic, variantDowngrade, rollRollback}
+	return h.command == commandRoll && !slices.Contains(rebooting, h.variant)
 }
 
 // isBadChange reports whether the roll's command does lasting harm to every node that the command reaches.
@@ -102,6 +107,9 @@ func (l *historyLab) rollArguments() []string {
 	}
 	if h.isNoRebootRoll() {
 		args = append(args, "--no-reboot")
+	}
+	if h.etcd != "" { // vipctl cannot know what a shell script is going to install
+		return slices.Concat(args, []string{"--"}, strings.Fields(rollCommands[h.variant]))
 	}
 	return append(args, "--", "sh", "-c", rollScript+"; "+rollCommands[h.variant])
 }
@@ -159,6 +167,8 @@ var rollWeights = []weighted[string]{
 	{value: rollBadKubeletFlag, weight: 1},
 	{value: rollBadKubeletField, weight: 2},
 	{value: rollBadEtcdFlag, weight: 1},
+	{value: rollBadFirewall, weight: 1},
+	{value: variantDowngrade, weight: 3},
 }
 
 // generateRollHistory returns the history of a seed with -rolls.
@@ -188,6 +198,11 @@ func generateRollHistory(seed uint64) history {
 		if random.IntN(4) > 0 {
 			h.faults = []plannedFault{generateFault(random, h.leader, chooseUniform(random, beforeCommand, beforeCommand, duringPrompt))}
 		}
+		if !slices.Contains(labProfiles[h.profile].excludes, rollBadFirewall) {
+			h.planFirewall(random)
+		}
+	case variantDowngrade:
+		h.planDowngrade(random)
 	case rollLateReboot:
 		h.planLateReboot(random, nodes[0], nodes[1])
 	case rollUpgrade, rollSchematic:

@@ -52,7 +52,8 @@ func (l *historyLab) checkEveryTargetChanged(ended time.Duration) (violations []
 			}
 		}
 		reason := l.findOutstandingWork(recoveryClaim{action: action, at: ended})
-		if l.history.variant != rollReboot && !hasActionOn(l.commandStarts, action.node) {
+		hasScript := l.history.variant != rollReboot && l.history.etcd == ""
+		if hasScript && !hasActionOn(l.commandStarts, action.node) {
 			reason = "the command did not run"
 		}
 		if reason != "" {
