@@ -46,7 +46,7 @@ type ClusterStatus struct {
 }
 
 // IsInconclusive reports whether one of the problems may be a failure, for which the evidence is missing.
-func (s ClusterStatus) IsInconclusive() bool { return s.isInconclusive }
+func (c ClusterStatus) IsInconclusive() bool { return c.isInconclusive }
 
 // VIPStatus is the state of one VIP. Owner is empty if no owner is known.
 type VIPStatus struct {

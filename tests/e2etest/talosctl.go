@@ -99,14 +99,12 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 			return err
 		}
 		return awaitShutdown(context.WithoutCancel(ctx), c)
-	case "etcd downgrade":
-		return downgradeEtcd(ctx, c, flags.Arg(2), flags.Arg(3))
 	case "service kubelet":
 		_, err = c.ServiceRestart(ctx, "kubelet")
 		return err
 	}
 	if flags.Arg(0) == "etcd" {
-		return manageEtcd(ctx, c, flags.Arg(1), flags.Arg(2))
+		return manageEtcd(ctx, c, flags.Arg(1), flags.Arg(2), flags.Arg(3))
 	}
 	return nil // a read-only command
 }
@@ -132,8 +130,10 @@ func awaitShutdown(ctx context.Context, c *talosclient.Client) error {
 }
 
 // manageEtcd runs a subcommand of "talosctl etcd". Subcommands that only read do nothing.
-func manageEtcd(ctx context.Context, c *talosclient.Client, subcommand, argument string) (err error) {
+func manageEtcd(ctx context.Context, c *talosclient.Client, subcommand, argument, version string) (err error) {
 	switch subcommand {
+	case "downgrade":
+		return downgradeEtcd(ctx, c, argument, version)
 	case "alarm":
 		_, err = c.EtcdAlarmDisarm(ctx)
 	case "defrag":

@@ -94,7 +94,10 @@ func (s *Etcd) ClusterVersion() EtcdVersion {
 	for _, n := range s.nodes {
 		status := n.LatestEtcd().Value
 		stored, rejected = append(stored, parseEtcdVersion(status.StorageVersion)), append(rejected, rejectedVersion(n))
-		running = append(running, parseEtcdVersion(status.Version), configuredEtcdVersion(n))
+		running = append(running, parseEtcdVersion(status.Version))
+		if status.Version == "" || n.EtcdConfig.Value.Image == "" {
+			running = append(running, configuredEtcdVersion(n))
+		}
 	}
 	return cmp.Or(oldestKnown(stored), oldestKnown(rejected), oldestKnown(running))
 }

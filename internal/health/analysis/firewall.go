@@ -45,16 +45,18 @@ func (f Firewall) BlockedClients(n *cluster.Node) (clients []*cluster.Node) {
 	return clients
 }
 
-// MemberAddresses returns the addresses from which the members may connect to the node, and the node's own peer addresses.
+// MemberAddresses returns the peer addresses of all members, and any other addresses from which they may connect to the node.
 func (f Firewall) MemberAddresses(n *cluster.Node) (addrs []netip.Addr) {
-	for _, destination := range f.peerAddresses(n) {
-		addrs = append(addrs, destination)
-		for _, m := range f.etcd.MembersOrNodes() {
-			if m.Node != nil && m.Node != n {
-				addrs = append(addrs, f.sourceAddresses(m.Node, n, destination)...)
-			}
+	for _, m := range f.etcd.MembersOrNodes() {
+		if m.Node == nil {
+			continue
+		}
+		addrs = append(addrs, f.peerAddresses(m.Node)...)
+		for _, destination := range f.peerAddresses(n) {
+			addrs = append(addrs, f.sourceAddresses(m.Node, n, destination)...)
 		}
 	}
+	addrs = slices.DeleteFunc(addrs, func(addr netip.Addr) bool { return !addr.IsValid() })
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	return slices.Compact(addrs)
 }

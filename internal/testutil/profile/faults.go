@@ -55,6 +55,10 @@ var nodeFaults = map[string]func(i int) snap.Change{
 	"member lists differ":   func(i int) snap.Change { return snap.EditMemberList(i, snap.WithoutLast) },
 	"etcd status forbidden": snap.EtcdStatusForbidden,
 	"inbound peers blocked": snap.BlocksInboundPeers,
+	"downgraded too far":    snap.DowngradedTooFar,
+	"outdated etcd image": func(i int) snap.Change {
+		return together(snap.RunsEtcd(i, "v1.13.9", "3.6.12", "3.6.0"), snap.PinEtcdImage(i, "registry.k8s.io/etcd:v3.4.37"))
+	},
 	"firewall blocks peers": snap.FirewallBlocksPeers,
 	"retransmissions": func(i int) snap.Change {
 		return together(snap.Retransmitting(i, 3, 6), snap.Retransmitting(3, i, 6))

@@ -19,7 +19,7 @@ var ArgumentsCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "all etcd arguments are valid in the current and the next etcd release",
 	Impact:   "etcd cannot start on the node.",
-	Evidence: []diagnosis.Evidence{diagnosis.EtcdConfig.Required()},
+	Evidence: []diagnosis.Evidence{diagnosis.EtcdConfig.Required(), diagnosis.EtcdStatus.If(hasPinnedVersion)},
 	Rules:    []diagnosis.Rule{checkInvalidArguments, checkRemovedFlags, checkPinnedImage, checkPendingSettings},
 	Details: []string{
 		"Talos accepts a machine configuration with invalid `cluster.etcd.extraArgs`. Before Talos 1.15, etcd reads the " +
@@ -116,7 +116,7 @@ func checkRemovedFlags(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 func checkPinnedImage(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	required := d.Etcd.ClusterVersion()
 	for _, n := range d.Nodes.Each() {
-		version := analysis.OverriddenEtcdVersion(n)
+		version := pinnedVersion(n)
 		if !version.IsOlderThan(required) {
 			continue
 		}
@@ -126,6 +126,19 @@ func checkPinnedImage(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 			s.AddEtcdRestart()
 		}
 	}
+}
+
+// pinnedVersion returns the version of the node's etcd image, or 0 if that is known to be the version of its Talos release.
+func pinnedVersion(n *cluster.Node) analysis.EtcdVersion {
+	version := analysis.EtcdVersionOfImage(n.EtcdConfig.Value.Image)
+	if version == analysis.EtcdVersionOfTalos(n.Version.Value.Tag) {
+		return 0
+	}
+	return version
+}
+
+func hasPinnedVersion(d *diagnosis.Diagnosis) bool {
+	return d.Nodes.Any(func(n *cluster.Node) bool { return pinnedVersion(n) != 0 })
 }
 
 // checkPendingSettings reports valid settings that a running etcd has not read. A change of the VIP also updates the

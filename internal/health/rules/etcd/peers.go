@@ -128,17 +128,19 @@ func mayFailToReconnect(d *diagnosis.Diagnosis, n *cluster.Node) bool {
 	return d.Etcd.HasHealthyMember(n) && !analysis.UnassignedPeerAddress(d.Snapshot, d.Etcd.MemberOn(n), n).IsValid()
 }
 
-// checkDroppedConnections reports the nodes that accept no new peer connection. If there are several, the clients may be
-// behind the same firewall. A single node can still dial its peers.
+// checkDroppedConnections reports the nodes that accept no new peer connection. Their clients may be behind the same firewall,
+// because etcd dials the leader far more often than a follower.
 func checkDroppedConnections(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	servers, clients := d.Etcd.Peers.DroppedConnections()
-	switch {
-	case len(servers) > 1:
-		s := found.Add(&newConnectionsDropped, servers...)
-		s.Affected, s.BlockedNodes = clients, text.AppendUnique(s.BlockedNodes, clients...)
-		s.With("blocked", slices.Sorted(slices.Values(s.BlockedNodes)))
-	case len(servers) == 1 && len(d.Etcd.Peers.Filtered) == 0:
-		found.Add(&newConnectionsDropped, servers...).With("blocked", servers).Severity = diagnosis.Warn
+	isOneWay := len(servers) == 1 && len(d.Etcd.Peers.Filtered) > 0
+	if len(servers) == 0 || isOneWay {
+		return
+	}
+	s := found.Add(&newConnectionsDropped, servers...)
+	s.Affected, s.BlockedNodes = clients, text.AppendUnique(s.BlockedNodes, clients...)
+	s.With("blocked", slices.Sorted(slices.Values(s.BlockedNodes)))
+	if len(servers) == 1 { // the node may still be able to dial its peers
+		s.Severity = diagnosis.Warn
 	}
 }
 

@@ -212,12 +212,7 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 	}
 	cause, unmatchedSubnets := analysis.EtcdFailureCause(n), analysis.UnmatchedSubnets(n, n.EtcdConfig.Value.AdvertisedSubnets)
 	if d.Nodes.Boots.IsStarting(n) && len(unmatchedSubnets) == 0 && cause != analysis.Outdated {
-		s := found.Add(&memberInTransition, n.Name).With("stage", cluster.StageBooting)
-		s.Breaks, s.Needs = diagnosis.AllOfNode, diagnosis.EtcdNeeds
-		if len(d.Etcd.Peers.Firewall.BlockedClients(n)) > 0 {
-			s.Needs |= diagnosis.PeerLinks
-		}
-		s.Wait.Elapsed = d.Snapshot.TakenAt.Sub(n.BootTime.Value)
+		reportBootingMember(d, found, n)
 		return
 	}
 	t := &memberStopped
@@ -259,6 +254,15 @@ func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *c
 		return
 	}
 	addRepair(d, s, n)
+}
+
+func reportBootingMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
+	s := found.Add(&memberInTransition, n.Name).With("stage", cluster.StageBooting)
+	s.Breaks, s.Needs = diagnosis.AllOfNode, diagnosis.EtcdNeeds
+	if len(d.Etcd.Peers.Firewall.BlockedClients(n)) > 0 {
+		s.Needs |= diagnosis.PeerLinks
+	}
+	s.Wait.Elapsed = d.Snapshot.TakenAt.Sub(n.BootTime.Value)
 }
 
 // describePreparing returns the reason why the node's etcd service is in the state Preparing.
