@@ -41,6 +41,8 @@ type CollectOptions struct {
 	EtcdResampleDelay time.Duration
 	// ResampleOnlyIfNeeded skips the second sample if the first shows a healthy etcd cluster whose members are in sync.
 	ResampleOnlyIfNeeded bool
+	// EtcdProbes makes CollectAndConfirm check whether the etcd members can open new connections to each other.
+	EtcdProbes bool
 	// VIPHistory makes CollectAndConfirm read the moves of the VIPs from the node logs.
 	VIPHistory bool
 }

@@ -20,6 +20,7 @@ func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks
 		return assessment
 	}
 	d := rules.Diagnose(assessment.Snapshot)
+	hasDroppedPeers := o.findDroppedPeers(ctx, d.Etcd)
 	d.Snapshot.LeaderLeases, d.Snapshot.LeaderLeasesError = o.readLeaderLeases(ctx, d)
 	readsHistory := o.VIPHistory || hasRecentMove(d)
 	if readsHistory {
@@ -27,7 +28,7 @@ func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks
 	}
 	readsLeases := len(d.Snapshot.LeaderLeases) > 0 || d.Snapshot.LeaderLeasesError != ""
 	readsKubernetes := o.explainMissingAgents(ctx, assessment.Snapshot) || readsLeases
-	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) && !readsHistory && !readsKubernetes {
+	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) && !readsHistory && !readsKubernetes && !hasDroppedPeers {
 		return assessment
 	}
 	return checks.Assess(assessment.Snapshot)

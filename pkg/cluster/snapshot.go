@@ -340,6 +340,9 @@ type Node struct {
 	// Tries holds the results of repeated connections to the node's ports. It is empty unless a connection to
 	// some node was slow or failed.
 	Tries []Tries `json:"tries,omitempty"`
+	// DroppedPeers lists the addresses of healthy etcd members that respond to no new connection from this node. It is collected
+	// only if the node's etcd has logged failed probes.
+	DroppedPeers []netip.Addr `json:"droppedPeers,omitempty"`
 	// SilentSince is when another node's etcd began to log that this node's member is unreachable, by the
 	// other node's clock. It is zero if the member is reachable or the log was not read.
 	SilentSince time.Time `json:"silentSince,omitzero"`

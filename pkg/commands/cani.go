@@ -256,7 +256,7 @@ func collectSettled(
 	ctx context.Context, f *factory.Factory, snapshot *snapshotFlags, deadline time.Time,
 ) (assessment *checks.Assessment, live *observer.Observer, err error) {
 	query := func() (*analysis.Nodes, error) {
-		assessment, live, err = snapshot.collectOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Past, QueueIfAdmin: true})
+		assessment, live, err = snapshot.collectOrLoad(ctx, f, observer.CollectOptions{Facts: talos.Past, QueueIfAdmin: true, EtcdProbes: true})
 		if err != nil {
 			return nil, err
 		}

@@ -168,7 +168,7 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 		return nil, 0, err
 	}
 	// A saved snapshot includes the VIP history, because it may be read with --since later.
-	query := observer.CollectOptions{Facts: talos.Past, AllowUnreachable: true, VIPHistory: opts.period > 0 || opts.Save != ""}
+	query := observer.CollectOptions{Facts: talos.Past, AllowUnreachable: true, EtcdProbes: true, VIPHistory: opts.period > 0 || opts.Save != ""}
 	lastReason := ""
 	for deadline := time.Now().Add(opts.Wait); ; {
 		assessment, live, err := opts.collectOrLoad(ctx, f, query)

@@ -50,6 +50,12 @@ func etcdLogQuery(n *cluster.Node) query {
 	}}
 }
 
+// RecentEtcdEvents is like cluster.Node.Past, for only the end of the etcd log. It returns nil if the log cannot be read.
+func (c *Client) RecentEtcdEvents(ctx context.Context, n cluster.Node) []cluster.Event {
+	log, _ := c.Log(ctx, n, "etcd")
+	return parsePastEvents([]byte(log))
+}
+
 // etcdError returns the fatal error in the log of a failing etcd, or else the last message of Talos about the service,
 // or else a current rejection by the peers.
 func etcdError(service cluster.Service, log logTail, digests []cluster.LogDigest) string {

@@ -2,6 +2,8 @@ package talos
 
 import (
 	"context"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/util/pause"
@@ -29,4 +31,28 @@ func (c *Client) WatchPeers(ctx context.Context, route Route, report func([]clus
 		report(peers)
 	}
 	return ctx.Err()
+}
+
+// AwaitDroppedConnections returns those of the peer addresses to which the node's etcd has to repeat a connection attempt within
+// the limit.
+func (c *Client) AwaitDroppedConnections(ctx context.Context, n cluster.Node, peers []netip.Addr, limit time.Duration) (dropped []netip.Addr) {
+	route, err := c.routeTo(n)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	_ = c.WatchPeers(ctx, route, func(connections []cluster.Connection) { // it always ends with an error
+		for _, connection := range connections {
+			addr := connection.Remote.Addr()
+			isRepeated := connection.State == cluster.TCPSynSent && connection.Retransmits > 0
+			if isRepeated && slices.Contains(peers, addr) && !slices.Contains(dropped, addr) {
+				dropped = append(dropped, addr)
+			}
+		}
+		if len(dropped) == len(peers) {
+			cancel()
+		}
+	})
+	return dropped
 }

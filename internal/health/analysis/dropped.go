@@ -10,10 +10,10 @@ import (
 // DroppedConnections returns the nodes that respond to no new peer connection, although their established connections work,
 // and the nodes whose attempts fail. A stateful firewall has that effect. It omits what the Talos firewall explains.
 //
-// etcd dials a connected peer only now and then. One direction must therefore fail in both snapshots, and any other direction
-// in one of them.
+// etcd dials a connected peer only now and then. Unless Node.DroppedPeers confirms a failure, one direction must therefore fail
+// in both snapshots, and any other direction in one of them.
 func (pc *PeerConnections) DroppedConnections() (servers, clients []string) {
-	if pc.etcd.Earlier == nil || len(pc.Partitioned) > 0 {
+	if len(pc.Partitioned) > 0 {
 		return nil, nil
 	}
 	isConfirmed := false
@@ -23,12 +23,15 @@ func (pc *PeerConnections) DroppedConnections() (servers, clients []string) {
 			if !p[1].IsHealthy() || pc.Firewall.Drops(p[0].Node, p[1].Node) {
 				continue
 			}
-			isLasting := now.isDialingDespiteConnection() && before.isDialingDespiteConnection()
-			isRepeated := now.repeatsAttempt() || before.repeatsAttempt() // a slow network does not have to repeat its attempts
-			if isLasting || (isRepeated && now.hasSharedConnection() && !now.haveConnectedSince(before)) {
+			isListed := slices.Contains(p[0].Node.DroppedPeers, PeerAddr(p[1]))
+			fails, isProven := isListed, isListed
+			if !isListed && pc.etcd.Earlier != nil {
+				fails, isProven = now.hasFailedAttempts(before)
+			}
+			if fails {
 				servers, clients = append(servers, p[1].Node.Name), append(clients, p[0].Node.Name)
 			}
-			isConfirmed = isConfirmed || (isLasting && isRepeated)
+			isConfirmed = isConfirmed || isProven
 		}
 	}
 	if !isConfirmed {
@@ -36,6 +39,14 @@ func (pc *PeerConnections) DroppedConnections() (servers, clients []string) {
 	}
 	slices.Sort(servers)
 	return slices.Compact(servers), text.AppendUnique(nil, clients...)
+}
+
+// hasFailedAttempts reports whether the first member's attempts to connect to the second fail, and whether both snapshots show that.
+func (p pair) hasFailedAttempts(before pair) (fails, isProven bool) {
+	isLasting := p.isDialingDespiteConnection() && before.isDialingDespiteConnection()
+	isRepeated := p.repeatsAttempt() || before.repeatsAttempt() // a slow network does not have to repeat its attempts
+	isFutile := isRepeated && p.hasSharedConnection() && !p.haveConnectedSince(before)
+	return isLasting || isFutile, isLasting && isRepeated
 }
 
 // isDialingDespiteConnection reports whether the first member is connected to the second, and waits for a further connection.

@@ -79,3 +79,10 @@ func TestNoNodeIsKnownToReturnWhileItsPeerConnectionsFail(t *testing.T) {
 		}
 	}
 }
+
+func TestDroppedProbesBlockBothEnds(t *testing.T) {
+	p := policyOf(3, snap.EditNode(2, func(n *cluster.Node) { n.DroppedPeers = []netip.Addr{snap.NodeAddr(1)} }))
+	for node, want := range map[string]string{"cp-1": "return?(cp-1)", "cp-2": "return?(cp-2)", "cp-3": ""} {
+		expectBlockers(t, node, p.Blockers(Request{Action: Reboot, Node: node}), want)
+	}
+}

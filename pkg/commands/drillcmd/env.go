@@ -13,7 +13,7 @@ import (
 
 // newEnv loads the configuration and creates the clients, without contacting the cluster.
 func newEnv(f *factory.Factory) (*drillenv.Env, error) {
-	o, err := f.NewObserver(observer.CollectOptions{Facts: talos.Agents, QueueIfAdmin: true})
+	o, err := f.NewObserver(observer.CollectOptions{Facts: talos.Agents, QueueIfAdmin: true, EtcdProbes: true})
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ var PeersCheck = diagnosis.Check{
 		"Port 2380 must be open in both directions between the nodes, and the network must carry full-size packets " +
 			"(MTU).",
 		"A new firewall rule can spare established connections, so that etcd works until a member restarts. vipctl evaluates the " +
-			"rules of the Talos ingress firewall. It detects any other firewall only while connection attempts are pending.",
+			"rules of the Talos ingress firewall. It detects any other firewall once etcd's probes of its peers fail.",
 		"The check is skipped if your role or the Talos version does not allow vipctl to list a node's " +
 			"connections. If a node is unreachable or the request fails, the result is unknown.",
 		"In a three-member cluster, two followers that cannot reach each other both report that they are healthy " +
