@@ -141,6 +141,7 @@ func (t *turn) blockersOfDisruption(call heldCall, isRetry bool) (blockers, earl
 	return slices.DeleteFunc(blockers, func(b checks.Blocker) bool {
 		// The target can share a time server with the other nodes, but needs only its own to boot.
 		isOwn := slices.Equal(b.Nodes(), []string{name}) || b.ID == nodes.TimeServersID
+		isOwn = isOwn || (isFirewall(b) && slices.Contains(b.Nodes(), name))
 		switch {
 		case safety.ConcernsImage(b):
 			return false

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/health/rules/etcd"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/pkg/checks"
 )
@@ -22,6 +23,9 @@ func (t task) mayStartDespite(b checks.Blocker, now *state, node string) bool {
 	if t.isCheckedAfterChanges() && safety.FollowsConfig(b) && isVisible {
 		return true
 	}
+	if isFirewall(b) { // the blocker return covers a node that could not reconnect
+		return len(t.command) > 0 && (!t.runsOnlyTalosctl() || t.planned.has(talosctl.Call.ChangesConfig))
+	}
 	if b.ID != checks.BlockerReturn || safety.ConcernsImage(b) {
 		return false
 	}
@@ -30,6 +34,9 @@ func (t task) mayStartDespite(b checks.Blocker, now *state, node string) bool {
 	}
 	return node == t.reconfiguredBefore && now.isAlreadyDownFor(b, node)
 }
+
+// isFirewall reports whether a blocker is that of the nodes whose Talos firewall blocks etcd's peer port.
+func isFirewall(b checks.Blocker) bool { return b.ID == etcd.PeersID && safety.FollowsConfig(b) }
 
 // isCheckedAfterChanges reports whether the command may repair a node, and the gate is certain to see its reboot.
 func (t task) isCheckedAfterChanges() bool {

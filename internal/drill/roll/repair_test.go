@@ -142,3 +142,26 @@ func TestScriptMayOpenTheFirewallOfOneNodeAtATime(t *testing.T) {
 		})
 	}
 }
+
+func TestAnyChangeMayOpenAFirewallThatEtcdSurvives(t *testing.T) {
+	opened := snap.FirewallAllowsPeers(2, "192.0.2.0/24")
+	for name, tt := range map[string]struct {
+		command string
+		run     func(*script)
+		wantRan string
+	}{
+		"staged":      {stageThenReboot, patchesThenReboots(stageThenReboot, opened), "patch reboot"},
+		"script file": {"./script {}", patchesThenReboots("", opened), "patch reboot"},
+		"mode reboot": {patch + " -m reboot", func(s *script) { s.talosctl("-n cp-2 patch mc -m reboot", func() { s.reboot(2, opened) }) }, "patch"},
+		"no change":   {"./script {}", calling("-n cp-2 reboot"), ""},
+	} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			c.during(0, forever, snap.FirewallBlocksPeers(2))
+			r := c.newRoll(tt.command)
+			r.NoReboot = false
+			if ran, result, err := c.runScript(t, r, tt.run); ran != tt.wantRan || (err == nil) != (ran != "") {
+				t.Errorf("ran %q with the result %s, %v; want %q", ran, result, err, tt.wantRan)
+			}
+		})
+	}
+}
