@@ -157,6 +157,11 @@ func TestAnyChangeMayOpenAFirewallThatEtcdSurvives(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			c.during(0, forever, snap.FirewallBlocksPeers(2))
+			c.applyProfile = func(s *cluster.Snapshot) {
+				if len(s.Nodes[1].PeerFirewall.Value) == 2 { // no rule accepts the peers
+					snap.BlocksInboundPeers(2)(s)
+				}
+			}
 			r := c.newRoll(tt.command)
 			r.NoReboot = false
 			if ran, result, err := c.runScript(t, r, tt.run); ran != tt.wantRan || (err == nil) != (ran != "") {

@@ -45,6 +45,14 @@ func (f Firewall) BlockedClients(n *cluster.Node) (clients []*cluster.Node) {
 	return clients
 }
 
+// HasCutOffClient reports whether a member that the node's firewall blocks has no established connection left to the node.
+func (f Firewall) HasCutOffClient(n *cluster.Node) bool {
+	isOutbound := func(c cluster.Connection) bool { return isAlive(c) && c.Remote.Port() == PeerPort }
+	return slices.ContainsFunc(f.BlockedClients(n), func(client *cluster.Node) bool {
+		return len(f.etcd.index.connectionsOf(client, n, isOutbound)) == 0
+	})
+}
+
 // MemberAddresses returns the peer addresses of all members, and any other addresses from which they may connect to the node.
 func (f Firewall) MemberAddresses(n *cluster.Node) (addrs []netip.Addr) {
 	for _, m := range f.etcd.MembersOrNodes() {

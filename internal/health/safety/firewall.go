@@ -14,10 +14,11 @@ func (p *Policy) firewallSymptom() *diagnosis.Symptom {
 	return analysis.FindFirst(p.diagnosis.Symptoms(), func(s *diagnosis.Symptom) bool { return s.Is(&etcd.FirewallBlocksPeers) })
 }
 
-// checkFirewall blocks the reboots of a drill or roll, which can move the etcd leadership to a node behind a firewall.
+// checkFirewall blocks a drill or roll once a firewall has cost a member its connections to a peer. The action can move the etcd
+// leadership to that peer, through which the member could not renew its leases. Until then, the firewall is only a warning.
 func (p *Policy) checkFirewall(r Request) []Blocker {
 	s := p.firewallSymptom()
-	if s == nil || r.Action == Reconfigure {
+	if s == nil || r.Action == Reconfigure || !p.nodes.Any(p.etcd.Peers.Firewall.HasCutOffClient) {
 		return nil
 	}
 	return p.blockersOf(diagnosis.Symptoms{s})

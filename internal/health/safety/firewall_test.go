@@ -53,8 +53,10 @@ func TestRebootRequiresAFirewallThatLetsEtcdReconnect(t *testing.T) {
 }
 
 func TestFirewallBlocksADrillButNotItsRepair(t *testing.T) {
-	p := policyOf(3, snap.FirewallBlocksPeers(3))
-	expectBlockers(t, "drill", p.Blockers(Request{Action: Reboot, Procedure: Drill, Node: "cp-2"}), "etcd-peers-connected(cp-3)")
+	runCases(t, Request{Action: Reboot, Procedure: Drill, Node: "cp-2"}, map[string]policyCase{
+		"the connections have survived": {policyOf(3, snap.FirewallBlocksPeers(3)), ""},
+		"the connections are lost":      {policyOf(3, snap.FirewallBlocksPeers(3), snap.BlocksInboundPeers(3)), "etcd-peers-connected(cp-3)"},
+	})
 	expectBlockers(t, "repair", policyOf(3, allBlockPeers).Blockers(Request{Action: Reconfigure, Procedure: Roll, Node: "cp-2"}), "")
 }
 

@@ -43,7 +43,8 @@ func (p *Policy) CheckNextDrill(addr netip.Addr) (blockers []Blocker) {
 		request.Node = n.Name
 		blockers = append(blockers, remaining.Blockers(request)...)
 	}
-	return blockers
+	isEtcdSetting := func(b Blocker) bool { return b.followsConfig && b.concernsEtcd } // waiting cannot clear it
+	return slices.DeleteFunc(blockers, isEtcdSetting)
 }
 
 // CheckOwnersAsSuccessors returns the blockers that the present owners would cause as successors, after their VIPs have moved.
