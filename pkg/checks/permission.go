@@ -18,6 +18,7 @@ import (
 //   - Does string: the description for users.
 //   - Leaves bool: whether the node's member leaves etcd permanently.
 //   - Image string: the installer image of an upgrade, if it is known.
+//   - DefaultRelease string: the Talos release that talosctl installs if an upgrade names no image.
 //   - Roles string: the comma-separated roles of the talosconfig that runs an upgrade, if they are known.
 type Action = safety.Action
 

@@ -81,6 +81,9 @@ func TestDoctorRepairsADowngradeWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	l := newRollLab(t, lab.Spec{})
 	l.expectRefusal("--all -- "+toOlderEtcd, "etcd would not start")
+	if release := l.shell("talosctl version --client --short").Stdout; strings.Contains(release, "v1.12.") {
+		l.expectRefusal("--all -- talosctl -n {} upgrade", "pass --image")
+	}
 	for _, node := range []string{"$A", "$B"} {
 		l.mustRun(strings.ReplaceAll(toOlderEtcd, "{}", "$(address "+node+")") + " --force --wait=false")
 	}

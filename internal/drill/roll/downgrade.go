@@ -12,8 +12,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// The safety policy refuses an image whose etcd cannot start. For that, it needs the machine configuration, and the release to
-// which a rollback returns. The regular queries omit both, so a roll reads them only before a call that replaces the image.
+// The safety policy refuses an image whose etcd cannot start. For that, it needs the machine configuration, and the release that the
+// node would boot. The regular queries omit both, so a roll reads them only before a call that replaces the image.
 
 // upcomingCalls returns the calls on which the next query decides.
 func (t *turn) upcomingCalls() (calls callList) {
@@ -59,8 +59,16 @@ func (r *Roll) readPreviousReleases(ctx context.Context, snapshot *cluster.Snaps
 	return byNode
 }
 
-// withTarget adds the image to the action if that is a rollback of the node to a known release.
+// installsDefaultRelease reports whether the calls upgrade a node to the version of talosctl.
+func (l callList) installsDefaultRelease() bool {
+	return l.does(talosctl.Upgrade) && len(l.images()) == 0
+}
+
+// withTarget adds the release that the node would boot to an action whose call does not name it.
 func (s *state) withTarget(action checks.Action, node string) checks.Action {
+	if action.Name == safety.Upgrade.Name && action.Image == "" {
+		action.DefaultRelease = s.defaultRelease
+	}
 	if release := s.previousReleases[node]; action == safety.Rollback && release != "" {
 		action.Image = "installer:" + release
 	}

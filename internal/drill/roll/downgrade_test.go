@@ -3,6 +3,7 @@ package roll
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,6 +27,9 @@ func TestRollRefusesAnImageWhoseEtcdCannotStart(t *testing.T) {
 		"rollback in a script":          {command: opaque, calls: []string{rollback}, previous: "v1.13.9", wantErr: refusal},
 		"rollback of a patch release":   {calls: []string{rollback}, previous: "v1.14.1", wantRan: "rollback"},
 		"rollback to an unknown image":  {calls: []string{rollback}, wantRan: "rollback"},
+		"default of an older talosctl":  {calls: []string{"upgrade -n cp-2"}, wantErr: refusal},
+		"that default in a script":      {command: opaque, calls: []string{"upgrade -n cp-2"}, wantErr: refusal},
+		"refused call in a script":      {command: "sh -c talosctl upgrade -n cp-2", calls: []string{"upgrade -n cp-2"}, wantErr: refusal},
 		"accepted":                      {calls: []string{downgrade}, accept: "return", wantRan: "upgrade"},
 		"accepted in a script":          {command: opaque, calls: []string{rollback}, previous: "v1.13.9", accept: "return", wantRan: "rollback"},
 		"installation, and then reboot": {command: opaque, calls: []string{downgrade + " --no-reboot", "reboot -n cp-2"}, wantRan: "upgrade", wantErr: refusal},
@@ -52,6 +56,7 @@ func TestRollRefusesAnImageWhoseEtcdCannotStart(t *testing.T) {
 			r := c.newRoll(tt.command, strings.Fields(tt.accept)...)
 			r.NoReboot = false
 			r.Env.ReadPreviousRelease = func(context.Context, cluster.Node) string { return tt.previous }
+			r.Env.ReadTalosctlRelease = func(context.Context) string { return "v1.13.9" }
 			r.Env.ReadLayout = func(context.Context, cluster.Node) (cluster.ConfigLayout, error) {
 				c.mu.Lock()
 				defer c.mu.Unlock()
@@ -73,6 +78,9 @@ func TestRollRefusesAnImageWhoseEtcdCannotStart(t *testing.T) {
 			})
 			if ran != tt.wantRan || (result == chaos.ResultPass) != (tt.wantErr == "") || !strings.Contains(fmt.Sprint(err), tt.wantErr) {
 				t.Errorf("ran %q with the result %s, %v; want %q, and the error %q", ran, result, err, tt.wantRan, tt.wantErr)
+			}
+			if ran == "" && slices.Contains(c.caveats, reinstallWarning) {
+				t.Errorf("caveats = %q; want none about an installation", c.caveats)
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/drill/shim"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/child"
 )
 
@@ -171,6 +172,21 @@ func (c *Command) findTalosctl() string {
 		return ""
 	}
 	return path
+}
+
+// TalosctlRelease implements Env.ReadTalosctlRelease. The command's directory can select the version, as with mise or asdf.
+func (c *Command) TalosctlRelease(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	cmd := child.Command(ctx, c.findTalosctl(), "version", "--client", "--short")
+	cmd.Dir = c.Directory
+	output, _ := cmd.Output() // an unknown version is no blocker
+	for word := range strings.FieldsSeq(string(output)) {
+		if release := safety.TalosRelease(word); release != "" {
+			return release
+		}
+	}
+	return ""
 }
 
 // useShim makes a command that has not started call talosctl through the shim.

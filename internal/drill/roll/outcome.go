@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -43,7 +44,9 @@ func (s *step) recordResult() {
 	n := t.latest.find(t.node)
 	if n != nil && analysis.TalosAPIResponds(n) {
 		s.caveats = slices.Concat(s.caveats, t.describeSideEffects(n))
-		if t.failure != nil && s.mayReinstall() {
+		_, isBlocked := errors.AsType[*checks.BlockedError](t.failure)
+		wasRefused := isBlocked && !t.observed.does(talosctl.Upgrade)
+		if t.failure != nil && s.mayReinstall() && !wasRefused {
 			s.caveats = append(s.caveats, reinstallWarning+s.rebootAdvice())
 		}
 	}

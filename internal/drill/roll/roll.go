@@ -63,6 +63,8 @@ type Env struct {
 	ReadLayout func(context.Context, cluster.Node) (cluster.ConfigLayout, error)
 	// ReadPreviousRelease returns the Talos release to which a node rolls back, or "" if that is unknown.
 	ReadPreviousRelease func(context.Context, cluster.Node) string
+	// ReadTalosctlRelease returns the version of the talosctl that the shim runs, or "" if that is unknown.
+	ReadTalosctlRelease func(context.Context) string
 	// ProbeEndpoint resolves and probes a cluster endpoint.
 	ProbeEndpoint func(ctx context.Context, snapshot *cluster.Snapshot, endpoint string) regression.EndpointProbe
 	// Confirm reports new problems, and returns ErrDeclined if the user does not want to continue with the next node.
@@ -166,6 +168,9 @@ func (r *Roll) collect(ctx context.Context, upcoming callList) (*state, error) {
 		collected.Snapshot = r.withLayouts(ctx, collected.Snapshot)
 	}
 	now := r.compare(ctx, collected)
+	if upcoming.installsDefaultRelease() && r.Env.ReadTalosctlRelease != nil {
+		now.defaultRelease = r.Env.ReadTalosctlRelease(ctx)
+	}
 	if upcoming.does(talosctl.Rollback) {
 		now.previousReleases = r.readPreviousReleases(ctx, collected.Snapshot)
 	}

@@ -26,8 +26,9 @@ type state struct {
 	diagnosis *diagnosis.Diagnosis
 	policy    *safety.Policy
 	queryTime time.Duration
-	// previousReleases is set only before a rollback (see downgrade.go).
-	previousReleases map[string]string
+	// These fields are set only before a call that needs them (see downgrade.go).
+	previousReleases map[string]string // by node
+	defaultRelease   string
 	// The remaining fields are relative to the baseline of the roll.
 	problems    []regression.Problem
 	removedVIPs []netip.Addr

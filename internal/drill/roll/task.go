@@ -55,7 +55,11 @@ func (t task) request(action checks.Action, node string) checks.Request {
 
 // plannedBlockers returns the blockers of the planned action on a node, once the given nodes are repaired.
 func (t task) plannedBlockers(now *state, node string, repairs ...string) []checks.Blocker {
-	request := t.request(now.withTarget(t.action(), node), node)
+	action := now.withTarget(t.action(), node)
+	if !t.runsOnlyTalosctl() { // a script can run another talosctl
+		action.DefaultRelease = ""
+	}
+	request := t.request(action, node)
 	request.Repairs = repairs
 	return slices.DeleteFunc(now.policy.Blockers(request), func(b checks.Blocker) bool { return t.mayStartDespite(b, now, node) })
 }

@@ -1,6 +1,7 @@
 package safety
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -13,7 +14,7 @@ const etcdDowngradeSince = 11
 
 // checkEtcdDowngrade blocks an upgrade or a rollback to a Talos release whose etcd cannot start in this cluster.
 func (p *Policy) checkEtcdDowngrade(action Action, node string) []Blocker {
-	n, release := p.snapshot.Node(node), ParseImage(action.Image).Version
+	n, release := p.snapshot.Node(node), cmp.Or(ParseImage(action.Image).Version, action.DefaultRelease)
 	next, required := analysis.EtcdVersionOfTalos(release), p.etcd.ClusterVersion()
 	if n == nil || !next.IsOlderThan(required) || hasPinnedEtcd(n, required) {
 		return nil
@@ -23,8 +24,12 @@ func (p *Policy) checkEtcdDowngrade(action Action, node string) []Blocker {
 		b.Certain = false
 		b.Reason += ". A pinned etcd image would prevent that, but vipctl cannot read the machine configuration"
 	}
+	fix := p.downgradeFix(n, next, required)
+	if action.DefaultRelease != "" {
+		fix = "pass --image, because talosctl otherwise installs its own version"
+	}
 	b.concernsImage, b.concernsEtcd, b.followsConfig = true, true, true
-	return []Blocker{b.causedBy(node).withFaults("etcd downgrade").WithFix(p.downgradeFix(n, next, required))}
+	return []Blocker{b.causedBy(node).withFaults("etcd downgrade").WithFix(fix)}
 }
 
 // hasPinnedEtcd reports whether the node keeps an etcd that is not known to be too old, whichever Talos release it boots.

@@ -15,6 +15,8 @@ type Action struct {
 	Leaves bool
 	// Image is the installer image of an upgrade or a rollback, or "" if it is unknown.
 	Image string
+	// DefaultRelease is the Talos release that talosctl installs if an upgrade names no image, or "" if it is unknown.
+	DefaultRelease string
 	// Roles lists the roles of the talosconfig that runs an upgrade, separated by commas. It is "" if they are unknown.
 	Roles string
 }

@@ -77,21 +77,22 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 	}
 	o.NamedVIPs, d.env.Observer.NamedVIPs = d.env.Observer.NamedVIPs, nil // they have been validated, and the command may remove them
 	o.Env = roll.Env{
-		ProbeEndpoint:  d.env.ProbeEndpoint,
-		Confirm:        d.confirmProblems,
-		World:          d.newWorld(),
-		VIPs:           d.env.AllVIPs(),
-		RunDirectory:   d.run.Path,
-		Roles:          d.env.Observer.Talosconfig.Roles(),
-		Collect:        d.env.CollectState,
-		ReadConfig:     d.env.Observer.Talos.MachineConfig,
-		ReadLayout:     d.env.Observer.Talos.ConfigLayout,
-		StartCommand:   command.Start,
-		SuspendCommand: command.Suspend,
-		ProtectCommand: command.Protect,
-		Save:           func(p runstate.Progress) error { return d.run.KeepRoll(p) },
-		OnOutcome:      func(out chaos.Outcome, caveats []string) { o.recordNode(ctx, d, out, caveats) },
-		Abandon:        d.abandon,
+		ProbeEndpoint:       d.env.ProbeEndpoint,
+		Confirm:             d.confirmProblems,
+		World:               d.newWorld(),
+		VIPs:                d.env.AllVIPs(),
+		RunDirectory:        d.run.Path,
+		Roles:               d.env.Observer.Talosconfig.Roles(),
+		Collect:             d.env.CollectState,
+		ReadConfig:          d.env.Observer.Talos.MachineConfig,
+		ReadLayout:          d.env.Observer.Talos.ConfigLayout,
+		StartCommand:        command.Start,
+		SuspendCommand:      command.Suspend,
+		ProtectCommand:      command.Protect,
+		Save:                func(p runstate.Progress) error { return d.run.KeepRoll(p) },
+		OnOutcome:           func(out chaos.Outcome, caveats []string) { o.recordNode(ctx, d, out, caveats) },
+		Abandon:             d.abandon,
+		ReadTalosctlRelease: command.TalosctlRelease,
 		ReadPreviousRelease: func(ctx context.Context, n cluster.Node) string {
 			if release := d.env.Observer.Talos.PreviousRelease(ctx, n); release != "" {
 				return release
