@@ -112,15 +112,18 @@ func (d *Diagnosis) isDirectServer(server string) bool {
 
 // patchWorkerSteps returns the steps that patch the workers that a node has discovered. vipctl does not query workers.
 func patchWorkerSteps(n *cluster.Node, patch configpatch.Patch) []remedy.Step {
-	workers, instruction := workerAddresses(n), "Patch the workers, one at a time:"
+	workers := workerAddresses(n)
 	isWorker := func(peer cluster.PeerAddress) bool { return !peer.ControlPlane }
 	if len(n.Discovery.Value) > 1 && !slices.ContainsFunc(n.Discovery.Value, isWorker) { // discovery works, and lists no worker
 		return nil
 	}
 	if len(workers) == 0 || len(workers) > maxWorkerCommands {
-		workers, instruction = []string{"WORKER"}, "If the cluster has workers, patch each WORKER, one at a time:"
+		return remedy.AsAlternatives([]remedy.Step{
+			remedy.Instruction("If the cluster has workers, patch each WORKER, one at a time:"),
+			remedy.Command("talosctl").WithArgs(patchArgs("WORKER", patch)),
+		})
 	}
-	steps := []remedy.Step{remedy.Instruction(instruction)}
+	steps := []remedy.Step{remedy.Instruction("Patch the workers, one at a time:")}
 	for _, worker := range workers {
 		steps = append(steps, remedy.Command("talosctl").WithArgs(patchArgs(worker, patch)))
 	}

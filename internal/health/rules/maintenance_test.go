@@ -70,6 +70,7 @@ func TestCommandsThatNeedADecisionAreAlternatives(t *testing.T) {
 	failedAfterEdit := snap.Healthy(3, snap.EtcdStopped(3), etcdFailed, snap.ForEachNode(configChanged), configChangedAgo(3, 2*time.Minute))
 	for command, s := range map[string]*cluster.Snapshot{
 		"bootstrap":        snapshot(t, "../causes/bootstrap-forgotten"),
+		"vipctl roll":      snapshot(t, "../causes/generator-drops-the-vip"),
 		"rollback":         snap.Healthy(3, snap.SetTalosRelease(3, "v1.14.1"), kubeletFails),
 		"uncordon":         snap.Healthy(3, isCordoned(3)),
 		"remove-member a4": snap.Healthy(5, snap.PoweredOff(4), snap.PoweredOff(5)),

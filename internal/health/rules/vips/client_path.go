@@ -78,7 +78,7 @@ func adviseOnEndpoint(d *diagnosis.Diagnosis, s *diagnosis.Symptom, endpoint clu
 	if hasNoVIP && subnet.IsValid() && d.Snapshot.EndpointServer.Value.Reason == cluster.NoConnection {
 		s.Evidence += " {target} is in the nodes' subnet, but no node has a VIP configured."
 		s.AddFix("If a load balancer should have {target}, check that host. Otherwise, add the VIP to each control plane node.")
-		s.Steps = d.AddVIPSteps(endpoint.Addresses[0], d.Nodes.Each())
+		s.Steps = remedy.AsAlternatives(d.AddVIPSteps(endpoint.Addresses[0], d.Nodes.Each()))
 		return
 	}
 	s.AddFix("Check the host at {target}. A load balancer must pass TCP through to the kube-apiservers without terminating TLS.")

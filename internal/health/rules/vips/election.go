@@ -67,7 +67,7 @@ var (
 			"Run doctor with the os:admin role, or check that the VIP is configured on an interface that exists and is up:",
 			listInterfaces,
 			"If it is, a reboot restores the finalizer. Reboot one node at a time, and the owner last. Start with:",
-			"$ vipctl roll {node}",
+			"? vipctl roll {node}",
 		},
 	}
 	electionPending = diagnosis.Type{
