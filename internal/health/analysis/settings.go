@@ -36,6 +36,10 @@ func RunsTalosMinorAtLeast(n *cluster.Node, release int) bool {
 	return ok && (version.Major > 1 || version.Minor >= uint64(release))
 }
 
+// ClientDrainSince is the first minor release of Talos 1 that leaves the drain of an upgrade to talosctl. Earlier releases drain
+// the node themselves, and proceed if that fails.
+const ClientDrainSince = 13
+
 // RestartsEtcdOnChange reports whether Talos restarts the node's etcd as soon as the etcd image, arguments, listen subnets
 // or trusted CAs change. The nodes do not coordinate these restarts (internal/app/machined/pkg/controllers/etcd/service.go).
 // Releases before 1.15 apply such a change at the next boot. The controllers that do so also report the etcd membership.

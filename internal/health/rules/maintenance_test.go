@@ -20,6 +20,7 @@ func isCordoned(i int) snap.Change {
 // doctor's output is in testdata/doctor-drains.txt.
 func TestUnfinishedDrainIsOneProblem(t *testing.T) {
 	onCurrentRelease := snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosRelease(i, "v1.14.5") })
+	onOldRelease := snap.ForEachNode(func(i int) snap.Change { return snap.SetTalosRelease(i, "v1.12.11") })
 	isUpgraded := snap.SetTalosRelease(2, "v1.14.6")
 	expectProblems(t, "doctor-drains.txt", []doctorCase{
 		{name: "the second node", snapshot: snap.Healthy(3, onCurrentRelease, isUpgraded, isCordoned(3)), problems: "warn versions-alike []"},
@@ -31,6 +32,11 @@ func TestUnfinishedDrainIsOneProblem(t *testing.T) {
 		{
 			name: "the upgraded node was not uncordoned", snapshot: snap.Healthy(3, onCurrentRelease, isUpgraded, isCordoned(2)),
 			problems: "warn versions-alike []; note nodes-ready [cp-2]",
+		},
+		{
+			name:     "Talos 1.12 proceeds after a failed drain",
+			snapshot: snap.Healthy(3, onOldRelease, snap.SetTalosRelease(2, "v1.13.11"), isCordoned(3)),
+			problems: "warn versions-alike []; note nodes-ready [cp-3]",
 		},
 	})
 

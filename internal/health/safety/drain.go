@@ -14,9 +14,6 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// clientDrainSince is the first minor release of Talos 1 that leaves the drain of an upgrade to talosctl.
-const clientDrainSince = 13
-
 // Drain holds the talosctl flags that decide how a node is drained. The zero value is an upgrade without flags.
 type Drain struct {
 	IsReboot    bool // reboot --drain
@@ -29,7 +26,7 @@ type Drain struct {
 // isByNode reports whether the node is known to use the legacy upgrade method, which ignores --drain and --no-reboot.
 func (d Drain) isByNode(n *cluster.Node) bool {
 	release, isKnown := analysis.ParseRelease(n.Version.Value.Tag)
-	isOldRelease := isKnown && release.Minor < clientDrainSince
+	isOldRelease := isKnown && release.Minor < analysis.ClientDrainSince
 	return !d.IsReboot && (d.IsLegacy || isOldRelease)
 }
 
@@ -49,7 +46,7 @@ func DescribeBlockedDrain(d Drain, n *cluster.Node, budgets []string) string {
 	if d.isByNode(n) {
 		return fmt.Sprintf("Draining %s would violate %s. Talos %s.", n.Name, names, stopsPods)
 	}
-	if !d.IsReboot && !analysis.RunsTalosMinorAtLeast(n, clientDrainSince) { // the release is unknown
+	if !d.IsReboot && !analysis.RunsTalosMinorAtLeast(n, analysis.ClientDrainSince) { // the release is unknown
 		return fmt.Sprintf("Draining %s may be blocked by %s. Before 1.13, Talos %s.", n.Name, names, stopsPods)
 	}
 	return fmt.Sprintf("Draining %s would be blocked by %s.", n.Name, names)

@@ -22,10 +22,11 @@ const listBudgets = "$ kubectl get poddisruptionbudgets -A"
 // checkCordons reports the cordoned nodes. It follows checkVersions, because a cordon can explain an incomplete upgrade.
 func checkCordons(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 	names := d.Nodes.NamesMatching(func(n *cluster.Node) bool { return n.Cordoned.Value })
-	awaitsUpgrade := func(n *cluster.Node) bool {
-		return n.Cordoned.Value && d.Nodes.Any(func(other *cluster.Node) bool { return analysis.RunsNewerTalos(other, n) })
+	mayHaveStopped := func(n *cluster.Node) bool {
+		awaitsUpgrade := d.Nodes.Any(func(other *cluster.Node) bool { return analysis.RunsNewerTalos(other, n) })
+		return n.Cordoned.Value && awaitsUpgrade && analysis.RunsTalosMinorAtLeast(n, analysis.ClientDrainSince)
 	}
-	if upgrade, stopped := findStoppedUpgrade(d, found), d.Nodes.NamesMatching(awaitsUpgrade); upgrade != nil && len(stopped) > 0 {
+	if upgrade, stopped := findStoppedUpgrade(d, found), d.Nodes.NamesMatching(mayHaveStopped); upgrade != nil && len(stopped) > 0 {
 		adviseOnStoppedDrain(d, upgrade, stopped)
 		note := found.Add(&cordoned, stopped...)
 		note.CoveredBy, note.Variant, note.Steps = upgrade, "upgrade", uncordonSteps(d, stopped)
