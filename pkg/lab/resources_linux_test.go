@@ -143,7 +143,7 @@ var ownerResources = []resourceCase{
 		kind:   "etcdspec",
 		ids:    []string{"etcd"},
 		owner:  "etcd.SpecController",
-		fields: []string{"name: $NODE", "- $IP", "image: registry.k8s.io/etcd:v3.6.12", "extraArgs: {}"},
+		fields: []string{"name: $NODE", "- $IP", "image: registry.k8s.io/etcd:3.7.5", "extraArgs: {}"},
 	},
 	{
 		kind:   "etcdconfig",
