@@ -44,7 +44,7 @@ var exceptions = []Exception{
 	{"five-nodes", "retransmissions", "can-i", quorumIsConnected},
 	{"five-nodes", "peers not asked", "doctor preflight recovery", quorumIsConnected},
 	{"five-nodes", "Talos API times out", "can-i", "timeouts to two nodes point to the path from this machine"},
-	{"talos-1.8", "an argument of etcd is gone", "etcd doctor can-i preflight recovery roll", "etcd supports the flag before Talos 1.11"},
+	{"talos-1.8", "an argument of etcd is gone", "etcd doctor can-i preflight roll", "etcd supports the flag before Talos 1.11"},
 	{"talos-1.8", "kube-apiserver killed", "doctor", "the warning is about a bug of Talos 1.12 and later"},
 
 	{"failing-extension", "kube-apiserver killed", "doctor", "the advice to upgrade is only a note while a node is not ready"},
