@@ -58,8 +58,10 @@ func TestMachineConfigHasAllDocuments(t *testing.T) {
 	} {
 		runWithNetwork(t, func(t *testing.T, w *talostest.Network) {
 			active, err := protobuf.Unmarshal(&cosiapi.Resource{
-				Metadata: &cosiapi.Metadata{Namespace: config.NamespaceName, Type: config.MachineConfigType, Id: config.ActiveID, Version: "1", Phase: "running"},
-				Spec:     &cosiapi.Spec{YamlSpec: tt.spec},
+				Metadata: &cosiapi.Metadata{
+					Namespace: config.NamespaceName, Type: config.MachineConfigType, Id: config.ActiveID, Version: "1", Phase: "running",
+				},
+				Spec: &cosiapi.Spec{YamlSpec: tt.spec},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -89,8 +91,11 @@ func TestParseConfigLayoutOfOtherReleases(t *testing.T) {
 			spec: "version: v1alpha1\n---\nkind: KubeAPIServerConfig\ncertExtraSANs: [a]\nextraArgs: {service-account-issuer: [b, c]}\n---\n",
 			want: cluster.ConfigLayout{Kinds: []string{"KubeAPIServerConfig"}, CertSANs: []string{"a"}, HasTokenArguments: true},
 		},
-		"pinned etcd image": {spec: "cluster: {etcd: {image: a}}\n---\nkind: Other\nimage: b", want: cluster.ConfigLayout{Kinds: []string{"Other"}, EtcdImage: "a"}},
-		"etcd document":     {spec: "kind: EtcdMemberConfig\nimage: a", want: cluster.ConfigLayout{Kinds: []string{"EtcdMemberConfig"}, EtcdImage: "a"}},
+		"pinned etcd image": {
+			spec: "cluster: {etcd: {image: a}}\n---\nkind: Other\nimage: b",
+			want: cluster.ConfigLayout{Kinds: []string{"Other"}, EtcdImage: "a"},
+		},
+		"etcd document": {spec: "kind: EtcdMemberConfig\nimage: a", want: cluster.ConfigLayout{Kinds: []string{"EtcdMemberConfig"}, EtcdImage: "a"}},
 		"arguments of another program": {
 			spec: "kind: FutureConfig\nextraArgs: [api-audiences]",
 			want: cluster.ConfigLayout{Kinds: []string{"FutureConfig"}},
