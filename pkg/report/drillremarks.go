@@ -169,6 +169,8 @@ func (r *DrillReport) resumeLines() []string {
 	left := text.List(r.Roll.Left)
 	command := cmp.Or(r.Roll.ResumeCommand, remedy.Renderer{Context: r.Context}.Line(r.Roll.resumeStep(r.RunID))) // older reports lack the field
 	switch {
+	case r.Roll.ReplacedBy != "":
+		return []string{"Roll " + r.Roll.ReplacedBy + " has replaced this roll. To process " + left + ", start a new roll."}
 	case r.Roll.CommandAffectsOtherNodes:
 		return []string{"Correct the command, and then start a new roll: " + command}
 	case len(r.Drills) > 0 && r.Drills[len(r.Drills)-1].Result.Stops():

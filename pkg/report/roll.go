@@ -29,6 +29,8 @@ type Roll struct {
 	CommandAffectsOtherNodes bool `json:"commandAffectsOtherNodes,omitempty"`
 	// ResumeCommand processes the remaining nodes. It is omitted if no node remains, or the roll never started.
 	ResumeCommand string `json:"resumeCommand,omitempty"`
+	// ReplacedBy is the ID of a later roll whose change ResumeCommand could revert. Only "vipctl runs show" sets it.
+	ReplacedBy string `json:"replacedBy,omitempty"`
 	// NewProblems are the problems that the cluster had at the end of the run, but not before the roll.
 	NewProblems []RollProblem `json:"newProblems,omitempty"`
 }

@@ -102,6 +102,14 @@ func TestRollReport(t *testing.T) {
 	}
 }
 
+func TestReplacedRollHasNoResumeLine(t *testing.T) {
+	r := sampleRoll()
+	r.Roll.ReplacedBy = "01JNLATER"
+	if out := render(t, Style{}, Table, r); strings.Contains(out, "--continue") || !strings.Contains(out, "01JNLATER") {
+		t.Errorf("want the later roll instead of a command that resumes:\n%s", out)
+	}
+}
+
 // A dry run disrupts no nodes, so the report shows only their order.
 func TestRollDryRun(t *testing.T) {
 	r := NewDrillReport("192.0.2.50", "01JNABCDEF", "", true, Anchor{Wall: sampleTime})

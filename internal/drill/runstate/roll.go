@@ -118,17 +118,55 @@ func FindRoll(name, clusterID string) (found *runs.Run, progress Progress) {
 	return found, progress
 }
 
-// FindStoppedRoll returns the ID of the cluster's most recent roll that has remaining nodes, or "". It ignores the runs of
-// earlier releases, which do not show whether a later run has continued them.
+// FindStoppedRoll returns the ID of the cluster's most recent roll that has remaining nodes. It returns "" if there is none, or a
+// later roll has replaced that roll. It ignores the runs of earlier releases, which do not show whether a later run has
+// continued them.
 func FindStoppedRoll(clusterID string) string {
 	isFinished := map[string]bool{"": true}
-	for _, progress := range RollsOfCluster(runs.All(), clusterID) {
-		if len(progress.Left) > 0 && !isFinished[progress.ID] {
-			return progress.ID
+	for run, progress := range RollsOfCluster(runs.All(), clusterID) {
+		if len(progress.Left) == 0 || isFinished[progress.ID] {
+			isFinished[progress.ID] = true
+			continue
 		}
-		isFinished[progress.ID] = true
+		if FindReplacement(run, progress) != "" {
+			return ""
+		}
+		return progress.ID
 	}
 	return ""
+}
+
+// FindReplacement returns the ID of a later roll whose change a stopped roll could revert, or "".
+func FindReplacement(run *runs.Run, stopped Progress) string {
+	for laterRun, later := range RollsOfCluster(runs.All(), stopped.Cluster) {
+		if laterRun.ID <= run.ID {
+			break
+		}
+		if later.ID != cmp.Or(stopped.ID, run.ID) && later.replaces(stopped) {
+			return cmp.Or(later.ID, laterRun.ID)
+		}
+	}
+	return ""
+}
+
+// replaces reports whether a roll has done more than repair the nodes on which an earlier roll has acted.
+func (p Progress) replaces(earlier Progress) bool {
+	mayBeRepair := !p.IsForAllNodes && (p.NoReboot || len(p.Command) == 0)
+	return slices.ContainsFunc(p.touchedNodes(), func(name string) bool {
+		return !mayBeRepair || !slices.Contains(earlier.touchedNodes(), name)
+	})
+}
+
+// touchedNodes returns the nodes on which the roll has acted.
+func (p Progress) touchedNodes() []string {
+	names := slices.Clone(p.Done)
+	for _, change := range p.Changes {
+		names = append(names, change.Node)
+	}
+	if p.Attempt != nil {
+		names = append(names, p.Attempt.Node.Name)
+	}
+	return names
 }
 
 // ReleaseBeforeUpgrade returns the Talos release that a node ran before the last roll that replaced its image. It returns "" if

@@ -1,6 +1,7 @@
 package runstate
 
 import (
+	"encoding/json"
 	"os"
 	"testing"
 
@@ -9,24 +10,66 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-func TestFindRoll(t *testing.T) {
-	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+func useTemporaryState(t *testing.T) {
+	home := xdg.StateHome
 	xdg.StateHome = t.TempDir()
-	// first is the first run of the roll, or nil for a run that begins a roll.
-	save := func(first *runs.Run, p Progress) *runs.Run {
-		run, err := runs.Begin()
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer run.Close()
-		if p.ID = run.ID; first != nil {
-			p.ID = first.ID
-		}
-		if err := run.KeepRoll(p); err != nil {
-			t.Fatal(err)
-		}
-		return run
+	t.Cleanup(func() { xdg.StateHome = home })
+}
+
+// saveRun stores a run of a roll. first is the first run of that roll, or nil for a run that begins a roll.
+func saveRun(t *testing.T, first *runs.Run, p Progress) *runs.Run {
+	t.Helper()
+	run, err := runs.Begin()
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer run.Close()
+	if p.ID = run.ID; first != nil {
+		p.ID = first.ID
+	}
+	if err := run.KeepRoll(p); err != nil {
+		t.Fatal(err)
+	}
+	return run
+}
+
+func decodeProgress(t *testing.T, source string) (p Progress) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(source), &p); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func TestReplacedRollIsNotSuggested(t *testing.T) {
+	const stopped = `{"done": ["cp-2"], "left": ["cp-3", "cp-1"], "command": ["upgrade"], "attempt": {"node": {"name": "cp-3"}}}`
+	for name, tt := range map[string]struct {
+		later      string
+		isReplaced bool
+	}{
+		"upgrade of all nodes":       {`{"done": ["cp-1", "cp-2", "cp-3"], "command": ["upgrade"], "isForAllNodes": true}`, true},
+		"upgrade of the failed node": {`{"done": ["cp-3"], "command": ["upgrade"]}`, true},
+		"patch of an untouched node": {`{"done": ["cp-1"], "command": ["patch"], "noReboot": true}`, true},
+		"repair of changed nodes":    {`{"done": ["cp-2", "cp-3"], "command": ["patch"], "noReboot": true}`, false},
+		"reboot of the failed node":  {`{"done": ["cp-3"]}`, false},
+		"roll that changed nothing":  {`{"command": ["upgrade"], "isForAllNodes": true}`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			useTemporaryState(t)
+			want := saveRun(t, nil, decodeProgress(t, stopped)).ID
+			if saveRun(t, nil, decodeProgress(t, tt.later)); tt.isReplaced {
+				want = ""
+			}
+			if got := FindStoppedRoll(""); got != want {
+				t.Errorf("FindStoppedRoll() = %q; want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestFindRoll(t *testing.T) {
+	useTemporaryState(t)
+	save := func(first *runs.Run, p Progress) *runs.Run { return saveRun(t, first, p) }
 	stopped, finished := Progress{Cluster: "a", Left: []string{"cp-1"}}, Progress{Cluster: "a"}
 	released := save(&runs.Run{}, stopped)
 	first := save(nil, stopped)

@@ -79,3 +79,12 @@ func newFinishedError(id, stoppedID string, renderer remedy.Renderer) error {
 	}
 	return usererr.WithCommandHint(err, "to resume the most recent roll that has stopped, run", renderer.Command("vipctl roll --continue %s", stoppedID))
 }
+
+// describeReplacement returns a warning if a later roll has replaced a stopped roll. run is a run of the stopped roll.
+func describeReplacement(run *runs.Run, stopped runstate.Progress) (warnings []string) {
+	id := runstate.FindReplacement(run, stopped)
+	if id == "" || len(stopped.Left) == 0 {
+		return nil
+	}
+	return []string{"warning: roll " + id + " has run since this roll stopped. Resuming can revert the change of that roll."}
+}

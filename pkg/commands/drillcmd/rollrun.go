@@ -47,6 +47,9 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) (err error) {
 		defer command.Close()
 		warnings := o.connect(ctx, d, command)
 		warnings = append(warnings, o.intercept(command)...)
+		if earlier != nil {
+			warnings = append(warnings, describeReplacement(earlier, o.Progress)...)
+		}
 		if err := o.confirm(ctx, d, warnings); err != nil {
 			return err
 		}

@@ -110,6 +110,10 @@ func newRunsShowCommand(f *factory.Factory) *cobra.Command {
 			if len(doc.Drills) == 0 && f.IsTableOutput() { // the report can be a single error
 				f.Streams.Errorf("Run %s disrupted no node. Its result was:", run.ID)
 			}
+			var progress runstate.Progress
+			if run.Roll(&progress) == nil && doc.Roll != nil && len(doc.Roll.Left) > 0 {
+				doc.Roll.ReplacedBy = runstate.FindReplacement(run, progress)
+			}
 			return f.WriteDocument(doc)
 		},
 	}
