@@ -53,11 +53,12 @@ func hostLockError(err error) error {
 // commands lock their log file instead of inheriting the host lock.
 func checkLegacyRollCommand(clusterID string) error {
 	for run, roll := range runstate.RollsOfCluster(runs.All(), clusterID) {
-		if roll.Current == nil {
+		attempt := roll.Attempt()
+		if attempt == nil || !attempt.HasSucceeded {
 			continue
 		}
-		if log := runstate.CommandLogPath(run.Path, roll.Current.Name); hostlock.IsLocked(log) {
-			return usererr.WithHint(usererr.Refusef("the command that roll %s started for %s is still running", run.ID, roll.Current.Name),
+		if log := runstate.CommandLogPath(run.Path, attempt.Node.Name); hostlock.IsLocked(log) {
+			return usererr.WithHint(usererr.Refusef("the command that roll %s started for %s is still running", run.ID, attempt.Node.Name),
 				"wait for the command to exit. The command's output is in %s", log)
 		}
 	}

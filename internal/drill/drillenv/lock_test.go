@@ -214,7 +214,8 @@ func TestRollCommandOfAnOlderRelease(t *testing.T) {
 	}
 	defer func() { _ = run.Close() }()
 	log := runstate.CommandLogPath(run.Path, "cp-1")
-	progress := runstate.Progress{Cluster: runstate.ClusterID(snapshot), Current: &snapshot.Nodes[0]}
+	progress := runstate.Progress{Cluster: runstate.ClusterID(snapshot)}
+	progress.SetAttempt(snapshot.Nodes[0].Name, &runstate.Attempt{Node: &snapshot.Nodes[0], HasSucceeded: true})
 	if err := errors.Join(run.KeepRoll(progress), os.WriteFile(log, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}

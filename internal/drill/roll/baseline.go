@@ -62,7 +62,7 @@ func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 	now := newState(collected)
 	comparison := regression.Comparison{
 		Before: r.baseline.diagnosis, After: now.diagnosis, RequiredVIPs: r.Env.VIPs, RemovedVIPs: removed, Endpoints: probes,
-		RolledNodes: slices.Concat(r.Done, r.Left), ResumeArgs: r.resumeArgs(),
+		RolledNodes: slices.Concat(r.Done(), r.Left()), ResumeArgs: r.resumeArgs(),
 	}
 	now.problems, now.removedVIPs, now.policy = comparison.Problems(), removed, now.policy.WithoutVIPs(slices.Concat(removed, r.addedVIPs))
 	if slices.ContainsFunc(now.problems, func(p regression.Problem) bool { return p.Undo != nil }) {
@@ -163,8 +163,8 @@ func (r *Roll) Problems() []regression.Problem {
 		return nil
 	}
 	problems := slices.Clone(r.latest.problems)
-	if r.Attempt == nil {
-		return slices.DeleteFunc(problems, func(p regression.Problem) bool { return p.Harm == diagnosis.Harmless && len(r.Left) > 0 })
+	if r.Attempt() == nil {
+		return slices.DeleteFunc(problems, func(p regression.Problem) bool { return p.Harm == diagnosis.Harmless && len(r.Left()) > 0 })
 	}
 	// The node has failed, and its error has the root cause. The operator needs a repair, not the next step.
 	for i := range problems {
@@ -181,13 +181,15 @@ func (r *Roll) confirmProblems(ctx context.Context, next string) error {
 		tolerated = slices.Concat(tolerated, r.inherited)
 	}
 	unconfirmed := slices.DeleteFunc(r.Problems(), func(p regression.Problem) bool { return slices.ContainsFunc(tolerated, p.IsSameAs) })
-	if len(unconfirmed) == 0 || r.Attempt != nil || ctx.Err() != nil {
+	if len(unconfirmed) == 0 || r.Attempt() != nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
 	r.confirmed = append(r.confirmed, unconfirmed...)
 	err := r.Env.Confirm(ctx, next, unconfirmed)
 	if err != nil {
-		r.reopenDeclined()
+		if n := r.lastDone(); n != nil && r.isRepeated(n.Name) && r.recordOf(n).Change.Settings.HasEffect() {
+			r.Reopen(r.recordOf(n)) // the user has declined the change of that node
+		}
 		return cmp.Or(r.save(), err)
 	}
 	return nil

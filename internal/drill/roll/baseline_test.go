@@ -148,8 +148,8 @@ func (c *simulation) expectReaction(t *testing.T, r *Roll, change configChange) 
 	case diagnosis.Harmless:
 	}
 	problems := describeProblems(r)
-	if len(r.Done) != wantDone || len(c.prompts) != wantPrompts || (wantPrompts > 0 && c.prompts[0] != r.Done[1]) {
-		t.Errorf("done = %q, prompts before %q; want %d nodes and %d prompts\n%s%q", r.Done, c.prompts, wantDone, wantPrompts, problems, c.progress)
+	if len(r.Done()) != wantDone || len(c.prompts) != wantPrompts || (wantPrompts > 0 && c.prompts[0] != r.Done()[1]) {
+		t.Errorf("done = %q, prompts before %q; want %d nodes and %d prompts\n%s%q", r.Done(), c.prompts, wantDone, wantPrompts, problems, c.progress)
 	}
 	if wantProblems := change.harm != diagnosis.Harmless || change.failsDoctor; (problems != "") != wantProblems || !strings.Contains(problems, change.wantUndo) {
 		t.Errorf("problems = %q; want problems: %t, with %q", problems, wantProblems, change.wantUndo)
@@ -202,7 +202,8 @@ func TestBaselineExcusesOnlyWhatTheClusterHad(t *testing.T) {
 	})
 	simulate(t, "the roll leaves a change half done", func(t *testing.T, c *simulation) {
 		r := c.newPatchRoll(addsVIP(newVIP))
-		r.All, r.Left = false, []string{"cp-2"}
+		r.All = false
+		r.SetLeft("cp-2")
 		if result, err := c.run(t.Context(), r); result != chaos.ResultPass || len(r.Problems()) != 1 {
 			t.Errorf("result = %s, %v with %q; want a pass with one problem", result, err, describeProblems(r))
 		}
@@ -236,10 +237,11 @@ func TestBaselineExplainsAMissingFinalizer(t *testing.T) {
 				}
 			}
 			r := c.newPatchRoll(noChange, vips.ConfiguredID)
-			r.All, r.Left = false, []string{"cp-2"}
+			r.All = false
+			r.SetLeft("cp-2")
 			_, err := c.run(t.Context(), r)
-			if got := fmt.Sprint(err, describeProblems(r)); len(r.Done) != tt.wantDone || !strings.Contains(got, tt.want) {
-				t.Errorf("done = %q with %q; want %d nodes and %q", r.Done, got, tt.wantDone, tt.want)
+			if got := fmt.Sprint(err, describeProblems(r)); len(r.Done()) != tt.wantDone || !strings.Contains(got, tt.want) {
+				t.Errorf("done = %q with %q; want %d nodes and %q", r.Done(), got, tt.wantDone, tt.want)
 			}
 		})
 	}
@@ -380,7 +382,8 @@ func changesAddress(i int) snap.Change {
 func TestRollChangesTheAddressOfAVIP(t *testing.T) {
 	simulate(t, "the first node", func(t *testing.T, c *simulation) {
 		r := c.newPatchRoll(changesAddress, vips.ConfiguredID)
-		r.All, r.Left = false, []string{"cp-2"}
+		r.All = false
+		r.SetLeft("cp-2")
 		if result, err := c.run(t.Context(), r); result != chaos.ResultPass || len(r.Problems()) != 1 || r.HasRemoved(snap.TestVIP) {
 			t.Errorf("result = %s, %v with %q; want a pass that reports the unfinished change", result, err, describeProblems(r))
 		}

@@ -17,7 +17,8 @@ func TestPlanReadsTheTalosconfigOfTheCommand(t *testing.T) {
 	for nodes, wantErr := range map[string]string{"cp-1, cp-2, cp-3": "would change cp-1 and cp-3", "cp-2": "<nil>", "worker-1": "<nil>"} {
 		simulate(t, nodes, func(t *testing.T, c *simulation) {
 			r := c.newRoll("talosctl --talosconfig admin -e {} reboot")
-			r.All, r.Left, r.Directory = false, []string{"cp-2"}, t.TempDir()
+			r.All, r.Directory = false, t.TempDir()
+			r.SetLeft("cp-2")
 			if err := os.WriteFile(filepath.Join(r.Directory, "admin"), []byte("{context: a, contexts: {a: {nodes: ["+nodes+"]}}}"), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -80,7 +81,8 @@ func TestObservedCallsDecideWhatWasIntended(t *testing.T) {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			c.command = rebootsInto(release("v1.12.6"))
 			r := c.newRoll(tt.command)
-			r.All, r.Left = false, []string{"cp-2"}
+			r.All = false
+			r.SetLeft("cp-2")
 			calls := make(chan *PendingCall, maxQueuedCalls)
 			r.Env.Calls = calls
 			r.Env.StartCommand = func(ctx context.Context, n cluster.Node) (<-chan error, error) {

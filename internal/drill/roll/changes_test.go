@@ -87,8 +87,8 @@ func rollRandomChange(ctx context.Context, t *testing.T, c *simulation, random *
 		}
 	}
 	if crashes {
-		if len(r.Done) > 0 {
-			t.Errorf("%q passed with a crashing kube-apiserver", r.Done)
+		if len(r.Done()) > 0 {
+			t.Errorf("%q passed with a crashing kube-apiserver", r.Done())
 		}
 		return "crash"
 	}

@@ -47,7 +47,8 @@ func newCommandRoll(t *testing.T, script string) (o *Roll, run *runs.Run, snapsh
 	t.Cleanup(func() { _ = run.Close() })
 	cp1 := cluster.Node{Name: "cp-1", Cluster: cluster.Got(snap.UniqueClusterID(t))}
 	snapshot = &cluster.Snapshot{Nodes: []cluster.Node{cp1}}
-	o = &Roll{Progress: runstate.Progress{Cluster: runstate.ClusterID(snapshot), Current: &cp1, Command: []string{"sh", "-c", script}}}
+	o = &Roll{Progress: runstate.Progress{Cluster: runstate.ClusterID(snapshot), Command: []string{"sh", "-c", script}}}
+	o.SetAttempt(cp1.Name, &runstate.Attempt{Node: &cp1, HasSucceeded: true})
 	return o, run, snapshot
 }
 
@@ -144,12 +145,12 @@ func rollAndDie(args []string) {
 	if err := errors.Join(err, json.Unmarshal([]byte(record), &o.Progress)); err != nil {
 		panic(err)
 	}
-	lock, err := clusterlock.AcquireHostLock(&cluster.Snapshot{Nodes: []cluster.Node{*o.Current}}, netip.Addr{})
+	lock, err := clusterlock.AcquireHostLock(&cluster.Snapshot{Nodes: []cluster.Node{*o.Attempt().Node}}, netip.Addr{})
 	if err != nil {
 		panic(err)
 	}
 	command := Command{Args: o.Command, RunDirectory: dir, Talosconfig: cfg, Lock: lock}
-	if _, err := command.Start(context.Background(), *o.Current); err != nil {
+	if _, err := command.Start(context.Background(), *o.Attempt().Node); err != nil {
 		panic(err)
 	}
 	self, _ := os.FindProcess(os.Getpid())

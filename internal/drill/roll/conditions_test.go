@@ -27,10 +27,10 @@ func (c *simulation) stepAfter(command string, existing, change snap.Change) *st
 	t.latest = c.stateWith(existing)
 	t.before, t.node = t.latest, t.latest.Snapshot.Node("cp-2")
 	t.known = t.knownProblems(t.node)
-	s.Attempt, s.out.Phase = &runstate.Attempt{Node: t.node, Problems: t.known}, chaos.Verifying
-	s.Changes = []runstate.Change{{Node: "cp-2"}}
+	s.SetAttempt("cp-2", &runstate.Attempt{Node: t.node, Problems: t.known})
+	s.Record("cp-2").Change, s.out.Phase = &runstate.Change{}, chaos.Verifying
 	s.latest = c.stateWith(existing, change)
-	t.earlier, t.latest, t.phase, t.exitedAt = s.Attempt, s.latest, converging, time.Now()
+	t.earlier, t.latest, t.phase, t.exitedAt = s.Attempt(), s.latest, converging, time.Now()
 	return s
 }
 

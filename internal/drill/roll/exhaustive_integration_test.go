@@ -144,8 +144,11 @@ func TestContinuedRoll(t *testing.T) {
 		"abandoned during the reboot": {abandonAfter: 10 * time.Second, want: chaos.ResultPass, wantActed: allNodes},
 		"saved by an earlier release, with a removed node": {
 			abandonAfter: 10 * time.Second,
-			edit:         func(r *Roll) { r.Attempt, r.Left = nil, append(r.Left, "cp-9") },
-			want:         chaos.ResultPass, wantActed: allNodes,
+			edit: func(r *Roll) {
+				r.Attempt().Problems, r.Attempt().LacksProblems = nil, true
+				r.SetLeft(append(r.Left(), "cp-9")...)
+			},
+			want: chaos.ResultPass, wantActed: allNodes,
 		},
 		"abandoned after the command": {
 			command: reboot, first: rebootsInto(noChange), second: rebootsInto(noChange), abandonAfter: 10 * time.Second,
@@ -211,8 +214,8 @@ func TestContinuedRoll(t *testing.T) {
 			if acted := strings.Join(c.acted, " "); result != tt.want || acted != tt.wantActed {
 				t.Errorf("result = %s, %v, acted on %q; want %s and %q", result, err, acted, tt.want, tt.wantActed)
 			}
-			if isComplete := strings.Join(r.Done, " ") == allNodes; isComplete != (tt.want == chaos.ResultPass) {
-				t.Errorf("done = %q, left = %q", r.Done, r.Left)
+			if isComplete := strings.Join(r.Done(), " ") == allNodes; isComplete != (tt.want == chaos.ResultPass) {
+				t.Errorf("done = %q, left = %q", r.Done(), r.Left())
 			}
 			if errors.Is(err, ErrNotRecovered) != (tt.want == chaos.ResultRefused) {
 				t.Errorf("error = %v; want ErrNotRecovered only for a node that is still down", err)

@@ -25,7 +25,8 @@ func TestOnlyNodesOutsideTheRollMayKeepTheOldAddress(t *testing.T) {
 	for _, nodes := range [][]string{{"cp-2"}, {"cp-2", "cp-3"}} {
 		simulate(t, strings.Join(nodes, " "), func(t *testing.T, c *simulation) {
 			r := c.newPatchRoll(changesSecondNode, vips.ConfiguredID)
-			r.All, r.Left = false, slices.Clone(nodes)
+			r.All = false
+			r.SetLeft(slices.Clone(nodes)...)
 			c.run(t.Context(), r)
 			wantExpected := len(nodes) == 1
 			if problems := r.Problems(); len(problems) == 0 || (problems[0].Expected != nil) != wantExpected {
@@ -39,7 +40,7 @@ func TestNoProblemIsExpectedAfterAFailedTurn(t *testing.T) {
 	simulate(t, "new issuer", func(t *testing.T, c *simulation) {
 		r := c.newPatchRoll(setsIssuers(loadBalancer, loadBalancer))
 		c.run(t.Context(), r)
-		r.Attempt = &runstate.Attempt{}
+		r.SetAttempt("cp-2", &runstate.Attempt{Node: &cluster.Node{}})
 		if problems := describeProblems(r); !strings.Contains(problems, `"service-account-issuer":"`+oldIssuer) {
 			t.Errorf("problems = %q; want the command that restores the issuer", problems)
 		}

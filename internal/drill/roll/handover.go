@@ -72,7 +72,7 @@ func (r *Roll) DescribeHandovers(snapshot *cluster.Snapshot) (lines []string) {
 	}
 	for _, n := range snapshot.Each() {
 		for _, addr := range r.Env.VIPs {
-			if _, isOwner := n.Holds(addr); isOwner && slices.Contains(r.Left, n.Name) {
+			if _, isOwner := n.Holds(addr); isOwner && slices.Contains(r.Left(), n.Name) {
 				lines = append(lines, r.describeHandover(n.Name, addr))
 			}
 		}
@@ -82,7 +82,7 @@ func (r *Roll) DescribeHandovers(snapshot *cluster.Snapshot) (lines []string) {
 
 func (r *Roll) describeHandover(owner string, addr netip.Addr) string {
 	premise := "If the kube-apiserver on " + owner + " must restart"
-	isFirst := r.Left[0] == owner && len(r.Restarts) == 0 // no other node shows what the command does
+	isFirst := r.Left()[0] == owner && len(r.Restarts) == 0 // no other node shows what the command does
 	switch {
 	case len(r.Env.Roles) > 0 && !slices.Contains(r.Env.Roles, "os:admin"):
 		return fmt.Sprintf("%s, %s can be down for about %s. Moving it first requires the os:admin role.", premise, addr, componentStartTime)

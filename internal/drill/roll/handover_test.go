@@ -70,7 +70,10 @@ func (e *election) newRestartingRoll(c *simulation) *Roll {
 }
 
 func TestHandover(t *testing.T) {
-	onlyOwner := func(r *Roll) { r.All, r.Left = false, []string{"cp-1"} }
+	onlyOwner := func(r *Roll) {
+		r.All = false
+		r.SetLeft("cp-1")
+	}
 	for name, tt := range map[string]struct {
 		election              election
 		setUp                 func(*Roll)
@@ -237,7 +240,7 @@ func TestPlanPromisesOnlyAPossibleHandover(t *testing.T) {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			c.roles = tt.roles
 			r := c.newRoll(tt.command)
-			r.Left = tt.nodes
+			r.SetLeft(tt.nodes...)
 			if lines := r.DescribeHandovers(c.snapshot()); len(lines) != 1 || !strings.Contains(lines[0], tt.want) {
 				t.Errorf("plan = %q; want %q", lines, tt.want)
 			}

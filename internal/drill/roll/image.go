@@ -3,7 +3,6 @@ package roll
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
@@ -129,16 +128,16 @@ const reinstallWarning = "The new image may already be installed. Installing it 
 
 // mayReinstall reports whether an unfinished upgrade may have installed its image.
 func (r *Roll) mayReinstall() bool {
-	if r.Attempt == nil || !r.task().isUpgrade() {
+	if r.Attempt() == nil || !r.task().isUpgrade() {
 		return false
 	}
-	n := r.latest.find(r.Attempt.Node)
-	return n != nil && (!n.BootedSince(r.Attempt.Node) || hasImageChanged(r.Attempt.Node, n))
+	n := r.latest.find(r.Attempt().Node)
+	return n != nil && (!n.BootedSince(r.Attempt().Node) || hasImageChanged(r.Attempt().Node, n))
 }
 
 // rebootAdvice returns a sentence that follows reinstallWarning if the drain has failed, or else "".
 func (r *Roll) rebootAdvice() string {
-	if n := r.latest.find(r.Attempt.Node); n.Cordoned.Value && !n.BootedSince(r.Attempt.Node) {
+	if n := r.latest.find(r.Attempt().Node); n.Cordoned.Value && !n.BootedSince(r.Attempt().Node) {
 		return " To avoid that, reboot the node before you resume."
 	}
 	return ""
@@ -161,8 +160,6 @@ func (t task) describeUnverifiedImage(before, after *cluster.Node) []string {
 	return nil
 }
 
-// recordVersions records the Talos version of a node before and after the roll, replacing the record of an earlier attempt.
-func (r *Roll) recordVersions(before, after *cluster.Node) {
-	r.Versions = slices.DeleteFunc(r.Versions, func(v runstate.NodeVersions) bool { return v.Node == before.Name })
-	r.Versions = append(r.Versions, runstate.NodeVersions{Node: before.Name, Before: before.Version.Value.Tag, After: after.Version.Value.Tag})
+func versionsOf(before, after *cluster.Node) *runstate.Versions {
+	return &runstate.Versions{Before: before.Version.Value.Tag, After: after.Version.Value.Tag}
 }

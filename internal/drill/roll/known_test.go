@@ -78,7 +78,7 @@ func TestContinuedRollRemembersItsKnownProblems(t *testing.T) {
 			}
 			r := c.continuedRoll(t)
 			if tt.stored != nil {
-				r.Attempt.Problems, c.command = tt.stored, causes(badSysctls("a"))
+				r.Attempt().Problems, c.command = tt.stored, causes(badSysctls("a"))
 			}
 			result, err := c.run(t.Context(), r)
 			if result != tt.want || slices.Contains(c.acted, "cp-3") != (tt.want == chaos.ResultPass) {

@@ -203,7 +203,7 @@ func (o *operator) pasteRepair(wrong machineConfig) {
 			case dash > 0 && step.IsCommand():
 				repair := &Roll{Env: o.env(), NodeTimeout: nodeTimeout, All: slices.Contains(words, "--all")}
 				repair.Command, repair.NoReboot = words[dash+1:], true
-				repair.Left = slices.DeleteFunc(words[:dash:dash], func(word string) bool { return !strings.HasPrefix(word, "cp-") })
+				repair.SetLeft(slices.DeleteFunc(words[:dash:dash], func(word string) bool { return !strings.HasPrefix(word, "cp-") })...)
 				o.command = func(_ *simulation, i int) error {
 					revert(i, map[bool]string{true: "issuer", false: "endpoint"}[strings.Contains(step.Text(), "issuer")])
 					return nil
@@ -282,8 +282,10 @@ func (o *operator) lacking(patch machineConfig) (nodes []string) {
 }
 
 func (o *operator) skipped() (nodes []string) {
-	for _, s := range o.roll.Skipped {
-		nodes = append(nodes, s.Node)
+	for _, record := range o.roll.Records {
+		if record.Remark != "" {
+			nodes = append(nodes, record.Name)
+		}
 	}
 	return nodes
 }
@@ -292,8 +294,8 @@ func TestResumeAfterARepairPatchesEveryNode(t *testing.T) {
 	for name, isEdited := range map[string]bool{"corrected patch": true, "the endpoint was only late": false} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			o, m := newOperator(t, c), mistakes["endpoint"]
-			if o.writePatch(m.wrong); o.start(patchFile, atPrompt) || len(o.roll.Done) > 0 {
-				t.Fatalf("done = %q; want a stop, and no node with an accepted change", o.roll.Done)
+			if o.writePatch(m.wrong); o.start(patchFile, atPrompt) || len(o.roll.Done()) > 0 {
+				t.Fatalf("done = %q; want a stop, and no node with an accepted change", o.roll.Done())
 			}
 			o.pasteRepair(m.wrong)
 			want := m.wrong
@@ -301,8 +303,8 @@ func TestResumeAfterARepairPatchesEveryNode(t *testing.T) {
 				want = m.corrected
 				o.writePatch(want)
 			}
-			if !o.pasteResume(noStop) || len(o.lacking(want)) > 0 || len(o.roll.Done) != 3 || len(o.skipped()) > 0 {
-				t.Errorf("%q lack the patch; done = %q, skipped = %q", o.lacking(want), o.roll.Done, o.skipped())
+			if !o.pasteResume(noStop) || len(o.lacking(want)) > 0 || len(o.roll.Done()) != 3 || len(o.skipped()) > 0 {
+				t.Errorf("%q lack the patch; done = %q, skipped = %q", o.lacking(want), o.roll.Done(), o.skipped())
 			}
 		})
 	}

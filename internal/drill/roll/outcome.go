@@ -52,7 +52,7 @@ func (s *step) recordResult() {
 	}
 	s.caveats = append(s.caveats, t.describeIncidents()...)
 	if t.result == chaos.ResultPass {
-		s.caveats = slices.Concat(t.describeUnverified(n), s.caveats, t.describeRemainingProblems(n, len(s.Left) == 1))
+		s.caveats = slices.Concat(t.describeUnverified(n), s.caveats, t.describeRemainingProblems(n, len(s.Left()) == 1))
 	}
 	s.caveats = append(s.caveats, t.describeCalls(s.Env.Calls != nil)...)
 	if t.result == chaos.ResultNotRecovered || t.handover.isInProgress() {
@@ -60,7 +60,7 @@ func (s *step) recordResult() {
 		return
 	}
 	if n != nil {
-		s.recordVersions(t.node, n)
+		s.Record(t.target).Versions = versionsOf(t.node, n)
 	}
 	s.end(chaos.Recovered, t.result, t.failure)
 }

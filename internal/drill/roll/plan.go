@@ -26,12 +26,12 @@ func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blo
 	j := r.newJournal("", 0)
 	r.setBaseline(r.Baseline) // that of a continued roll
 	if r.Continue {
-		if err := r.resume(ctx); err != nil {
+		if err := r.newResumption().resume(ctx); err != nil {
 			return now, nil, err
 		}
 	}
-	if r.Attempt != nil { // a second attempt would take the loss for granted
-		if err := r.task().checkLoss(r.Attempt.Node, r.latest.find(r.Attempt.Node)); err != nil {
+	if r.Attempt() != nil { // a second attempt would take the loss for granted
+		if err := r.task().checkLoss(r.Attempt().Node, r.latest.find(r.Attempt().Node)); err != nil {
 			return now, nil, &usererr.RefusedError{Err: err}
 		}
 	}
@@ -51,8 +51,8 @@ func (r *Roll) Plan(ctx context.Context) (now chaos.State, accepted []checks.Blo
 			return now, nil, err
 		}
 		overrides := r.Overrides
-		accepted = overrides.Bind(drillenv.MergeBlockers(r.Left, func(node string) []checks.Blocker { return r.blockers(node) }), r.Accept)
-		expected := drillenv.MergeBlockers(r.Left, func(node string) []checks.Blocker { return r.expectedBlockers(node, broken) })
+		accepted = overrides.Bind(drillenv.MergeBlockers(r.Left(), func(node string) []checks.Blocker { return r.blockers(node) }), r.Accept)
+		expected := drillenv.MergeBlockers(r.Left(), func(node string) []checks.Blocker { return r.expectedBlockers(node, broken) })
 		remaining := overrides.Scope.Remaining(expected, r.Accept)
 		if r.latest.requireObserved(remaining, nil) != nil && time.Now().Before(deadline) {
 			j.show(awaitingResponses)
@@ -73,7 +73,7 @@ func (r *Roll) blockers(node string, repairs ...string) []checks.Blocker {
 
 // expectedBlockers returns the blockers of a node, except those that may be resolved before the roll reaches the node.
 func (r *Roll) expectedBlockers(node string, broken []string) []checks.Blocker {
-	earlier := r.Left[:slices.Index(r.Left, node)]
+	earlier := r.Left()[:slices.Index(r.Left(), node)]
 	if len(earlier) > 0 && analysis.IsUnreachable(r.latest.Snapshot.Node(node)) {
 		return nil
 	}
@@ -97,21 +97,27 @@ func (r *Roll) brokenNodes() []string {
 	return broken
 }
 
-// requestedNodes resolves the names in Left.
+// requestedNodes resolves the names of the remaining nodes, and skips those that a continued roll has lost.
 func (r *Roll) requestedNodes(assessment *checks.Assessment) (requested []string, err error) {
-	if r.All { // Left is only the result of an earlier query
+	if r.All { // the remaining nodes are only the result of an earlier query
 		return nil, nil
 	}
-	for _, name := range r.Left {
+	skip := func(record *runstate.Record, reason string) {
+		if record.Attempt == nil || r.latest.find(record.Attempt.Node) == nil { // the node may only have been renamed or wiped
+			r.SetStatus(record, runstate.Omitted)
+			record.Remark = remark(record.Name, reason)
+		}
+	}
+	for _, name := range r.Left() {
 		matches, err := assessment.ResolveNodeOrMember(name)
 		isRetired := err == nil && r.latest.isRetired(matches[len(matches)-1])
 		switch {
 		case err != nil && r.Continue:
-			r.skipUnlessInterrupted(name, reasonRemoved)
+			skip(r.Record(name), reasonRemoved)
 		case err != nil:
 			return nil, &usererr.UsageError{Err: err}
 		case isRetired && r.Continue:
-			r.skipUnlessInterrupted(name, reasonRetired)
+			skip(r.Record(name), reasonRetired)
 		case isRetired:
 			return nil, usererr.WithHint(usererr.Refusef("%s has left the cluster: it is unreachable and not an etcd member", name),
 				"omit a retired node. If %s should rejoin, check its power and network", name)
@@ -122,14 +128,7 @@ func (r *Roll) requestedNodes(assessment *checks.Assessment) (requested []string
 	return requested, nil
 }
 
-// skipUnlessInterrupted skips a node of a continued roll. The interrupted node may only have been renamed or wiped.
-func (r *Roll) skipUnlessInterrupted(name, reason string) {
-	if r.Attempt == nil || r.Attempt.Node.Name != name || r.latest.find(r.Attempt.Node) == nil {
-		r.skip(name, reason)
-	}
-}
-
-// orderNodes sets Left to the requested nodes. The interrupted node, the broken nodes and the repeated nodes come first, and
+// orderNodes makes the requested nodes remain. The interrupted node, the broken nodes and the repeated nodes come first, and
 // the VIP owners after the other nodes. An unreachable node comes last, because the roll must stop there.
 func (r *Roll) orderNodes(broken []string) error {
 	assessment := checks.Assess(r.latest.Snapshot)
@@ -159,10 +158,14 @@ func (r *Roll) orderNodes(broken []string) error {
 		}
 	}
 	r.Cluster = runstate.ClusterID(r.latest.Snapshot)
-	r.Done = append([]string{}, r.Done...) // never null in JSON
-	r.Left = append([]string{}, slices.Concat(first, repeated, healthy, unreachable)...)
+	left := slices.Concat(first, repeated, healthy, unreachable)
+	for _, name := range left {
+		if record := r.recordOf(r.latest.Snapshot.Node(name)); record != nil && r.Find(name) == nil {
+			record.Name = name
+		}
+	}
+	r.SetLeft(left...)
 	r.IsForAllNodes = r.IsForAllNodes || r.All
-	r.unskip(r.Left...)
 	r.skipUnlistedNodes()
 	return err
 }

@@ -23,7 +23,8 @@ func TestPlanDiscountsOnlyBlockersThatARepairMayResolve(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			r := c.newRoll("")
-			r.Left, r.latest = []string{"cp-2", "cp-3"}, c.stateWith(tt.change)
+			r.SetLeft("cp-2", "cp-3")
+			r.latest = c.stateWith(tt.change)
 			got := r.expectedBlockers("cp-3", r.brokenNodes())
 			if !slices.ContainsFunc(got, func(b checks.Blocker) bool { return b.ID == tt.want }) {
 				t.Errorf("blockers = %+v; want %s", got, tt.want)
@@ -54,9 +55,10 @@ func TestPlanStopsWaitingForARestart(t *testing.T) {
 func TestInterruptedNodeComesFirst(t *testing.T) {
 	simulate(t, "before a broken node", func(t *testing.T, c *simulation) {
 		r := c.stepAfter(patch, nil, nil).Roll
-		r.All, r.Left = false, []string{"cp-3"}
-		if err := r.orderNodes([]string{"cp-3"}); err != nil || !slices.Equal(r.Left, []string{"cp-2", "cp-3"}) {
-			t.Errorf("order = %q, %v; want cp-2 and cp-3", r.Left, err)
+		r.All = false
+		r.SetLeft("cp-3")
+		if err := r.orderNodes([]string{"cp-3"}); err != nil || !slices.Equal(r.Left(), []string{"cp-2", "cp-3"}) {
+			t.Errorf("order = %q, %v; want cp-2 and cp-3", r.Left(), err)
 		}
 	})
 }
@@ -65,9 +67,10 @@ func TestSharedHostnameSelectsTheSameNodeRegardlessOfHealth(t *testing.T) {
 	for name, stopped := range map[string]int{"etcd is stopped on cp-2": 2, "etcd is stopped on cp-3": 3} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			r := c.stepAfter("", together(snap.SetHostname(2, "cp"), snap.SetHostname(3, "cp"), snap.EtcdStopped(stopped)), nil).Roll
-			r.All, r.Left, r.Attempt = false, []string{"cp"}, nil
-			if err := r.orderNodes(nil); err != nil || !slices.Equal(r.Left, []string{"cp-3"}) {
-				t.Errorf("order = %q, %v; want cp-3", r.Left, err)
+			r.All, r.Records = false, nil
+			r.SetLeft("cp")
+			if err := r.orderNodes(nil); err != nil || !slices.Equal(r.Left(), []string{"cp-3"}) {
+				t.Errorf("order = %q, %v; want cp-3", r.Left(), err)
 			}
 		})
 	}
@@ -103,7 +106,7 @@ func TestPlanOfAHealthyCluster(t *testing.T) {
 		if _, _, err := r.Plan(t.Context()); err != nil || queries != 1 {
 			t.Errorf("Plan = %v after %d queries; want success after one", err, queries)
 		}
-		if r.Cluster == "" || r.Done == nil {
+		if r.Cluster == "" || r.Done() == nil {
 			t.Errorf("progress = %+v; want the cluster ID and an empty list of done nodes", r.Progress)
 		}
 	})
@@ -113,7 +116,8 @@ func TestPlanRefusesAnUnreachableFirstNode(t *testing.T) {
 	simulate(t, "only node is off", func(t *testing.T, c *simulation) {
 		c.during(0, forever, snap.PoweredOff(3))
 		r := c.newRoll("")
-		r.All, r.Left = false, []string{"cp-3"}
+		r.All = false
+		r.SetLeft("cp-3")
 		if _, _, err := r.Plan(t.Context()); err == nil {
 			t.Error("Plan succeeded; want a refusal")
 		}

@@ -60,7 +60,8 @@ func patchOneNode(t *testing.T, p profile.Profile, effect func(int) snap.Change)
 	simulateProfile(t, p, func(ctx context.Context, c *simulation) {
 		c.command = causes(effect)
 		r := c.newSlowRoll(patch, checks.Acceptable()...)
-		r.All, r.Left, r.NodeTimeout = false, []string{"cp-2"}, 5*stablePeriod
+		r.All, r.NodeTimeout = false, 5*stablePeriod
+		r.SetLeft("cp-2")
 		_, err = c.run(ctx, r)
 		caveats = strings.Join(c.caveats, " ")
 	})

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
@@ -22,24 +21,38 @@ import (
 // maxInputSize is far larger than any configuration that Talos accepts.
 const maxInputSize = 64 << 20
 
-// changeOf returns the record of a node, or nil if the command has not run for that node in this release.
-func (r *Roll) changeOf(n *cluster.Node) *runstate.Change {
-	i := slices.IndexFunc(r.Changes, func(c runstate.Change) bool { return slices.Contains(r.namesOf(n), c.Node) })
-	if i < 0 {
-		return nil
+// recordOf returns the record of a node, or nil.
+func (r *Roll) recordOf(n *cluster.Node) *runstate.Record { return r.Find(r.namesOf(n)...) }
+
+// namesOf returns the present name of a node, and its names before the roll and before the latest attempt. The command may have
+// renamed the node.
+func (r *Roll) namesOf(n *cluster.Node) []string {
+	names := []string{n.Name}
+	if was := r.inBaseline(n); was != nil {
+		names = append(names, was.Name)
 	}
-	return &r.Changes[i]
+	if r.isInterrupted(n) {
+		names = append(names, r.Attempt().Node.Name)
+	}
+	return names
 }
 
-// beginChange replaces the record of a node before the command runs.
-func (r *Roll) beginChange(ctx context.Context, n *cluster.Node) {
-	change := runstate.Change{Node: n.Name, Inputs: r.digestInputs(n), HasAllDocuments: true}
-	change.Settings.Before = settings.Parse(r.readConfig(ctx, n))
-	if earlier := r.changeOf(n); earlier != nil {
-		*earlier = change
-		return
-	}
-	r.Changes = append(r.Changes, change)
+// isInterrupted reports whether the roll has already acted on a node that is not done.
+func (r *Roll) isInterrupted(n *cluster.Node) bool {
+	return r.Attempt() != nil && r.latest.find(r.Attempt().Node) == n
+}
+
+// isRepeated reports whether the command has already run for a remaining node.
+func (r *Roll) isRepeated(name string) bool {
+	n := r.latest.Snapshot.Node(name)
+	return n != nil && r.recordOf(n) != nil && r.recordOf(n).Change != nil
+}
+
+// beginChange replaces the change of the step's node before the command runs.
+func (s *step) beginChange(ctx context.Context, n *cluster.Node) {
+	change := &runstate.Change{Inputs: s.digestInputs(n), HasAllDocuments: true}
+	change.Settings.Before = settings.Parse(s.readConfig(ctx, n))
+	s.Record(s.turn.target).Change = change
 }
 
 // endChange completes the record of the step's node, if the command has run and exited.
@@ -48,12 +61,12 @@ func (s *step) endChange(ctx context.Context) {
 		return
 	}
 	if n := s.latest.find(s.turn.node); n != nil {
-		s.changeOf(s.turn.node).Settings.After = settings.Parse(s.readConfig(ctx, n))
+		s.Record(s.turn.target).Change.Settings.After = settings.Parse(s.readConfig(ctx, n))
 	}
 }
 
 // readEffect returns the recorded effect of the command on a node, and the node's present settings in the same documents.
-func (r *Roll) readEffect(ctx context.Context, n *cluster.Node, change runstate.Change) (effect settings.Change, now settings.Digests) {
+func (r *resumption) readEffect(ctx context.Context, n *cluster.Node, change runstate.Change) (effect settings.Change, now settings.Digests) {
 	const sendsStringSince = 12
 	config, was := r.readConfig(ctx, n), cmp.Or(r.inBaseline(n), n)
 	if change.HasAllDocuments || analysis.RunsTalosMinorAtLeast(was, sendsStringSince) {

@@ -23,6 +23,10 @@ func (c *simulation) interruptedPatch(version string, config *string) (*Roll, *c
 	return r, r.latest.Snapshot.Node("cp-2")
 }
 
+func examineRecovered(t *testing.T, r *Roll, n *cluster.Node) evidence {
+	return (&resumption{Roll: r, isRecovered: true}).examine(t.Context(), n, *r.recordOf(n))
+}
+
 // Earlier releases recorded only the first document of Talos 1.11 and older.
 func TestRecordOfAnEarlierReleaseIsComparedWithTheSameDocuments(t *testing.T) {
 	for name, tt := range map[string]struct {
@@ -44,11 +48,12 @@ func TestRecordOfAnEarlierReleaseIsComparedWithTheSameDocuments(t *testing.T) {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			r, n := c.interruptedPatch(tt.version, &tt.now)
 			recorded := settings.Change{Before: settings.Parse([]byte(tt.before)), After: settings.Parse([]byte(tt.after))}
-			r.Changes = []runstate.Change{{Node: n.Name, Settings: recorded}}
-			if got := r.hasActionSucceeded(t.Context(), n); got != tt.wantEffect {
+			r.Record(n.Name).Change = &runstate.Change{Settings: recorded}
+			e := examineRecovered(t, r, n)
+			if got := e.isAttemptComplete; got != tt.wantEffect {
 				t.Errorf("the action has succeeded = %t; want %t", got, tt.wantEffect)
 			}
-			if e := r.examine(t.Context(), n); e.isUndone != tt.wantUndone || e.isOverwritten {
+			if e.isUndone != tt.wantUndone || e.isOverwritten {
 				t.Errorf("evidence = %+v; want undone: %t, and nothing overwritten", e, tt.wantUndone)
 			}
 		})
@@ -59,8 +64,8 @@ func TestNewRecordHasAllDocuments(t *testing.T) {
 	simulate(t, "killed after the patch has added a document", func(t *testing.T, c *simulation) {
 		config := unpatchedDocument
 		r, n := c.interruptedPatch("v1.11.6", &config)
-		r.beginChange(t.Context(), n)
-		if config += firewallDocument; !r.hasActionSucceeded(t.Context(), n) {
+		r.newStep(n.Name, 1).beginChange(t.Context(), n)
+		if config += firewallDocument; !examineRecovered(t, r, n).isAttemptComplete {
 			t.Error("the action has not succeeded; want the new document to count as its effect")
 		}
 	})

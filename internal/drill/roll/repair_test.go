@@ -21,7 +21,8 @@ const (
 // runScript runs a roll of cp-2 whose command makes its calls through the gate. It returns the calls that ran.
 func (c *simulation) runScript(t *testing.T, r *Roll, run func(*script)) (ran string, result chaos.Result, err error) {
 	s := &script{simulation: c, calls: make(chan *PendingCall, maxQueuedCalls)}
-	r.All, r.Left, r.Env.Calls = false, []string{"cp-2"}, s.calls
+	r.All, r.Env.Calls = false, s.calls
+	r.SetLeft("cp-2")
 	r.Env.StartCommand = func(ctx context.Context, _ cluster.Node) (<-chan error, error) {
 		s.ctx = ctx
 		exited := make(chan error, 1)

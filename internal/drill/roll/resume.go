@@ -27,13 +27,25 @@ import (
 // ErrNotRecovered means that the node at which a continued roll had stopped is still down.
 var ErrNotRecovered = errors.New("the interrupted node has not recovered")
 
+// resumption does the I/O with which a continued roll starts. The function decide makes all decisions.
+type resumption struct {
+	*Roll
+	journal
+	// isRecovered is true if the node at which the earlier run stopped passes verification.
+	isRecovered bool
+}
+
+func (r *Roll) newResumption() *resumption { return &resumption{Roll: r, journal: r.newJournal("", 0)} }
+
 // resume determines which nodes of a continued roll are done.
-func (r *Roll) resume(ctx context.Context) error {
-	j := r.newJournal("", 0)
-	if err := r.refresh(ctx, &j); err != nil {
+func (r *resumption) resume(ctx context.Context) error {
+	if err := r.refresh(ctx, &r.journal); err != nil {
 		return err
 	}
 	r.upgradeProgress()
+	for _, n := range r.latest.Snapshot.Each() {
+		r.Merge(r.namesOf(n)...)
+	}
 	for _, addr := range r.Env.VIPs {
 		if r.isAddingVIP(addr) {
 			r.addedVIPs = append(r.addedVIPs, addr)
@@ -41,20 +53,24 @@ func (r *Roll) resume(ctx context.Context) error {
 	}
 	r.Env.VIPs = slices.DeleteFunc(slices.Clone(r.Env.VIPs), r.isAddingVIP)
 	r.latest = r.compare(ctx, r.latest.State)
-	if r.Attempt != nil {
-		j.out.Target = r.Attempt.Node.Name
-		if err := r.resumeInterrupted(ctx, &j); err != nil {
+
+	var interrupted turn
+	if attempt := r.Attempt(); attempt != nil {
+		r.out.Target = attempt.Node.Name
+		interrupted = newTurn(r.task(), attempt.Node.Name, attempt, time.Now())
+		interrupted.node = attempt.Node
+		var err error
+		if r.isRecovered, err = r.awaitVerification(ctx, &interrupted); err != nil {
 			return err
 		}
 	}
 	for _, n := range r.latest.Snapshot.Each() {
-		switch change := r.changeOf(n); {
-		case r.isInterrupted(n):
-			if r.examine(ctx, n).isConfigChange {
+		if record := r.recordOf(n); record.IsTouched() {
+			e := r.examine(ctx, n, *record)
+			r.apply(decide(*record, e), n, record, &interrupted)
+			if record.Attempt != nil && e.isConfigChange {
 				r.reconfiguredBefore = n.Name
 			}
-		case r.isDone(n), change != nil && change.HasSucceeded:
-			r.review(ctx, n, &j)
 		}
 	}
 	r.reviewImages()
@@ -62,20 +78,48 @@ func (r *Roll) resume(ctx context.Context) error {
 	return nil
 }
 
-// upgradeProgress adds the attempt and the baseline that an earlier release did not save.
-func (r *Roll) upgradeProgress() {
-	if r.Attempt == nil && r.Current != nil {
-		risks := r.latest.policy.Risks(r.Current.Name, r.Env.VIPs)
-		r.Attempt = &runstate.Attempt{Node: r.Current, Problems: r.Overrides.Scope.With(risks...)}
+// apply updates the record of a node. t is the turn that has verified the interrupted node.
+func (r *resumption) apply(d decision, n *cluster.Node, record *runstate.Record, t *turn) {
+	if d.status == runstate.Remaining {
+		if d.isRepeated {
+			record.Name = n.Name
+			r.Reopen(record)
+		}
+		if d.reason != "" {
+			r.show(remark(n.Name, d.reason))
+		}
+		return
 	}
-	if r.Attempt != nil && r.baseline == nil {
-		r.setBaseline(reconstructBaseline(*r.latest.Snapshot, r.Attempt.Node))
+	if record.Status != d.status {
+		record.Name = n.Name
 	}
+	if r.SetStatus(record, d.status); d.reason != "" {
+		record.Remark = remark(n.Name, d.reason)
+	}
+	if record.Attempt == nil {
+		return
+	}
+	if d.status == runstate.Done {
+		r.show(strings.Join(slices.Concat([]string{t.target + " is done."}, t.describeUnverified(n), t.describeSideEffects(n)), " "))
+	}
+	record.Versions, record.Attempt = versionsOf(t.node, n), nil
+}
+
+// upgradeProgress adds the problems and the baseline that an earlier release did not save.
+func (r *resumption) upgradeProgress() {
+	attempt := r.Attempt()
+	if attempt == nil {
+		return
+	}
+	if attempt.LacksProblems {
+		attempt.Problems = r.Overrides.Scope.With(r.latest.policy.Risks(attempt.Node.Name, r.Env.VIPs)...)
+	}
+	r.setBaseline(reconstructBaseline(*r.latest.Snapshot, attempt.Node))
 }
 
 // isAddingVIP reports whether a VIP is new since the baseline, and lacks an owner or a second node. Only the command can provide
 // them, so the roll does not require them, as in its first run.
-func (r *Roll) isAddingVIP(addr netip.Addr) bool {
+func (r *resumption) isAddingVIP(addr netip.Addr) bool {
 	if r.Baseline == nil || r.Baseline.VIP(addr) != nil {
 		return false
 	}
@@ -83,34 +127,11 @@ func (r *Roll) isAddingVIP(addr netip.Addr) bool {
 	return configured < 2 || !r.latest.nodes.Any(func(n *cluster.Node) bool { return analysis.HasAddress(n, addr) })
 }
 
-// resumeInterrupted reviews the node at which the earlier run stopped, if its action has succeeded and it passes verification.
-// Otherwise the node remains interrupted, and the roll repeats it.
-func (r *Roll) resumeInterrupted(ctx context.Context, j *journal) error {
-	t := newTurn(r.task(), r.Attempt.Node.Name, r.Attempt, time.Now())
-	t.node = r.Attempt.Node
-	n, err := r.awaitVerification(ctx, &t, j)
-	if n == nil || !r.hasActionSucceeded(ctx, n) {
-		return err
-	}
-	if !r.NoReboot { // the reboot shows that the node had the change
-		r.markDone(n)
-	}
-	if r.review(ctx, n, j); slices.Contains(r.Left, n.Name) {
-		return nil
-	}
-	if r.isDone(n) {
-		j.show(strings.Join(slices.Concat([]string{t.target + " is done."}, t.describeUnverified(n), t.describeSideEffects(n)), " "))
-	}
-	r.recordVersions(t.node, n)
-	r.Attempt, r.Current = nil, nil
-	return nil
-}
-
-// awaitVerification applies the conditions of a turn to the interrupted node. It returns the node once they are met, and nil
-// if waiting cannot help.
-func (r *Roll) awaitVerification(ctx context.Context, t *turn, j *journal) (*cluster.Node, error) {
+// awaitVerification applies the conditions of a turn to the interrupted node. It returns true once they are met, and false if
+// waiting cannot help.
+func (r *resumption) awaitVerification(ctx context.Context, t *turn) (bool, error) {
 	var restartedAt time.Time
-	if n := r.latest.find(t.node); n != nil && !r.examine(ctx, n).isConfigChange { // another reboot is no repair
+	if n := r.latest.find(t.node); n != nil && !r.examine(ctx, n, *r.recordOf(n)).isConfigChange { // another reboot is no repair
 		restartedAt = t.now
 	}
 	for {
@@ -118,24 +139,24 @@ func (r *Roll) awaitVerification(ctx context.Context, t *turn, j *journal) (*clu
 		t.latest = r.latest
 		n := t.latest.find(t.node)
 		if n == nil || (!t.noReboot && t.isUndisrupted(n)) {
-			return nil, nil
+			return false, nil
 		}
 		if t.waitingFor = t.evaluateInterrupted(n); t.waitingFor == nil {
-			return n, nil
+			return true, nil
 		}
 		if t.latest.isInTransition(n) {
 			restartedAt = t.now
 		}
 		isOverdue := t.now.After(t.deadline)
 		if r.DryRun || t.now.Sub(restartedAt) >= statusDelay || t.hasExpired(t.waitingFor) || (isOverdue && analysis.TalosAPIResponds(n)) {
-			return nil, nil
+			return false, nil
 		}
-		j.showWait(t)
+		r.showWait(t)
 		if isOverdue {
-			return nil, fmt.Errorf("%w: %w", ErrNotRecovered, t.waitingFor.cause(t.latest))
+			return false, fmt.Errorf("%w: %w", ErrNotRecovered, t.waitingFor.cause(t.latest))
 		}
-		if err := cmp.Or(pause.For(ctx, pollInterval), r.refresh(ctx, j)); err != nil {
-			return nil, err
+		if err := cmp.Or(pause.For(ctx, pollInterval), r.refresh(ctx, &r.journal)); err != nil {
+			return false, err
 		}
 	}
 }
@@ -150,29 +171,6 @@ func (s *state) isInTransition(n *cluster.Node) bool {
 func (t *turn) evaluateInterrupted(n *cluster.Node) *condition {
 	t.before, t.known = t.latest, t.knownProblems(n)
 	return t.evaluate(nil)
-}
-
-// hasActionSucceeded reports whether the action on the interrupted node is complete. A single talosctl call is complete if it
-// had an effect, even if talosctl lost its connection or vipctl was killed.
-func (r *Roll) hasActionSucceeded(ctx context.Context, n *cluster.Node) bool {
-	t, change := r.task(), r.changeOf(n)
-	switch {
-	case r.Current != nil:
-		return true
-	case !t.runsOnlyTalosctl():
-		return false
-	case t.isUpgrade():
-		return hasImageChanged(r.Attempt.Node, n)
-	case change == nil:
-		return false
-	}
-	effect, _ := r.readEffect(ctx, n, *change)
-	return effect.HasEffect()
-}
-
-// isInterrupted reports whether the roll has already acted on a node that is not done.
-func (r *Roll) isInterrupted(n *cluster.Node) bool {
-	return r.Attempt != nil && r.latest.find(r.Attempt.Node) == n
 }
 
 // ResumeCommand returns the command that continues this roll with the same limits and overrides.

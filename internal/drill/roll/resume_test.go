@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -39,15 +40,13 @@ func TestResumeWaitsOnlyWhileWaitingCanHelp(t *testing.T) {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			r := c.stepAfter(tt.command, nil, nil).Roll
 			r.DryRun, r.NodeTimeout = tt.isDryRun, timeout
-			if tt.hasSucceeded {
-				r.Current = r.Attempt.Node
-			}
+			r.Attempt().HasSucceeded = tt.hasSucceeded
 			c.during(0, forever, together(tt.change))
-			if err := r.resume(t.Context()); err != nil || time.Since(snap.TestTime) != tt.wantWait {
+			if err := r.newResumption().resume(t.Context()); err != nil || time.Since(snap.TestTime) != tt.wantWait {
 				t.Errorf("resume = %v after %s; want no error after %s", err, time.Since(snap.TestTime), tt.wantWait)
 			}
-			if (len(r.Done) > 0) != tt.wantDone || len(r.Versions) != len(r.Done) {
-				t.Errorf("done = %q, versions = %+v; want cp-2 in both: %t", r.Done, r.Versions, tt.wantDone)
+			if got := r.Find("cp-2"); (got.Status == runstate.Done) != tt.wantDone || (got.Versions != nil) != tt.wantDone {
+				t.Errorf("record = %+v; want a node that is done and has versions: %t", got, tt.wantDone)
 			}
 		})
 	}
@@ -59,7 +58,7 @@ func TestResumeReportsAFailedQuery(t *testing.T) {
 			r := c.stepAfter(reboot, nil, nil).Roll
 			c.during(0, forever, shuttingDown(2))
 			c.during(delay, forever, snap.AddAddress(3, "192.0.2.50/32", "eth0"))
-			if err := r.resume(t.Context()); !errors.Is(err, chaos.ErrSplitBrain) {
+			if err := r.newResumption().resume(t.Context()); !errors.Is(err, chaos.ErrSplitBrain) {
 				t.Errorf("resume = %v; want %v", err, chaos.ErrSplitBrain)
 			}
 		})

@@ -13,11 +13,7 @@ import (
 )
 
 func skippedNodes(r *Roll) string {
-	var names []string
-	for _, s := range r.Skipped {
-		names = append(names, s.Node)
-	}
-	return strings.Join(names, " ")
+	return strings.Join((&operator{roll: r}).skipped(), " ")
 }
 
 func TestRollOfAllNodesNamesANodeThatJoins(t *testing.T) {
@@ -35,7 +31,10 @@ func TestRollOfAllNodesNamesANodeThatJoins(t *testing.T) {
 func TestRollSkipsARetiredNode(t *testing.T) {
 	for name, edit := range map[string]func(*Roll){
 		"all nodes": func(*Roll) {},
-		"continued": func(r *Roll) { r.All, r.Continue, r.Left = false, true, []string{"cp-1", "cp-2", "cp-3", "cp-4"} },
+		"continued": func(r *Roll) {
+			r.All, r.Continue = false, true
+			r.SetLeft("cp-1", "cp-2", "cp-3", "cp-4")
+		},
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			c.size = 4
@@ -60,15 +59,16 @@ func TestRollSkipsARetiredNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.during(0, forever, snap.Retired(4))
-		if _, _, err := r.Plan(t.Context()); err != nil || len(r.Left) != 3 {
-			t.Errorf("error = %v, nodes = %q; want the other three nodes", err, r.Left)
+		if _, _, err := r.Plan(t.Context()); err != nil || len(r.Left()) != 3 {
+			t.Errorf("error = %v, nodes = %q; want the other three nodes", err, r.Left())
 		}
 	})
 	simulate(t, "named", func(t *testing.T, c *simulation) {
 		c.size = 4
 		c.during(0, forever, snap.Retired(4))
 		r := c.newRoll("")
-		r.All, r.Left = false, []string{"cp-4"}
+		r.All = false
+		r.SetLeft("cp-4")
 		_, _, err := r.Plan(t.Context())
 		if _, isRefused := errors.AsType[*usererr.RefusedError](err); !isRefused {
 			t.Errorf("error = %v; want a refusal", err)
@@ -89,7 +89,8 @@ func TestRollWaitsForAWipedTarget(t *testing.T) {
 	}
 	simulate(t, "returns late", func(t *testing.T, c *simulation) {
 		r := wipe(c, nodeTimeout-time.Minute)
-		r.All, r.Left = false, []string{"cp-2"}
+		r.All = false
+		r.SetLeft("cp-2")
 		if result, err := c.run(t.Context(), r); result != chaos.ResultPass {
 			t.Errorf("result = %s, %v; want a pass", result, err)
 		}
@@ -103,8 +104,8 @@ func TestRollWaitsForAWipedTarget(t *testing.T) {
 		}
 		r := c.continuedRoll(t)
 		r.DryRun = true
-		if _, _, err := r.Plan(t.Context()); err == nil || !slices.Contains(r.Left, "cp-2") {
-			t.Errorf("dry run: error = %v, nodes = %q; want a refusal that keeps cp-2", err, r.Left)
+		if _, _, err := r.Plan(t.Context()); err == nil || !slices.Contains(r.Left(), "cp-2") {
+			t.Errorf("dry run: error = %v, nodes = %q; want a refusal that keeps cp-2", err, r.Left())
 		}
 	})
 }

@@ -1,15 +1,16 @@
 package roll
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/settings"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/regression"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -19,10 +20,13 @@ import (
 // An edit alone does not repeat a node that is done and healthy. A job may generate the files anew for each run, and a repeated
 // patch appends its list items again. The result names such a node instead.
 
-const rollAgain = "If you have corrected the change since, start a new roll of that node"
-
 // evidence is what a roll knows about its change on one node.
 type evidence struct {
+	// isAttemptComplete is true if the node at which the roll has stopped has received the action, and passes verification.
+	isAttemptComplete bool
+	expectsReboot     bool // the reboot of a complete attempt shows that the node had the change
+	hasNewProblem     bool
+
 	isConfigChange bool // the command may change the configuration
 	isVerified     bool // the roll knows the command's files and the node's configuration, both then and now
 	isEdited       bool // a file of the command has changed
@@ -49,147 +53,92 @@ func (e evidence) describe() string {
 	return "received the change in an earlier run, and vipctl cannot verify that the change is still the same"
 }
 
-// review decides whether a node is done, must be repeated, or is left to the user.
-func (r *Roll) review(ctx context.Context, n *cluster.Node, j *journal) {
-	e := r.examine(ctx, n)
-	isKnownToLack := e.isUndone || e.isEdited
-	needsRepetition := !e.isCurrent()
-	if r.isDone(n) {
-		needsRepetition = !e.isOverwritten && (e.isUndone || (e.isEdited && r.hasNewProblem(n)))
-	}
-	switch {
-	case needsRepetition && e.harm == "":
-		if r.reopen(n); isKnownToLack {
-			j.show(n.Name + " " + e.describe() + ", so the roll repeats that node.")
-		}
-	case needsRepetition && isKnownToLack:
-		r.unlist(n)
-		r.skip(n.Name, e.describe()+". Repeating the command "+e.harm+", so apply the rest of the change to that node yourself")
-	case e.isConfigChange && !e.isCurrent():
-		r.markDone(n)
-		r.skip(n.Name, e.describe()+". "+rollAgain)
-	default:
-		r.markDone(n)
-	}
+// decision is what a continued roll does with a node.
+type decision struct {
+	status runstate.Status
+	// isRepeated makes the node the next of the remaining nodes.
+	isRepeated bool
+	// reason completes a sentence whose subject is the node. It is "" if the user need not know about the decision.
+	reason string
 }
 
-// examine compares a node and the command's files with the node's record. A roll of an earlier release has no records.
-func (r *Roll) examine(ctx context.Context, n *cluster.Node) evidence {
+// decide returns the decision for a node on which the roll has acted. It does no I/O.
+func decide(record runstate.Record, e evidence) decision {
+	isUnfinished := record.Status != runstate.Done && (record.Change == nil || !record.Change.HasSucceeded)
+	if record.Attempt != nil {
+		isUnfinished = !e.isAttemptComplete
+	}
+	isKnownToLack := e.isUndone || e.isEdited
+	needsRepetition := !e.isCurrent()
+	if record.Status == runstate.Done || (record.Attempt != nil && e.expectsReboot) {
+		needsRepetition = !e.isOverwritten && (e.isUndone || (e.isEdited && e.hasNewProblem))
+	}
+	switch {
+	case isUnfinished:
+		return decision{status: runstate.Remaining}
+	case needsRepetition && e.harm == "" && isKnownToLack:
+		return decision{status: runstate.Remaining, isRepeated: true, reason: e.describe() + ", so the roll repeats that node"}
+	case needsRepetition && e.harm == "":
+		return decision{status: runstate.Remaining, isRepeated: true}
+	case needsRepetition && isKnownToLack:
+		reason := e.describe() + ". Repeating the command " + e.harm + ", so apply the rest of the change to that node yourself"
+		return decision{status: runstate.Omitted, reason: reason}
+	case e.isConfigChange && !e.isCurrent():
+		return decision{status: runstate.Done, reason: e.describe() + ". " + rollAgain}
+	}
+	return decision{status: runstate.Done}
+}
+
+// examine compares a node and the command's files with the node's record. A roll of an earlier release has recorded no change.
+func (r *resumption) examine(ctx context.Context, n *cluster.Node, record runstate.Record) evidence {
+	isNewProblem := func(p regression.Problem) bool { return p.Harm != diagnosis.Harmless && p.Affects(n.Name) }
+	e := evidence{expectsReboot: !r.NoReboot, hasNewProblem: slices.ContainsFunc(r.latest.problems, isNewProblem)}
+	change := *cmp.Or(record.Change, &runstate.Change{})
+	var effect settings.Change
+	var now settings.Digests
+	if len(r.Command) > 0 {
+		effect, now = r.readEffect(ctx, n, change)
+	}
+	e.isAttemptComplete = record.Attempt != nil && r.isRecovered && r.task().hasSucceeded(record.Attempt, n, effect)
 	if len(r.Command) == 0 {
-		return evidence{}
+		return e
 	}
-	var change runstate.Change
-	if recorded := r.changeOf(n); recorded != nil {
-		change = *recorded
-	}
+
 	calls := slices.Concat(callList(change.Calls), r.task().planned)
-	effect, now := r.readEffect(ctx, n, change)
 	inputs := r.digestInputs(n)
 	areInputsKnown := change.Inputs != nil && inputs != nil && len(change.Inputs) == len(inputs)
-	e := evidence{
-		isConfigChange: r.NoReboot || calls.has(talosctl.Call.ChangesConfig) || effect.HasEffect(),
-		isVerified:     areInputsKnown && change.Settings.IsKnown() && now != nil,
-		isEdited:       areInputsKnown && !maps.Equal(change.Inputs, inputs),
-		isUndone:       effect.IsUndoneIn(now) || r.isRolledBack(n),
-		isOverwritten:  effect.IsOverwrittenIn(now),
-	}
+	e.isConfigChange = r.NoReboot || calls.has(talosctl.Call.ChangesConfig) || effect.HasEffect()
+	e.isVerified = areInputsKnown && change.Settings.IsKnown() && now != nil
+	e.isEdited = areInputsKnown && !maps.Equal(change.Inputs, inputs)
+	e.isUndone = effect.IsUndoneIn(now) || isRolledBack(record.Versions, n)
+	e.isOverwritten = effect.IsOverwrittenIn(now)
+	was := r.inBaseline(n)
+	hasRemovedVIP := was != nil && len(r.latest.findVIPsRemovedFrom(was, n)) > 0
 	switch {
 	case calls.does(talosctl.Upgrade) && r.hasNewImage(n):
 		e.harm = "would overwrite the image for a rollback"
-	case !calls.does(talosctl.ApplyConfig) && (effect.HasDeletionIn(now) || r.hasRemovedVIP(n)):
+	case !calls.does(talosctl.ApplyConfig) && (effect.HasDeletionIn(now) || hasRemovedVIP):
 		e.harm = "would fail on a setting that it has already deleted"
 	}
 	return e
 }
 
-func (r *Roll) hasNewProblem(n *cluster.Node) bool {
-	return slices.ContainsFunc(r.latest.problems, func(p regression.Problem) bool { return p.Harm != diagnosis.Harmless && p.Affects(n.Name) })
-}
-
-// isRolledBack reports whether the roll has upgraded a node that now runs its earlier version.
-func (r *Roll) isRolledBack(n *cluster.Node) bool {
-	return slices.ContainsFunc(r.Versions, func(v runstate.NodeVersions) bool {
-		hasUpgraded := v.Before != "" && v.After != "" && v.Before != v.After
-		return slices.Contains(r.namesOf(n), v.Node) && hasUpgraded && v.Before == n.Version.Value.Tag
-	})
-}
-
-func (r *Roll) hasNewImage(n *cluster.Node) bool {
-	was := r.inBaseline(n)
-	return was != nil && hasImageChanged(was, n)
-}
-
-func (r *Roll) hasRemovedVIP(n *cluster.Node) bool {
-	was := r.inBaseline(n)
-	return was != nil && len(r.latest.findVIPsRemovedFrom(was, n)) > 0
-}
-
-// reviewImages names the nodes of a continued roll that have ended up with another image than the most recent node. The user may
-// have corrected the image in a script, whose files the roll does not know.
-func (r *Roll) reviewImages() {
-	last := r.lastDone()
-	if !r.Continue || last == nil {
-		return
-	}
-	for _, n := range r.latest.Snapshot.Each() {
-		if r.isDone(n) && (r.hasNewImage(n) || r.hasNewImage(last)) && r.haveImagesDiverged(n, last) {
-			r.skip(n.Name, "runs another Talos image than "+last.Name+". "+rollAgain)
-		}
-	}
-}
-
-// haveImagesDiverged reports whether two nodes run different versions, or have lost their common schematic.
-func (r *Roll) haveImagesDiverged(a, b *cluster.Node) bool {
-	if a.Version.Known() && b.Version.Known() && a.Version.Value.Tag != b.Version.Value.Tag {
+// hasSucceeded reports whether the action of an attempt is complete. A single talosctl call is complete if it had an effect, even
+// if talosctl lost its connection or vipctl was killed.
+func (t task) hasSucceeded(attempt *runstate.Attempt, n *cluster.Node, effect settings.Change) bool {
+	switch {
+	case attempt.HasSucceeded:
 		return true
+	case !t.runsOnlyTalosctl():
+		return false
+	case t.isUpgrade():
+		return hasImageChanged(attempt.Node, n)
 	}
-	wasA, wasB := r.inBaseline(a), r.inBaseline(b)
-	hadSameSchematic := wasA != nil && wasB != nil && wasA.Schematic == wasB.Schematic
-	return hadSameSchematic && a.Schematic.Known() && b.Schematic.Known() && a.Schematic.Value != b.Schematic.Value
+	return effect.HasEffect()
 }
 
-// lastDone returns the most recent node that is done, or nil.
-func (r *Roll) lastDone() *cluster.Node {
-	for _, n := range r.latest.Snapshot.Each() {
-		if len(r.Done) > 0 && slices.Contains(r.namesOf(n), r.Done[len(r.Done)-1]) {
-			return n
-		}
-	}
-	return nil
-}
-
-// reopenDeclined makes the most recent node remain if the user has declined its configuration change.
-func (r *Roll) reopenDeclined() {
-	if n := r.lastDone(); n != nil && r.changeOf(n) != nil && r.changeOf(n).Settings.HasEffect() {
-		r.reopen(n)
-	}
-}
-
-// isRepeated reports whether the command has already run for a remaining node.
-func (r *Roll) isRepeated(name string) bool {
-	n := r.latest.Snapshot.Node(name)
-	return n != nil && r.changeOf(n) != nil
-}
-
-func (r *Roll) isDone(n *cluster.Node) bool {
-	return slices.ContainsFunc(r.namesOf(n), func(name string) bool { return slices.Contains(r.Done, name) })
-}
-
-func (r *Roll) markDone(n *cluster.Node) {
-	if r.unskip(r.namesOf(n)...); !r.isDone(n) {
-		r.unlist(n)
-		r.Done = append(r.Done, n.Name)
-	}
-}
-
-// reopen makes a node the next of the remaining nodes.
-func (r *Roll) reopen(n *cluster.Node) {
-	r.unlist(n)
-	r.Left = slices.Insert(r.Left, 0, n.Name)
-}
-
-func (r *Roll) unlist(n *cluster.Node) {
-	names := r.namesOf(n)
-	r.Done, r.Left = text.Without(r.Done, names...), text.Without(r.Left, names...)
-	r.unskip(names...)
+// isRolledBack reports whether the roll has upgraded a node that now runs its earlier version. v may be nil.
+func isRolledBack(v *runstate.Versions, n *cluster.Node) bool {
+	hasUpgraded := v != nil && v.Before != "" && v.After != "" && v.Before != v.After
+	return hasUpgraded && v.Before == n.Version.Value.Tag
 }

@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
@@ -28,7 +27,7 @@ type Roll struct {
 	drillenv.Options
 	runstate.Progress
 	Env         Env
-	All         bool // process every node instead of the nodes in Left
+	All         bool // process every node instead of the remaining nodes
 	NodeTimeout time.Duration
 	WindowEnd   time.Time    // the end of the change window; zero for no limit
 	NamedVIPs   []netip.Addr // the value of --vip
@@ -117,7 +116,7 @@ func (r *Roll) Run(ctx context.Context) error {
 	if err := r.save(); err != nil {
 		return err
 	}
-	for i, name := range slices.Clone(r.Left) {
+	for i, name := range r.Left() {
 		if err := r.confirmProblems(ctx, name); err != nil {
 			return err
 		}
@@ -131,8 +130,8 @@ func (r *Roll) Run(ctx context.Context) error {
 			return ctx.Err()
 		}
 		if s.out.Result == chaos.ResultPass && !r.DryRun {
-			r.Done, r.Left = append(r.Done, name), r.Left[1:]
-			r.Attempt, r.Current = nil, nil
+			r.SetStatus(r.Record(name), runstate.Done)
+			r.SetAttempt(name, nil)
 			r.Restarts = append(r.Restarts, checks.Restart{Node: name, From: begun, To: time.Now()})
 			r.LongestTurn = max(r.LongestTurn, time.Since(begun).Seconds())
 			r.skipUnlistedNodes()

@@ -463,7 +463,8 @@ func TestRollChecksEachCall(t *testing.T) {
 			}
 			s := &script{simulation: c, calls: make(chan *PendingCall, maxQueuedCalls)}
 			r := c.newRoll("./script {}", tt.accept...)
-			r.All, r.Left, r.NoReboot, r.Env.Calls = false, []string{"cp-2"}, tt.noReboot, s.calls
+			r.All, r.NoReboot, r.Env.Calls = false, tt.noReboot, s.calls
+			r.SetLeft("cp-2")
 			r.Env.StartCommand = func(ctx context.Context, _ cluster.Node) (<-chan error, error) {
 				s.ctx = ctx
 				exited := make(chan error, 1)
@@ -482,7 +483,7 @@ func TestRollChecksEachCall(t *testing.T) {
 				t.Errorf("result = %s, %v; want a pass", result, err)
 			}
 			failure := cmp.Or(tt.wantFailure, chaos.ResultStopped)
-			if tt.wantError != "" && (result != failure || !strings.Contains(err.Error(), tt.wantError) || r.Current != nil) {
+			if tt.wantError != "" && (result != failure || !strings.Contains(err.Error(), tt.wantError) || (r.Attempt() != nil && r.Attempt().HasSucceeded)) {
 				t.Errorf("result = %s, %v; want a stop with %q, and an incomplete action", result, err, tt.wantError)
 			}
 			caveats := strings.Join(c.caveats, "\n")
@@ -493,7 +494,7 @@ func TestRollChecksEachCall(t *testing.T) {
 			if slices.ContainsFunc(c.progress, isWarning) != strings.Contains(tt.wantCaveat, "also changed") {
 				t.Errorf("progress = %q; want a warning only for a change of other nodes", c.progress)
 			}
-			if saved := c.continuedRoll(t).Attempt; saved != nil && tt.wantRan == "patch" && len(saved.Calls) != 1 {
+			if saved := c.continuedRoll(t).Attempt(); saved != nil && tt.wantRan == "patch" && len(saved.Calls) != 1 {
 				t.Errorf("saved calls = %+v; want only the call that ran", saved.Calls)
 			}
 		})
@@ -513,7 +514,8 @@ func TestTimeoutsPauseARoll(t *testing.T) {
 					return nil
 				}
 				r := c.newRoll(patch)
-				r.All, r.Left = false, []string{"cp-2"}
+				r.All = false
+				r.SetLeft("cp-2")
 				if result, err := c.run(t.Context(), r); result != chaos.ResultPass {
 					t.Errorf("result = %s, %v; want a pass", result, err)
 				}

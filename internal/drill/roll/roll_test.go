@@ -156,16 +156,18 @@ func TestRollWaitsForTheKubelet(t *testing.T) {
 func TestRollProgress(t *testing.T) {
 	simulate(t, "reboot stages", func(t *testing.T, c *simulation) {
 		r := c.newRoll("")
-		r.All, r.Left = false, []string{"cp-3", "192.0.2.3"}
+		r.All = false
+		r.SetLeft("cp-3", "192.0.2.3")
 		c.run(t.Context(), r)
 		want := []string{"Rebooting cp-3", "cp-3 is shutting down", "cp-3 is rebooting", "etcd is starting on cp-3", "kube-apiserver is starting on cp-3"}
-		if !slices.Equal(c.progress, want) || !slices.Equal(r.Done, []string{"cp-3"}) {
-			t.Errorf("progress = %q, done = %q; want %q", c.progress, r.Done, want)
+		if !slices.Equal(c.progress, want) || !slices.Equal(r.Done(), []string{"cp-3"}) {
+			t.Errorf("progress = %q, done = %q; want %q", c.progress, r.Done(), want)
 		}
 	})
 	simulate(t, "unknown node", func(t *testing.T, c *simulation) {
 		r := c.newRoll("")
-		r.All, r.Left = false, []string{"cp-9"}
+		r.All = false
+		r.SetLeft("cp-9")
 		if _, err := c.run(t.Context(), r); !errors.As(err, new(*checks.UnknownNameError)) {
 			t.Errorf("error = %v; want an UnknownNameError", err)
 		}
@@ -173,7 +175,7 @@ func TestRollProgress(t *testing.T) {
 	simulate(t, "dry run", func(t *testing.T, c *simulation) {
 		r := c.newRoll("")
 		r.DryRun = true
-		if result, _ := c.run(t.Context(), r); result != chaos.ResultPass || len(c.acted)+len(c.saved) > 0 || len(r.Left) != 3 {
+		if result, _ := c.run(t.Context(), r); result != chaos.ResultPass || len(c.acted)+len(c.saved) > 0 || len(r.Left()) != 3 {
 			t.Errorf("result = %s, acted on %q, saved %q; want a pass that changes nothing", result, c.acted, c.saved)
 		}
 	})
@@ -181,8 +183,8 @@ func TestRollProgress(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		time.AfterFunc(10*time.Second, interrupt)
 		r := c.newRoll("")
-		if _, err := c.run(ctx, r); !errors.Is(err, context.Canceled) || !slices.Equal(r.Done, []string{"cp-2"}) {
-			t.Errorf("error = %v, done = %q; want an interrupt after cp-2", err, r.Done)
+		if _, err := c.run(ctx, r); !errors.Is(err, context.Canceled) || !slices.Equal(r.Done(), []string{"cp-2"}) {
+			t.Errorf("error = %v, done = %q; want an interrupt after cp-2", err, r.Done())
 		}
 	})
 }

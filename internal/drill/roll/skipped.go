@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -16,15 +17,10 @@ const (
 	reasonJoined  = "joined the cluster after the roll began, and needs a roll of its own"
 )
 
-// skip records why the result must name a node, replacing an earlier reason.
-func (r *Roll) skip(node, reason string) {
-	r.unskip(node)
-	r.Skipped = append(r.Skipped, runstate.SkippedNode{Node: node, Reason: node + " " + reason + "."})
-}
+const rollAgain = "If you have corrected the change since, start a new roll of that node"
 
-func (r *Roll) unskip(nodes ...string) {
-	r.Skipped = slices.DeleteFunc(slices.Clone(r.Skipped), func(s runstate.SkippedNode) bool { return slices.Contains(nodes, s.Node) })
-}
+// remark returns the remark of a record.
+func remark(node, reason string) string { return node + " " + reason + "." }
 
 // skipUnlistedNodes names the nodes that a roll of all nodes has neither processed nor planned.
 func (r *Roll) skipUnlistedNodes() {
@@ -33,24 +29,50 @@ func (r *Roll) skipUnlistedNodes() {
 	}
 	for _, n := range r.latest.Snapshot.Each() {
 		switch {
-		case slices.ContainsFunc(r.namesOf(n), r.isListed):
+		case r.recordOf(n).IsListed():
 		case r.latest.etcd.IsRetired(n):
-			r.skip(n.Name, reasonRetired)
+			r.Record(n.Name).Remark = remark(n.Name, reasonRetired)
 		default:
-			r.skip(n.Name, reasonJoined)
+			r.Record(n.Name).Remark = remark(n.Name, reasonJoined)
 		}
 	}
 }
 
-func (r *Roll) isListed(node string) bool {
-	isSkipped := slices.ContainsFunc(r.Skipped, func(s runstate.SkippedNode) bool { return s.Node == node })
-	return isSkipped || slices.Contains(r.Done, node) || slices.Contains(r.Left, node)
+// reviewImages names the nodes of a continued roll that have ended up with another image than the most recent node. The user may
+// have corrected the image in a script, whose files the roll does not know.
+func (r *Roll) reviewImages() {
+	last := r.lastDone()
+	if !r.Continue || last == nil {
+		return
+	}
+	for _, n := range r.latest.Snapshot.Each() {
+		record := r.recordOf(n)
+		isDone := record != nil && record.Status == runstate.Done
+		if isDone && (r.hasNewImage(n) || r.hasNewImage(last)) && haveImagesDiverged(n, last, r.inBaseline(n), r.inBaseline(last)) {
+			record.Remark = remark(n.Name, "runs another Talos image than "+last.Name+". "+rollAgain)
+		}
+	}
 }
 
-// namesOf returns the name of a node, and its name in the baseline. The command may have renamed the node.
-func (r *Roll) namesOf(n *cluster.Node) []string {
-	if was := r.inBaseline(n); was != nil {
-		return []string{n.Name, was.Name}
+func (r *Roll) hasNewImage(n *cluster.Node) bool {
+	was := r.inBaseline(n)
+	return was != nil && hasImageChanged(was, n)
+}
+
+// haveImagesDiverged reports whether two nodes run different versions, or have lost their common schematic. Their earlier states
+// may be nil.
+func haveImagesDiverged(a, b, wasA, wasB *cluster.Node) bool {
+	if a.Version.Known() && b.Version.Known() && a.Version.Value.Tag != b.Version.Value.Tag {
+		return true
 	}
-	return []string{n.Name}
+	hadSameSchematic := wasA != nil && wasB != nil && wasA.Schematic == wasB.Schematic
+	return hadSameSchematic && a.Schematic.Known() && b.Schematic.Known() && a.Schematic.Value != b.Schematic.Value
+}
+
+// lastDone returns the most recent node that is done, or nil.
+func (r *Roll) lastDone() *cluster.Node {
+	done := r.Done()
+	return analysis.FindFirst(r.latest.Snapshot.Each(), func(n *cluster.Node) bool {
+		return len(done) > 0 && slices.Contains(r.namesOf(n), done[len(done)-1])
+	})
 }

@@ -52,7 +52,7 @@ func (r *Roll) describeSlips() (warnings []string) {
 		{!mayReboot && calls.appliesConfigIn(talosctl.ModeStaged), "a staged configuration cannot be verified until the node reboots"},
 		{calls.appliesConfigIn(talosctl.ModeTry), "with --mode try, Talos reverts the change after its timeout"},
 		{
-			len(r.Left) > 1 && calls.has(appliesFixedFile),
+			len(r.Left()) > 1 && calls.has(appliesFixedFile),
 			"every node gets the same configuration, including any hostname and addresses in that file",
 		},
 		{len(reconfigured) > 0, "the command changes the configuration of " + text.List(reconfigured) + ", not only that of the node in progress"},
@@ -77,7 +77,7 @@ func (r *Roll) Warnings(now chaos.State) []string {
 	if r.task().planned.does(talosctl.Upgrade, talosctl.Rollback) { // only the roll's own query has read the configurations
 		policy = r.latest.policy
 	}
-	for _, node := range r.Left {
+	for _, node := range r.Left() {
 		warnings = text.AppendUnique(warnings, policy.Warnings(r.latest.withTarget(r.task().action(), node), node)...)
 		warnings = append(warnings, r.task().installationWarnings(policy, node)...)
 		for _, drain := range r.Drains(now.Snapshot.Node(node)) {
@@ -85,7 +85,7 @@ func (r *Roll) Warnings(now chaos.State) []string {
 		}
 	}
 	if r.mayReinstall() {
-		warnings = append(warnings, r.Attempt.Node.Name+": "+strings.TrimSuffix(reinstallWarning, "."))
+		warnings = append(warnings, r.Attempt().Node.Name+": "+strings.TrimSuffix(reinstallWarning, "."))
 	}
 	return warnings
 }

@@ -31,7 +31,7 @@ const terminationTimeout = 5 * time.Second
 
 func (r *Roll) newStep(node string, round int) *step {
 	s := &step{Roll: r, journal: r.newJournal(node, round), terminate: func() {}, moved: make(chan moved, len(r.Env.VIPs))}
-	s.turn = newTurn(r.task(), node, r.Attempt, time.Now())
+	s.turn = newTurn(r.task(), node, r.Attempt(), time.Now())
 	s.turn.observed, s.turn.latest = nil, r.latest
 	return s
 }
@@ -211,12 +211,9 @@ func (s *step) saveProgress(previous turn) {
 	if len(s.turn.observed) == len(previous.observed) && s.turn.isCommandComplete() == previous.isCommandComplete() {
 		return
 	}
-	change := s.changeOf(s.turn.node)
-	change.Calls, change.HasSucceeded = s.turn.observed, s.turn.isCommandComplete()
-	s.Attempt.Calls, s.Current = s.turn.observed, nil
-	if change.HasSucceeded {
-		s.Current = s.turn.node
-	}
+	record := s.Record(s.turn.target)
+	record.Change.Calls, record.Change.HasSucceeded = s.turn.observed, s.turn.isCommandComplete()
+	record.Attempt.Calls, record.Attempt.HasSucceeded = s.turn.observed, s.turn.isCommandComplete()
 	_ = s.save()
 }
 
@@ -242,10 +239,9 @@ func (s *step) start(ctx context.Context) (obstacle *condition) {
 // act requests the reboot or starts the command. If it returns an error, the node was not disrupted.
 func (s *step) act(ctx context.Context) (err error) {
 	node := s.turn.node
-	s.Attempt, s.Current = &runstate.Attempt{Node: node, Problems: s.turn.known}, node
+	s.SetAttempt(s.turn.target, &runstate.Attempt{Node: node, Problems: s.turn.known, HasSucceeded: len(s.Command) == 0})
 	message := "Rebooting " + node.Name
 	if len(s.Command) > 0 {
-		s.Current = nil // a reboot proves nothing until the command has succeeded
 		s.beginChange(ctx, node)
 		message = "Running the command for " + node.Name
 	}

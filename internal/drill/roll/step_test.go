@@ -120,8 +120,9 @@ func TestRollRecordsEachStep(t *testing.T) {
 	simulate(t, "upgrade of the owner", func(t *testing.T, c *simulation) {
 		c.command = causes(func(i int) snap.Change { return together(newBoot(i), release("v1.14.1")(i), snap.MoveVIP(2)) })
 		r := c.newRoll(upgrade + ":v1.14.1")
-		r.All, r.Left = false, []string{"cp-1"}
-		r.Versions = []runstate.NodeVersions{{Node: "cp-3"}, {Node: "cp-1"}}
+		r.All = false
+		r.SetLeft("cp-1")
+		r.Record("cp-1").Versions = &runstate.Versions{}
 		const watchRefreshed chaos.Kind = "watch refreshed"
 		var events []chaos.Kind
 		r.Env.World.Journal = func(e chaos.Event) error {
@@ -149,10 +150,10 @@ func TestRollRecordsEachStep(t *testing.T) {
 			t.Errorf("fault at %s, acknowledged at %s, end at %s; want one poll, the command and the stable period", out.FaultAt, out.AckAt, out.EndAt)
 		}
 		saved := c.continuedRoll(t)
-		if want := []runstate.NodeVersions{{Node: "cp-3"}, {Node: "cp-1", Before: "v1.13.9", After: "v1.14.1"}}; !slices.Equal(saved.Versions, want) {
-			t.Errorf("versions = %+v; want %+v", saved.Versions, want)
+		if got, want := *saved.Find("cp-1").Versions, (runstate.Versions{Before: "v1.13.9", After: "v1.14.1"}); got != want {
+			t.Errorf("versions = %+v; want %+v", got, want)
 		}
-		if saved.Attempt != nil || saved.Current != nil || saved.LongestTurn != out.EndAt.Seconds() {
+		if saved.Attempt() != nil || saved.LongestTurn != out.EndAt.Seconds() {
 			t.Errorf("progress = %+v; want no unfinished node, and the duration of the step", saved.Progress)
 		}
 	})
@@ -207,9 +208,9 @@ func TestCaveatsOfAPatchedNode(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			s := c.stepAfter(patch, tt.existing, together(kubeletRestarted, tt.change))
-			s.Left = []string{"cp-2", "cp-3"}
+			s.SetLeft("cp-2", "cp-3")
 			if tt.isLast {
-				s.Left = s.Left[:1]
+				s.SetLeft("cp-2")
 			}
 			s.turn.end(nil)
 			s.finish(t.Context())

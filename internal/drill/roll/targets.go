@@ -18,7 +18,7 @@ import (
 func (r *Roll) rejectOtherTargets() error {
 	others := r.plannedOtherTargets(func(call talosctl.Call) bool {
 		isPlainChange := r.RunsOnlyTalosctl() && call.Does(talosctl.Patch, talosctl.ApplyConfig) && slices.Contains(r.Command, string(call.Verb))
-		if isPlainChange && (len(call.Nodes) > 0 || len(r.Left) > 1) {
+		if isPlainChange && (len(call.Nodes) > 0 || len(r.Left()) > 1) {
 			return true
 		}
 		return call.TakesNodeDown() && call.Verb != talosctl.EtcdRemoveMember
@@ -32,7 +32,7 @@ func (r *Roll) rejectOtherTargets() error {
 // plannedOtherTargets returns the control plane nodes that a matching call targets while another node is in progress. A call
 // in a script may name one node, because the script can select the call, and may be for another cluster.
 func (r *Roll) plannedOtherTargets(matches func(talosctl.Call) bool) (others []string) {
-	for _, name := range r.Left {
+	for _, name := range r.Left() {
 		var command []string
 		for _, arg := range r.Command {
 			command = append(command, strings.ReplaceAll(arg, "{}", r.latest.Snapshot.Node(name).At()))

@@ -38,8 +38,8 @@ func (r *Roll) task() task {
 		roles:        r.Env.Roles, vips: r.Env.VIPs, restarts: r.Restarts, planned: talosctl.Find(r.Command),
 		hasShim: r.Env.Calls != nil && !r.Env.IsShimMissing, baseline: r.baseline, reconfiguredBefore: r.reconfiguredBefore,
 	}
-	if r.Attempt != nil {
-		t.observed = r.Attempt.Calls
+	if r.Attempt() != nil {
+		t.observed = r.Attempt().Calls
 	}
 	return t
 }

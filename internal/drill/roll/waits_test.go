@@ -49,7 +49,8 @@ func TestLongDrainDoesNotUseUpTheWaitAfterTheReboot(t *testing.T) {
 			return nil
 		}
 		r := c.newRoll("./drain-and-reboot {}")
-		r.All, r.Left, r.NodeTimeout = false, []string{"cp-2"}, time.Hour
+		r.All, r.NodeTimeout = false, time.Hour
+		r.SetLeft("cp-2")
 		if result, err := c.run(t.Context(), r); result != chaos.ResultPass {
 			t.Errorf("result = %s, %v; want a pass", result, err)
 		}

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/drill/settings"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
@@ -17,18 +16,15 @@ import (
 // Progress is the state of a roll, from which "vipctl roll --continue" resumes.
 type Progress struct {
 	// ID is the ID of the roll's first run. It is "" until the roll starts, and if an earlier release saved the roll.
-	ID   string   `json:"id,omitempty"`
-	Done []string `json:"done"`
-	Left []string `json:"left"` // the first entry is the next node to process
-	// Skipped has the nodes that may lack the change, although they do not remain.
-	Skipped []SkippedNode `json:"skipped,omitempty"`
+	ID string `json:"id,omitempty"`
+	// Records has the nodes that are done, then the remaining nodes in their order, and then the other nodes.
+	Records []*Record `json:"-"`
 	// IsForAllNodes is true if the roll began with --all. It is false if an earlier release saved the roll.
 	IsForAllNodes bool `json:"isForAllNodes,omitempty"`
 
-	Versions []NodeVersions `json:"versions,omitempty"`
-	Cluster  string         `json:"cluster"`           // the cluster ID
-	Command  []string       `json:"command,omitempty"` // the command that runs for each node instead of a reboot
-	NoReboot bool           `json:"noReboot,omitempty"`
+	Cluster  string   `json:"cluster"`           // the cluster ID
+	Command  []string `json:"command,omitempty"` // the command that runs for each node instead of a reboot
+	NoReboot bool     `json:"noReboot,omitempty"`
 	// Directory is the working directory of Command. It is "" if an earlier release saved the roll.
 	Directory string `json:"directory,omitempty"`
 	// Overrides is empty if the roll has no --accept flag, or an earlier release saved it.
@@ -37,52 +33,8 @@ type Progress struct {
 	Restarts []checks.Restart `json:"restarts,omitempty"`
 	// Baseline is the cluster before the first change. It is nil until then, and if an earlier release saved the roll.
 	Baseline *cluster.Snapshot `json:"baseline,omitempty"`
-	// Changes has an entry for each node for which Command has run, except in an earlier release.
-	Changes []Change `json:"changes,omitempty"`
-	// Attempt is nil between nodes, and if an earlier release saved the roll.
-	Attempt *Attempt `json:"attempt,omitempty"`
-	// Current is the state of the node in progress, recorded before the action. The action is complete if the node
-	// has booted since then. Current is nil between nodes, and until Command has succeeded.
-	Current *cluster.Node `json:"current,omitempty"`
 	// LongestTurn is the number of seconds that the slowest node took, or 0 until the first node has finished.
 	LongestTurn float64 `json:"longestTurnSeconds,omitempty"`
-}
-
-// Attempt describes the node in progress before the roll first acted on it.
-type Attempt struct {
-	Node *cluster.Node `json:"node"`
-	// Problems are those that the cluster already had. A repeated attempt must not tolerate what the first attempt broke.
-	Problems checks.Scope `json:"problems,omitempty"`
-	// Calls are the calls of talosctl that the roll observed in the latest attempt. Calls is empty if the command bypassed the
-	// shim, or an earlier release saved the roll.
-	Calls []talosctl.Call `json:"calls,omitempty"`
-}
-
-// Change records the latest run of a roll's command for a node.
-type Change struct {
-	Node string `json:"node"`
-	// HasSucceeded is true if the command has exited without an error, and all its talosctl calls have finished.
-	HasSucceeded bool `json:"hasSucceeded,omitempty"`
-	// Inputs maps each patch and configuration file of the command to its digest. It is nil if anything else can determine the
-	// command's effect.
-	Inputs   map[string]string `json:"inputs,omitzero"`
-	Calls    []talosctl.Call   `json:"calls,omitempty"`
-	Settings settings.Change   `json:"settings,omitzero"`
-	// HasAllDocuments is false if an earlier release saved Settings, which then cover only the first document of Talos 1.11 and older.
-	HasAllDocuments bool `json:"hasAllDocuments,omitempty"`
-}
-
-// SkippedNode is a node for which a roll did not run or repeat its action. Reason consists of full sentences.
-type SkippedNode struct {
-	Node   string `json:"node"`
-	Reason string `json:"reason"`
-}
-
-// NodeVersions are the Talos versions of a node before and after a roll.
-type NodeVersions struct {
-	Node   string `json:"node"`
-	Before string `json:"before"`
-	After  string `json:"after"`
 }
 
 // RollsOfCluster yields the runs in runIDs that are rolls of the cluster, in reverse order.
@@ -124,7 +76,7 @@ func FindRoll(name, clusterID string) (found *runs.Run, progress Progress) {
 func FindStoppedRoll(clusterID string) string {
 	isFinished := map[string]bool{"": true}
 	for run, progress := range RollsOfCluster(runs.All(), clusterID) {
-		if len(progress.Left) == 0 || isFinished[progress.ID] {
+		if len(progress.Left()) == 0 || isFinished[progress.ID] {
 			isFinished[progress.ID] = true
 			continue
 		}
@@ -152,39 +104,26 @@ func FindReplacement(run *runs.Run, stopped Progress) string {
 // replaces reports whether a roll has done more than repair the nodes on which an earlier roll has acted.
 func (p Progress) replaces(earlier Progress) bool {
 	mayBeRepair := !p.IsForAllNodes && (p.NoReboot || len(p.Command) == 0)
-	return slices.ContainsFunc(p.touchedNodes(), func(name string) bool {
-		return !mayBeRepair || !slices.Contains(earlier.touchedNodes(), name)
+	return slices.ContainsFunc(p.Records, func(r *Record) bool {
+		return r.IsTouched() && (!mayBeRepair || !earlier.Find(r.Name).IsTouched())
 	})
-}
-
-// touchedNodes returns the nodes on which the roll has acted.
-func (p Progress) touchedNodes() []string {
-	names := slices.Clone(p.Done)
-	for _, change := range p.Changes {
-		names = append(names, change.Node)
-	}
-	if p.Attempt != nil {
-		names = append(names, p.Attempt.Node.Name)
-	}
-	return names
 }
 
 // ReleaseBeforeUpgrade returns the Talos release that a node ran before the last roll that replaced its image. It returns "" if
 // there is no such roll, or the node has changed its release since.
 func ReleaseBeforeUpgrade(n cluster.Node) string {
 	isUpgrade := func(call talosctl.Call) bool { return call.Does(talosctl.Upgrade, talosctl.Rollback) }
-	hasUpgraded := func(c Change) bool { return c.Node == n.Name && slices.ContainsFunc(c.Calls, isUpgrade) }
 	for _, progress := range RollsOfCluster(runs.All(), n.Cluster.Value) {
-		for _, v := range progress.Versions {
-			if v.Node != n.Name {
-				continue
-			}
-			if v.After != n.Version.Value.Tag {
-				return ""
-			}
-			if v.Before != v.After || slices.ContainsFunc(progress.Changes, hasUpgraded) {
-				return v.Before
-			}
+		record := progress.Find(n.Name)
+		if record == nil || record.Versions == nil {
+			continue
+		}
+		v := record.Versions
+		if v.After != n.Version.Value.Tag {
+			return ""
+		}
+		if v.Before != v.After || (record.Change != nil && slices.ContainsFunc(record.Change.Calls, isUpgrade)) {
+			return v.Before
 		}
 	}
 	return ""

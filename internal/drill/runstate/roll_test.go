@@ -70,14 +70,14 @@ func TestReplacedRollIsNotSuggested(t *testing.T) {
 func TestFindRoll(t *testing.T) {
 	useTemporaryState(t)
 	save := func(first *runs.Run, p Progress) *runs.Run { return saveRun(t, first, p) }
-	stopped, finished := Progress{Cluster: "a", Left: []string{"cp-1"}}, Progress{Cluster: "a"}
+	stopped, finished := Progress{Cluster: "a", Records: []*Record{{Name: "cp-1", Status: Remaining}}}, Progress{Cluster: "a"}
 	released := save(&runs.Run{}, stopped)
 	first := save(nil, stopped)
 	second := save(first, stopped)
 	third := save(first, stopped)
 	repair := save(nil, stopped)
 	repairEnd := save(repair, finished)
-	other := save(nil, Progress{Cluster: "b", Left: []string{"cp-1"}})
+	other := save(nil, Progress{Cluster: "b", Records: []*Record{{Name: "cp-1", Status: Remaining}}})
 	if err := os.RemoveAll(first.Path); err != nil {
 		t.Fatal(err)
 	}

@@ -15,9 +15,10 @@ import (
 func TestReleaseBeforeUpgrade(t *testing.T) {
 	roll := func(node, before, after string, verb talosctl.Verb) Progress {
 		return Progress{
-			Cluster:  "one",
-			Versions: []NodeVersions{{Node: node, Before: before, After: after}},
-			Changes:  []Change{{Node: node, Calls: []talosctl.Call{{Verb: verb, Understood: true}}}},
+			Cluster: "one",
+			Records: []*Record{{
+				Name: node, Versions: &Versions{Before: before, After: after}, Change: &Change{Calls: []talosctl.Call{{Verb: verb, Understood: true}}},
+			}},
 		}
 	}
 	upgrade := roll("cp-1", "v1.10.9", "v1.11.6", talosctl.Upgrade)

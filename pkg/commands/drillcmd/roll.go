@@ -97,11 +97,10 @@ See docs/roll.md for more examples.`,
 // validateAndDerive validates the flags and arguments. args[dash:] is the command, and dash is -1 if there is no
 // command.
 func (o *rollOptions) validateAndDerive(args []string, dash int) error {
-	o.Left = args
 	if dash >= 0 {
-		o.Left, o.Command = args[:dash], args[dash:]
+		args, o.Command = args[:dash], args[dash:]
 	}
-	err := o.rejectConflicts(dash >= 0)
+	err := o.rejectConflicts(args, dash >= 0)
 	if err != nil {
 		return err
 	}
@@ -113,15 +112,17 @@ func (o *rollOptions) validateAndDerive(args []string, dash int) error {
 			return usererr.WithHint(usererr.Usagef("cannot run the command: %v", err), "to use shell syntax, write: -- sh -c '...'")
 		}
 	}
-	if o.Continue && len(o.Left) > 0 {
-		o.runName, o.Left = o.Left[0], nil
+	if o.Continue && len(args) > 0 {
+		o.runName = args[0]
+	} else {
+		o.SetLeft(args...)
 	}
 	return validateAcceptFlag(o.Accept, safety.RollOverridableBlockerIDs())
 }
 
 // rejectConflicts rejects flags and arguments that are missing or contradict each other.
-func (o *rollOptions) rejectConflicts(hasDash bool) error {
-	named, hasCommand := len(o.Left) > 0, len(o.Command) > 0
+func (o *rollOptions) rejectConflicts(operands []string, hasDash bool) error {
+	named, hasCommand := len(operands) > 0, len(o.Command) > 0
 	namesNode := func(arg string) bool {
 		return strings.Contains(arg, "{}") || strings.Contains(arg, roll.NodeNameVariable)
 	}
@@ -134,7 +135,7 @@ func (o *rollOptions) rejectConflicts(hasDash bool) error {
 		message, hint string
 	}{
 		{
-			o.Continue && (len(o.Left) > 1 || o.All || hasDash || o.NoReboot),
+			o.Continue && (len(operands) > 1 || o.All || hasDash || o.NoReboot),
 			"--continue cannot be combined with nodes, --all, --no-reboot or a command",
 			"the nodes and command come from the earlier roll: " + o.renderer.Command("vipctl roll --continue"),
 		},

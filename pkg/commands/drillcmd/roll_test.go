@@ -98,7 +98,7 @@ func TestAcceptedBlockers(t *testing.T) {
 		n.EtcdConfig = cluster.Got(cluster.EtcdConfig{ExtraArgs: map[string]string{"quota-backend-bytes": quota}})
 		names = append(names, n.Name)
 	}
-	o := rollOptions{Roll: roll.Roll{Progress: runstate.Progress{Left: names}}}
+	o := rollOptions{Roll: roll.Roll{Progress: progressWithLeft(names...)}}
 	o.Accept = checks.Acceptable()
 	o.Env.Collect = func(context.Context) (chaos.State, error) { return now, nil }
 	_, accepted, err := o.Plan(t.Context())
@@ -110,28 +110,33 @@ func TestAcceptedBlockers(t *testing.T) {
 	}
 }
 
+func progressWithLeft(nodes ...string) (p runstate.Progress) {
+	p.SetLeft(nodes...)
+	return p
+}
+
 // TestReleasedRoll resumes a roll recorded by each earlier release.
 func TestReleasedRoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 		for release, tt := range map[string]struct {
 			clusterID, current, attempt string
-			versions                    []runstate.NodeVersions
+			versions                    []report.NodeVersions
 			overrides                   runstate.Overrides
 		}{
 			"c835e09":  {clusterID: "7DhBFuRijSMmpj5X6YHaqdQ3GyjgNqwX0f84lsQ2Qjw=", current: "cp-2"},
 			"9004fa46": {clusterID: "3gGXERa9mVJ2kra6cPgxl1KZ3P1GHraYd0aE9byXaMs=", current: "cp-2"},
 			"ea91978e": {
 				clusterID: "mBqNS6eQaKKTxzV2sO8Ax4IWOQSTr5-LVKIbiCOWeMo=", current: "cp-3", attempt: "cp-3",
-				versions: []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.1"}},
+				versions: []report.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.1"}},
 			},
 			"b690fd4c": {
 				clusterID: "2uwh3qumnfaD7RfNJaRK0dBBuhERgdxIF5clLTtf_78=", attempt: "cp-2",
-				versions: []runstate.NodeVersions{{Node: "cp-1", Before: "v1.12.6", After: "v1.12.6"}, {Node: "cp-2", Before: "v1.12.6", After: "v1.12.6"}},
+				versions: []report.NodeVersions{{Node: "cp-1", Before: "v1.12.6", After: "v1.12.6"}, {Node: "cp-2", Before: "v1.12.6", After: "v1.12.6"}},
 			},
 			"d4a542c1": {
 				clusterID: "smmQThCHiLEsHQ8rIuwIdUTDVVLblQcg5x1qozcyJDU=",
-				versions:  []runstate.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.2"}},
+				versions:  []report.NodeVersions{{Node: "cp-1", Before: "v1.14.1", After: "v1.14.2"}},
 				overrides: runstate.Overrides{
 					IDs: []string{"apiserver-ready", "successor"},
 					Scope: checks.Scope{
@@ -142,17 +147,17 @@ func TestReleasedRoll(t *testing.T) {
 			},
 		} {
 			o := loadReleasedRoll(t, release, tt.clusterID)
-			if !slices.Equal(o.Done, []string{"cp-1"}) || !slices.Equal(slices.Sorted(slices.Values(o.Left)), []string{"cp-2", "cp-3"}) || o.Left[0] != cmp.Or(tt.current, "cp-2") {
-				t.Errorf("%s: done %v, left %v; want cp-1 done, and cp-2 and cp-3 left", release, o.Done, o.Left)
+			if !slices.Equal(o.Done(), []string{"cp-1"}) || !slices.Equal(slices.Sorted(slices.Values(o.Left())), []string{"cp-2", "cp-3"}) || o.Left()[0] != cmp.Or(tt.current, "cp-2") {
+				t.Errorf("%s: done %v, left %v; want cp-1 done, and cp-2 and cp-3 left", release, o.Done(), o.Left())
 			}
-			if current := cmp.Or(o.Current, &cluster.Node{}).Name; current != tt.current {
-				t.Errorf("%s: Current = %q; want %q", release, current, tt.current)
+			if attempt := cmp.Or(o.Attempt(), &runstate.Attempt{}); attempt.HasSucceeded != (tt.current != "") {
+				t.Errorf("%s: Attempt = %+v; want a success only for %q", release, attempt, tt.current)
 			}
-			if tt.attempt != "" && (o.Attempt == nil || o.Attempt.Node.Name != tt.attempt) {
-				t.Errorf("%s: Attempt = %+v; want one for %s", release, o.Attempt, tt.attempt)
+			if tt.attempt != "" && (o.Attempt() == nil || o.Attempt().Node.Name != tt.attempt) {
+				t.Errorf("%s: Attempt = %+v; want one for %s", release, o.Attempt(), tt.attempt)
 			}
-			if !slices.Equal(o.Versions, tt.versions) {
-				t.Errorf("%s: Versions = %+v; want %+v", release, o.Versions, tt.versions)
+			if got := rollReport(o.Progress).Versions; !slices.Equal(got, tt.versions) {
+				t.Errorf("%s: Versions = %+v; want %+v", release, got, tt.versions)
 			}
 			if !reflect.DeepEqual(o.Overrides, tt.overrides) {
 				t.Errorf("%s: Overrides = %+v; want %+v", release, o.Overrides, tt.overrides)
@@ -165,8 +170,8 @@ func TestReleasedRollAcceptsOnlyItsOriginalFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 		o := loadReleasedRoll(t, "0e4faa28", "kYr81OxNKKx-m6mXdsw5rwkcCegpxqrGS4deJBOf33k=")
-		if want := []string{"cp-2", "cp-3", "cp-1"}; !slices.Equal(o.Left, want) {
-			t.Errorf("Left = %v; want %v", o.Left, want)
+		if want := []string{"cp-2", "cp-3", "cp-1"}; !slices.Equal(o.Left(), want) {
+			t.Errorf("Left = %v; want %v", o.Left(), want)
 		}
 		for alarm, want := range map[string]bool{"NOSPACE": true, "CORRUPT": false} {
 			assessment := checks.Assess(snap.Healthy(3, snap.RaiseAlarm(snap.MemberID(1), alarm)))
@@ -187,11 +192,11 @@ func TestReleasedRollKeepsItsObservedCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 		o := loadReleasedRoll(t, "348a035e", "dVBLybc1ldlvz3sZyjYAl8eq9AfB1ecRY1bObhbmkHg=")
-		if o.Attempt == nil || o.Attempt.Node.Name != "cp-2" || len(o.Attempt.Calls) != 1 {
-			t.Fatalf("Attempt = %+v; want one call for cp-2", o.Attempt)
+		if o.Attempt() == nil || o.Attempt().Node.Name != "cp-2" || len(o.Attempt().Calls) != 1 {
+			t.Fatalf("Attempt = %+v; want one call for cp-2", o.Attempt())
 		}
 		const image = "ghcr.io/siderolabs/installer:v1.14.5"
-		call := o.Attempt.Calls[0]
+		call := o.Attempt().Calls[0]
 		if !call.Reboots() || call.Image != image || !slices.Equal(call.Nodes, []string{"10.5.0.3"}) {
 			t.Errorf("call = %+v; want an upgrade of 10.5.0.3 to %s with a reboot", call, image)
 		}

@@ -13,7 +13,7 @@ import (
 // describeBlockedDrains returns a warning for each remaining node whose drain a PodDisruptionBudget would delay. A budget is no
 // blocker, because it can allow the eviction by the time of the node's turn.
 func (o *rollOptions) describeBlockedDrains(ctx context.Context, live *observer.Observer, snapshot *cluster.Snapshot) (warnings []string) {
-	drained := slices.DeleteFunc(slices.Clone(o.Left), func(node string) bool { return len(o.Drains(snapshot.Node(node))) == 0 })
+	drained := slices.DeleteFunc(slices.Clone(o.Left()), func(node string) bool { return len(o.Drains(snapshot.Node(node))) == 0 })
 	budgets, err := live.BlockingBudgets(ctx, snapshot, drained)
 	for _, node := range drained {
 		if len(budgets[node]) == 0 {

@@ -22,7 +22,7 @@ func (o *rollOptions) reportProgress(d *session) {
 	switch {
 	case r.CommandAffectsOtherNodes:
 		r.SetResumeCommand(d.initial.Snapshot)
-	case o.ID != "" && len(o.Left) > 0:
+	case o.ID != "" && len(o.Left()) > 0:
 		r.ResumeCommand = remedy.For(d.initial.Snapshot).Line(o.ResumeCommand())
 	}
 	d.doc.Roll = r
@@ -30,12 +30,14 @@ func (o *rollOptions) reportProgress(d *session) {
 
 // rollReport returns the part of a roll's progress that the report contains.
 func rollReport(p runstate.Progress) *report.Roll {
-	r := &report.Roll{Done: append([]string{}, p.Done...), Left: append([]string{}, p.Left...)}
-	for _, s := range p.Skipped {
-		r.Skipped = append(r.Skipped, report.SkippedNode(s))
-	}
-	for _, v := range p.Versions {
-		r.Versions = append(r.Versions, report.NodeVersions(v))
+	r := &report.Roll{Done: p.Done(), Left: p.Left()}
+	for _, record := range p.Records {
+		if record.Remark != "" {
+			r.Skipped = append(r.Skipped, report.SkippedNode{Node: record.Name, Reason: record.Remark})
+		}
+		if v := record.Versions; v != nil {
+			r.Versions = append(r.Versions, report.NodeVersions{Node: record.Name, Before: v.Before, After: v.After})
+		}
 	}
 	return r
 }
@@ -60,12 +62,12 @@ func (o *rollOptions) loadProgress(ctx context.Context, f *factory.Factory) (*ru
 			`list past runs with "vipctl runs list", or start a new roll with "%s"`, renderer.Command("vipctl roll --all"))
 	}
 	// A command that names an earlier run may be repeated until it succeeds, and afterward.
-	if isLatestRun := name == "" || filepath.Base(name) == run.ID; isLatestRun && len(progress.Left) == 0 {
+	if isLatestRun := name == "" || filepath.Base(name) == run.ID; isLatestRun && len(progress.Left()) == 0 {
 		return nil, newFinishedError(run.ID, runstate.FindStoppedRoll(clusterID), renderer)
 	}
 	if _, err := os.Stat(progress.Directory); progress.Directory != "" && err != nil {
 		return nil, usererr.WithHint(usererr.Refusef("cannot use the working directory of roll %s: %w", run.ID, err),
-			"restore the directory, or start a new roll of %s", text.List(progress.Left))
+			"restore the directory, or start a new roll of %s", text.List(progress.Left()))
 	}
 	o.Progress = progress
 	return run, nil
@@ -83,7 +85,7 @@ func newFinishedError(id, stoppedID string, renderer remedy.Renderer) error {
 // describeReplacement returns a warning if a later roll has replaced a stopped roll. run is a run of the stopped roll.
 func describeReplacement(run *runs.Run, stopped runstate.Progress) (warnings []string) {
 	id := runstate.FindReplacement(run, stopped)
-	if id == "" || len(stopped.Left) == 0 {
+	if id == "" || len(stopped.Left()) == 0 {
 		return nil
 	}
 	return []string{"warning: roll " + id + " has run since this roll stopped. Resuming can revert the change of that roll."}

@@ -148,10 +148,10 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 	now, accepted, err := o.Plan(ctx)
 	d.progress.stopTimer()
 	o.reportProgress(d)
-	if err != nil || len(o.Left) == 0 {
+	if err != nil || len(o.Left()) == 0 {
 		return o.withQuorumHint(err)
 	}
-	for _, node := range o.Left {
+	for _, node := range o.Left() {
 		if err := d.env.CheckTargetInNodesFlag(now, node); err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 	}
 	warnings = append(warnings, o.describeBlockedDrains(ctx, d.env.Observer, now.Snapshot)...)
 	plan := slices.Concat([]string{"Context: " + d.doc.Context}, o.describePlan(now), warnings)
-	return d.confirmPlan(ctx, o.Left[0], plan, accepted)
+	return d.confirmPlan(ctx, o.Left()[0], plan, accepted)
 }
 
 // recordNode adds the outcome for a node to the report.
@@ -180,7 +180,7 @@ func (o *rollOptions) recordNode(ctx context.Context, d *session, out chaos.Outc
 
 // describePlan returns the lines that describe the roll before it starts.
 func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
-	will, order := "will", strings.Join(o.Left, ", then ")
+	will, order := "will", strings.Join(o.Left(), ", then ")
 	if o.DryRun {
 		will = "would"
 	}
@@ -188,11 +188,11 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 	if len(o.Command) > 0 {
 		lines = []string{fmt.Sprintf("This %s run the following command for %s:", will, order), "$ " + text.ShellJoin(o.Command)}
 	}
-	for _, s := range o.Skipped {
+	for _, s := range rollReport(o.Progress).Skipped {
 		lines = append(lines, "warning: skipping "+s.Node+". "+s.Reason)
 	}
-	ownsVIP, several := o.Left[len(o.Left)-1] == now.Owner, len(now.Snapshot.VIPs) > 1 // with several VIPs, each may have a different owner
-	if ownsVIP && !several && !o.NoReboot && len(o.Left) > 1 {
+	ownsVIP, several := o.Left()[len(o.Left())-1] == now.Owner, len(now.Snapshot.VIPs) > 1 // with several VIPs, each may have a different owner
+	if ownsVIP && !several && !o.NoReboot && len(o.Left()) > 1 {
 		lines = append(lines, now.Owner+" owns the VIP and goes last, so the VIP moves only once.")
 	}
 	lines = append(lines, o.DescribeHandovers(now.Snapshot)...)

@@ -61,7 +61,7 @@ func TestWarningAboutUnfinishedRoll(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, left := range [][]string{{"cp-1", "cp-2"}, {}} {
-		if err := run.KeepRoll(runstate.Progress{Left: left}); err != nil {
+		if err := run.KeepRoll(progressWithLeft(left...)); err != nil {
 			t.Fatal(err)
 		}
 		h := newHarness(t)

@@ -49,7 +49,7 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 			streams.Errorf("warning: a %s%s is running. Its target is %s.", what, of, u.Target)
 			continue
 		}
-		if len(roll.Left) > 0 && runstate.FindReplacement(run, roll) == "" {
+		if len(roll.Left()) > 0 && runstate.FindReplacement(run, roll) == "" {
 			renderer := remedy.For(u.Before)
 			renderer.Selection.Talosconfig = u.Talosconfig
 			next = append(next, "Or, to also process the remaining nodes:", "$ "+renderer.Command("vipctl roll --continue %s", run.ID))
