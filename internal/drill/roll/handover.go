@@ -156,7 +156,7 @@ func (v *transfer) mustUndo(p progress) bool {
 	if v.owner == v.Target || p.now.Before(v.retryAt) || v.undos >= p.before.nodeCount()-1 {
 		return false
 	}
-	if p.latest.hasUnobservedNodes(p.before, nil) { // the VIP may be serving
+	if len(p.latest.unobservedNodes(p.before, nil)) > 0 { // the VIP may be serving
 		return false
 	}
 	i := slices.Index(v.failedOwners, v.owner)

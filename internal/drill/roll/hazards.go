@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -59,7 +60,7 @@ func (t *turn) findHazard() error {
 	if slices.ContainsFunc(t.changesExcept(t.target), isInProgress) {
 		return nil // the gate has allowed this restart, and holds further calls until it has finished
 	}
-	return t.findFailureOfOtherNode(n)
+	return cmp.Or(t.findFailureOfOtherNode(n), t.findLastingTimeouts())
 }
 
 // findOtherReboots returns an error if other nodes have rebooted since the action began.

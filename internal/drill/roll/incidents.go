@@ -55,7 +55,10 @@ func (t *turn) recordIncidents(queryErr error) {
 
 // isStopped reports whether there is evidence that a node or its etcd member is not running.
 func (s *state) isStopped(n *cluster.Node) bool {
-	return (analysis.IsUnreachable(n) && !s.isUnobserved(n)) || analysis.IsShuttingDown(n) || analysis.IsEtcdStopped(n)
+	if analysis.IsUnreachable(n) {
+		return !s.isUnobserved(n) && !s.etcd.Liveness.IsRunningButUnreachable(n)
+	}
+	return analysis.IsShuttingDown(n) || analysis.IsEtcdStopped(n)
 }
 
 // failure returns the incident that fails the turn of the target, or nil.

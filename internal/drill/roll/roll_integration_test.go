@@ -503,7 +503,7 @@ func TestRollChecksEachCall(t *testing.T) {
 
 func TestTimeoutsPauseARoll(t *testing.T) {
 	for name, timeouts := range timeoutPatterns {
-		for when, start := range map[string]time.Duration{"plan": 0, "check": pollInterval / 2, "command": 3 * time.Second, "verification": 13 * time.Second} {
+		for when, start := range timeoutStarts {
 			simulate(t, name+" during the "+when, func(t *testing.T, c *simulation) {
 				end := start + time.Minute
 				c.during(start, end, timeouts)

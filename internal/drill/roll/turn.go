@@ -50,9 +50,10 @@ type turn struct {
 	node   *cluster.Node // the target in before
 	known  checks.Scope  // the problems in before
 
-	waitingFor *condition               // the first condition that the latest query did not meet, or nil
-	waited     map[string]time.Duration // the total wait since the last milestone, by the stage of the condition
-	hazard     error                    // the failure of another node that awaits confirmation by a second query
+	waitingFor  *condition               // the first condition that the latest query did not meet, or nil
+	waited      map[string]time.Duration // the total wait since the last milestone, by the stage of the condition
+	hazard      error                    // the failure of another node that awaits confirmation by a second query
+	isolatedFor map[string]time.Duration // how long each of the other nodes has had isolated timeouts
 	incidents
 
 	held         []heldCall       // the talosctl calls that await a verdict
@@ -283,7 +284,7 @@ func (t *turn) watchOtherNodes(queryErr error, fx *effects) {
 		t.failure, fx.terminate = hazard, t.mayStillDisrupt()
 	}
 	isUnknown := queryErr != nil && t.before.nodeCount() > 1 // the only node is unreachable during its own reboot
-	isUnknown = isUnknown || t.latest.hasUnobservedNodes(t.before, t.latest.find(t.node))
+	isUnknown = isUnknown || len(t.unobservedOtherNodes()) > 0
 	if hazard != nil || (!isUnknown && t.areOtherNodesWorking()) {
 		t.hazard = hazard
 	}
@@ -374,7 +375,7 @@ func (t *turn) isMilestone(e event) bool {
 	return isExit
 }
 
-// advanceClock adds the time since the previous event to the current wait.
+// advanceClock adds the time since the previous event to the current waits.
 func (t *turn) advanceClock(now time.Time) {
 	if unmet := t.waitingFor; unmet != nil {
 		waited := map[string]time.Duration{}
@@ -382,5 +383,6 @@ func (t *turn) advanceClock(now time.Time) {
 		waited[unmet.stage] += now.Sub(t.now)
 		t.waited = waited
 	}
+	t.countIsolatedTimeouts(now.Sub(t.now))
 	t.now = now
 }
