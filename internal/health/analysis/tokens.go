@@ -50,6 +50,17 @@ func (s *Nodes) OriginalTokenGroups() []TokenGroup {
 	return groups
 }
 
+// OriginalTokens returns the settings of the only group that may be original, or else those of the oldest kube-apiserver.
+func (s *Nodes) OriginalTokens() (tokens cluster.TokenSettings, isKnown bool) {
+	candidates := s.OriginalTokenGroups()
+	for _, g := range candidates {
+		if len(candidates) == 1 || slices.ContainsFunc(s.FilterByNames(g.Nodes), s.hasOldestAPIServer) {
+			return g.Tokens, true
+		}
+	}
+	return tokens, false
+}
+
 // hasOldestAPIServer reports whether a kube-apiserver is known to have started before all others. New arguments restart it.
 func (s *Nodes) hasOldestAPIServer(n *cluster.Node) bool {
 	started := n.StaticPod.Value.StartedAt

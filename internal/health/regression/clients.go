@@ -104,11 +104,11 @@ func (c Comparison) checkIssuers(found *diagnosis.Report) {
 	}
 }
 
-// hasOriginalTokens reports whether a node has token settings that doctor would have advised. Such a repair necessarily rejects
-// the tokens of the mistaken issuer. An issuer that has only followed a new endpoint is no repair.
+// hasOriginalTokens reports whether a node has the token settings that evidence shows to be the cluster's original settings. Such
+// a repair necessarily rejects the tokens of the mistaken issuer. An issuer that has only followed a new endpoint is no repair.
 func (c Comparison) hasOriginalTokens(n *cluster.Node) bool {
-	isAdopted := func(g analysis.TokenGroup) bool { return g.Tokens.Equal(n.Tokens.Value) }
-	return !hasNewEndpoint(c.Before.Snapshot, n) && slices.ContainsFunc(c.Before.Nodes.OriginalTokenGroups(), isAdopted)
+	original, isKnown := c.Before.Nodes.OriginalTokens()
+	return isKnown && original.Equal(n.Tokens.Value) && !hasNewEndpoint(c.Before.Snapshot, n)
 }
 
 // checkEndpoints reports a new endpoint that does not work, and an old endpoint whose VIP is being removed.
