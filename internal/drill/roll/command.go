@@ -165,5 +165,9 @@ func quoteError(output string) string {
 	if heading := errorHeading.FindStringIndex(output); heading != nil {
 		reason = output[heading[0]:]
 	}
-	return cmp.Or(text.Truncate(redact.Text(reason), 400), "no output")
+	quote := text.Truncate(redact.Text(reason), 400)
+	if keys := describeUnknownKeys(reason); keys != "" && strings.HasSuffix(quote, unknownKeysError) {
+		quote += " " + text.Truncate(keys, 400)
+	}
+	return cmp.Or(quote, "no output")
 }

@@ -135,6 +135,40 @@ func TestQuoteError(t *testing.T) {
 	}
 }
 
+// The outputs are those of talosctl 1.12.6.
+func TestQuoteErrorNamesUnknownKeys(t *testing.T) {
+	const (
+		reason   = "unknown keys found during decoding:"
+		v1alpha1 = "error decoding document /v1alpha1/ (line 1): " + reason + "\n"
+		auth     = v1alpha1 + "machine:\n    registries:\n        config:\n            ghcr.io:\n                auth:\n                    "
+	)
+	document := func(kind string) string {
+		return "error decoding document v1alpha1/" + kind + "/eth0 (line 1): " + reason + "\n"
+	}
+	for name, tt := range map[string]struct{ output, want string }{
+		"mapping": {v1alpha1 + "machine:\n    kubelet:\n        extraArg:\n            hunter2: x\n\n", "machine.kubelet.extraArg"},
+		"list": {
+			v1alpha1 + "machine:\n    network:\n        interfaces:\n            - dhcpp: true\n              vip:\n                ipp: 1.2.3.4\n\n",
+			"machine.network.interfaces.dhcpp, machine.network.interfaces.vip.ipp",
+		},
+		"block scalar":      {v1alpha1 + "cluster:\n    tokn: |\n        a: b\n\n        hunter2: x\ndebugg: true\n\n", "cluster.tokn, debugg"},
+		"missing space":     {auth + "password:hunter2:\n\n", "machine.registries.config.*.auth.*"},
+		"missing colon":     {auth + "password hunter2: x\n\n", "machine.registries.config.*.auth.*"},
+		"value with comma":  {auth + "hunter2:\n\n", "machine.registries.config.*.auth.*"},
+		"random key":        {auth + "aGk3Zx9QpL2mVb7T: x\n\n", "machine.registries.config.*.auth.*"},
+		"other document":    {document("Layer2VIPConfig") + "foo: [a, b]\nlnk:\n    hunter2: x\n\n", "foo, lnk"},
+		"repeated key":      {document("LinkConfig") + "addresses:\n    - adress: a\n    - adress: b\n\n", "addresses.adress"},
+		"newer document":    {document("FutureConfig") + "spec:\n    pasword: hunter2\n\n", "spec.pasword"},
+		"many keys":         {v1alpha1 + "a: 1\nb: 1\nc: 1\nd: 1\ne: 1\nf: 1\ng: 1\n\n", "a, b, c, d, e and 2 more"},
+		"output of a task":  {"task: [patch] talosctl\n" + v1alpha1 + "debugg: true\n\ntask: Failed to run task\n", "debugg"},
+		"output is no YAML": {v1alpha1 + "a: [hunter2\n", ""},
+	} {
+		if _, got, _ := strings.Cut(quoteError(tt.output), reason); strings.TrimSpace(got) != tt.want {
+			t.Errorf("%s: keys = %q; want %q", name, got, tt.want)
+		}
+	}
+}
+
 // killedRoll is the argument that makes the test binary start the command of a roll and then send itself SIGKILL.
 const killedRoll = "killed-roll"
 
