@@ -16,6 +16,13 @@ func (o Outcome) Record() outage.Record {
 	return tcp.record().And(readyz.record())
 }
 
+// WasUpBeforeFault reports whether both a connection and a request to the VIP succeeded before the fault. Otherwise, failed
+// probes are no effect of the fault, and Record lists the drill as unobserved although the probes ran.
+func (o Outcome) WasUpBeforeFault() bool {
+	tcp, readyz := vipProbes(o.Probes)
+	return wasUpBefore(tcp.Samples, o.FaultAt) && wasUpBefore(readyz.Samples, o.FaultAt)
+}
+
 // record returns p.Record, or derives the record from the measurement if Measure did not evaluate the probe.
 func (p Probe) record() outage.Record {
 	if p.Record.Period != (outage.Span{}) {

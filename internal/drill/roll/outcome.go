@@ -84,12 +84,11 @@ func (s *step) end(phase chaos.Phase, result chaos.Result, err error) {
 	_ = s.record(chaos.KindPhase, "")
 }
 
-// measure adds the downtime to the outcome, unless the VIP was unreachable before the action.
+// measure adds the downtime to the outcome, unless the Kubernetes API was unreachable at the VIP before the action.
 func (s *step) measure() {
 	s.probes.Measure(&s.out, s.Limits)
 	s.out.Moments = s.turn.withoutFalseRecovery(s.out.Moments)
-	isUpBefore := func(sample outage.Sample) bool { return sample.Result == outage.OK && sample.Sent < s.out.FaultAt }
-	if len(s.out.Probes) == 0 || slices.ContainsFunc(s.out.Probes[0].Samples, isUpBefore) {
+	if s.out.WasUpBeforeFault() {
 		return
 	}
 	for i, p := range s.out.Probes {

@@ -161,17 +161,22 @@ func TestRollRecordsEachStep(t *testing.T) {
 
 func TestDowntimeRequiresAResponseBeforeTheAction(t *testing.T) {
 	const faultAt = time.Second
+	good := outage.Sample{Result: outage.OK}
 	for name, tt := range map[string]struct {
-		sample outage.Sample
-		want   bool
+		tcp, readyz outage.Sample
+		want        bool
 	}{
-		"response before":     {sample: outage.Sample{Result: outage.OK}, want: true},
-		"timeout before":      {sample: outage.Sample{Result: outage.Timeout}},
-		"response afterwards": {sample: outage.Sample{Result: outage.OK, Sent: faultAt}},
+		"response before":            {tcp: good, readyz: good, want: true},
+		"timeout before":             {tcp: outage.Sample{Result: outage.Timeout}, readyz: good},
+		"response afterward":         {tcp: outage.Sample{Result: outage.OK, Sent: faultAt, Done: faultAt}, readyz: good},
+		"action adds the VIP":        {tcp: outage.Sample{Result: outage.OK, Sent: faultAt - 1, Done: faultAt + 1}, readyz: good},
+		"only connections succeeded": {tcp: good, readyz: outage.Sample{Result: outage.BadCertificate}},
 	} {
 		s := new(Roll).newStep("cp-1", 1)
 		s.out.FaultAt = faultAt
-		s.out.Probes = []chaos.Probe{{Samples: []outage.Sample{tt.sample}, Measurement: outage.Measurement{Samples: 1}}}
+		for _, sample := range []outage.Sample{tt.tcp, tt.readyz} {
+			s.out.Probes = append(s.out.Probes, chaos.Probe{Samples: []outage.Sample{sample}, Measurement: outage.Measurement{Samples: 1}})
+		}
 		s.measure()
 		if got := s.out.Probes[0].Measurement.Samples > 0; got != tt.want {
 			t.Errorf("%s: measured = %t; want %t", name, got, tt.want)
