@@ -36,6 +36,8 @@ type doctorOptions struct {
 	Wait   time.Duration
 	Since  string
 	period time.Duration // the parsed value of Since, or 0 without --since
+	// warnsOfRuns is true until the first query of a single cluster, which shows whether a stopped roll has left a change.
+	warnsOfRuns bool
 }
 
 func newDoctorCommand(f *factory.Factory) *cobra.Command {
@@ -72,7 +74,8 @@ expiry date.`,
 			if err := opts.parse(cmd); err != nil {
 				return err
 			}
-			if !cmd.Flags().Changed("from") {
+			isLive := !cmd.Flags().Changed("from")
+			if opts.warnsOfRuns = isLive && !f.Flags.HasMultipleContexts(); isLive && !opts.warnsOfRuns {
 				drillcmd.WarnOfUnfinished(f.Streams, "")
 			}
 			return runQuery(cmd.Context(), f, report.KindDoctor, opts.run)
@@ -172,6 +175,14 @@ func (opts *doctorOptions) run(ctx context.Context, f *factory.Factory) (*report
 	lastReason := ""
 	for deadline := time.Now().Add(opts.Wait); ; {
 		assessment, live, err := opts.collectOrLoad(ctx, f, query)
+		if opts.warnsOfRuns {
+			opts.warnsOfRuns = false
+			var snapshot *cluster.Snapshot
+			if assessment != nil {
+				snapshot = assessment.Snapshot
+			}
+			drillcmd.WarnOfRuns(ctx, f.Streams, live, snapshot)
+		}
 		if waitForNodes(ctx, f.Streams, deadline, err, &lastReason) {
 			continue
 		}

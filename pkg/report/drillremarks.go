@@ -22,7 +22,7 @@ const maxClosingLines = 3
 func (r *DrillReport) closingLines() []string {
 	lines := slices.Concat(r.remarks(Drill.actionLines), r.errorLines(), r.remarks(Drill.otherFailureLines))
 	caveats := r.caveatLines()
-	if resume := r.resumeLines(); resume != nil {
+	if resume := r.nextStepLines(); resume != nil {
 		return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, resume)
 	}
 	if len(lines) >= maxClosingLines {
@@ -77,7 +77,7 @@ func (r *DrillReport) wideClosingLines() []string {
 	return slices.Concat(
 		r.remarks(Drill.failureAndNoteLines), r.rollLines(), r.Roll.skippedLines(), describeStalls(r.Drills),
 		joinSentences(r.conclude().briefAnswer, r.explainPass()), joinSentences(r.briefAdvice()), r.idleWatchHint(),
-		r.dryRunLines(), r.errorLines(), r.resumeLines(), optionalLine("Event log and probe samples: ", r.Directory),
+		r.dryRunLines(), r.errorLines(), r.nextStepLines(), optionalLine("Event log and probe samples: ", r.Directory),
 	)
 }
 
@@ -161,7 +161,11 @@ func (r *DrillReport) rollLines() []string {
 	return []string{strings.Join(append([]string{r.rollProgress()}, describeOtherVIPs(r.Drills)...), " ")}
 }
 
-// resumeLines returns the next step for the remaining nodes of a roll, if there are any.
+// nextStepLines returns the undo of a roll, and then the next step for its remaining nodes.
+func (r *DrillReport) nextStepLines() []string {
+	return append(formatSteps(r.Roll.undoSteps()), r.resumeLines()...)
+}
+
 func (r *DrillReport) resumeLines() []string {
 	if r.Roll == nil || r.DryRun || len(r.Roll.Left) == 0 || (len(r.Drills) == 0 && r.Roll.ResumeCommand == "") {
 		return nil

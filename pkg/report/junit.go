@@ -126,7 +126,8 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 	if problems := r.newProblemLines(); problems != nil { // a failure would break the pipeline of a deliberate migration
 		suite.AddTestcase(junit.Testcase{
 			Name: "the cluster has no new problem", Classname: class,
-			Skipped: &junit.Result{Message: text.Printable(problems[0])}, SystemOut: &junit.Output{Data: text.PrintableLines(problems)},
+			Skipped:   &junit.Result{Message: text.Printable(problems[0])},
+			SystemOut: &junit.Output{Data: text.PrintableLines(append(problems, formatSteps(r.Roll.undoSteps())...))},
 		})
 	}
 	if r.Error != "" {

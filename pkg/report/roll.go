@@ -31,6 +31,8 @@ type Roll struct {
 	ResumeCommand string `json:"resumeCommand,omitempty"`
 	// ReplacedBy is the ID of a later roll whose change ResumeCommand could revert. Only "vipctl runs show" sets it.
 	ReplacedBy string `json:"replacedBy,omitempty"`
+	// Undo has the steps that restore the configuration of the nodes whose change may be a mistake.
+	Undo []RollUndo `json:"undo,omitempty"`
 	// NewProblems are the problems that the cluster had at the end of the run, but not before the roll.
 	NewProblems []RollProblem `json:"newProblems,omitempty"`
 }
@@ -65,6 +67,46 @@ type RollProblem struct {
 	Fix     []FixStep `json:"fix"`
 	// Expected is true if the problem is a normal result of a deliberate change. Fix then has the next steps, not a repair.
 	Expected bool `json:"expected,omitempty"`
+}
+
+// RollUndo restores the configuration that nodes had before a roll.
+type RollUndo struct {
+	Nodes []string `json:"nodes"`
+	// Settings are the paths that the roll has changed. They are omitted if the configuration could not be read.
+	Settings []string  `json:"settings,omitempty"`
+	Fix      []FixStep `json:"fix"`
+}
+
+// SetUndo replaces the undo. If that changes a step, the step is also removed from the fix of each new problem.
+func (r *Roll) SetUndo(undo []RollUndo) {
+	outdated := r.undoSteps()
+	r.Undo = undo
+	for i, p := range r.NewProblems {
+		r.NewProblems[i].Fix = slices.DeleteFunc(p.Fix, func(step FixStep) bool {
+			return slices.Contains(outdated, step) && !slices.Contains(r.undoSteps(), step)
+		})
+	}
+}
+
+// undoSteps returns the steps of every undo. r may be nil.
+func (r *Roll) undoSteps() (steps []FixStep) {
+	if r == nil {
+		return nil
+	}
+	for _, u := range r.Undo {
+		steps = append(steps, u.Fix...)
+	}
+	return steps
+}
+
+func formatSteps(steps []FixStep) (lines []string) {
+	for _, step := range steps {
+		if step.IsCommand {
+			step.Text = prompt + step.Text
+		}
+		lines = append(lines, step.Text)
+	}
+	return lines
 }
 
 // FixStep is an instruction or a shell command.
@@ -106,12 +148,8 @@ func (r *DrillReport) newProblemLines() (lines []string) {
 			label = "Expected: "
 		}
 		lines = append(lines, label+p.Message+".")
-		for _, step := range p.Fix {
-			if step.IsCommand {
-				step.Text = prompt + step.Text
-			}
-			lines = append(lines, step.Text)
-		}
+		isInUndo := func(step FixStep) bool { return slices.Contains(r.Roll.undoSteps(), step) } // the undo precedes the resume
+		lines = append(lines, formatSteps(slices.DeleteFunc(slices.Clone(p.Fix), isInUndo))...)
 		lines = append(lines, "")
 	}
 	return lines

@@ -41,7 +41,7 @@ func (r *DrillReport) summarize() summary {
 		if r.Roll != nil { // the caveats of a roll omit its other VIPs
 			evidence = append(evidence, describeOtherVIPs(r.Drills)...)
 		}
-		lines := slices.Concat(r.dryRunLines(), problems, evidence, r.resumeLines())
+		lines := slices.Concat(r.dryRunLines(), problems, evidence, r.nextStepLines())
 		s.Sections = []section{{Lines: lines, Footnotes: hints}}
 		return s
 	}

@@ -37,6 +37,13 @@ func (c *Client) MachineConfig(ctx context.Context, n cluster.Node) ([]byte, err
 	return readFromNode(ctx, c, n, readMachineConfig)
 }
 
+// PersistentMachineConfig is like MachineConfig, for the configuration with which the node will boot. It requires Talos 1.10.
+func (c *Client) PersistentMachineConfig(ctx context.Context, n cluster.Node) ([]byte, error) {
+	return readFromNode(ctx, c, n, func(ctx context.Context, c *connection) ([]byte, error) {
+		return readConfigDocuments(ctx, c, config.PersistentID)
+	})
+}
+
 // ConfigLayout returns the layout of a node's active machine configuration. It requires the os:admin role.
 func (c *Client) ConfigLayout(ctx context.Context, n cluster.Node) (cluster.ConfigLayout, error) {
 	return readFromNode(ctx, c, n, readConfigLayout)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/pkg/lab"
 	"github.com/vipctl/vipctl/tests/e2etest"
@@ -47,5 +48,30 @@ func TestRollResumesAfterThePrintedRepair(t *testing.T) {
 		if r := resumed.Roll; resumed.Code != 0 || !slices.Equal(targets, wantTargets) || len(r.Done) != 2 || len(r.Skipped)+len(r.NewProblems) > 0 {
 			t.Errorf("want a plain pass of %q\n%s", wantTargets, resumed.Result)
 		}
+	}
+}
+
+func TestRollResumesAfterTheUndoOfAMisspelledFlag(t *testing.T) {
+	t.Parallel()
+	l := newShimLab(t, lab.Spec{TalosVersion: "v1.11.6", KubeletDelay: 2 * time.Second})
+	l.writeFile("patch.yaml", "cluster: {apiServer: {extraArgs: {audit-log-maxag: '7'}}}")
+	stopped := l.roll("$A $B --node-timeout 3m --no-reboot -- talosctl -n {} patch mc --mode no-reboot -p @patch.yaml")
+	if stopped.Code != e2etest.ExitNotRecovered || len(stopped.Roll.Undo) != 1 {
+		t.Fatalf("want a node that has not recovered, and its undo\n%s", stopped.Result)
+	}
+	fix := stopped.Roll.Undo[0].Fix
+	undo := fix[len(fix)-1].Text
+	doctor := l.shell("vipctl doctor")
+	if !strings.Contains(doctor.Stderr, undo) || !strings.Contains(doctor.Stderr, stopped.Roll.ResumeCommand) || strings.Contains(doctor.Stderr, "vipctl recover") {
+		t.Errorf("want the undo and the resume instead of recover\n%s", doctor)
+	}
+	if r := l.shell("vipctl recover --wait 2m"); r.Code != e2etest.ExitNotRecovered || !strings.Contains(r.Stderr, undo) {
+		t.Errorf("want recover to end with the undo\n%s", r)
+	}
+
+	l.mustRun(undo)
+	l.writeFile("patch.yaml", "cluster: {apiServer: {extraArgs: {audit-log-maxage: '7'}}}")
+	if r := l.roll(strings.TrimPrefix(stopped.Roll.ResumeCommand, "vipctl roll ")); r.Code != 0 || len(r.Drills) != 2 || len(r.Roll.Skipped)+len(r.Roll.Undo) > 0 {
+		t.Errorf("want a plain pass of both nodes\n%s", r.Result)
 	}
 }

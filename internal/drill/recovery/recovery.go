@@ -8,15 +8,18 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/undo"
 	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
@@ -38,6 +41,8 @@ type Recoverer struct {
 	Timeout time.Duration
 	// NewEnv opens the clients for the cluster of an undo record, or for the current context if the record is empty.
 	NewEnv func(runstate.Undo) (*drillenv.Env, error)
+	// OnUndo receives the changes that a roll has left, if only their undo can end the wait.
+	OnUndo func(*cluster.Snapshot, []undo.Undo)
 
 	// keepUnfinished is true if the undo record is unreadable, so that the current context may be another cluster.
 	keepUnfinished bool
@@ -203,7 +208,9 @@ func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *run
 	waiting, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	defer r.OnWait("Waiting for the cluster to recover")()
-	var reported error
+	var reported []error
+	var latest error // the deadline cancels the last query
+	begun := time.Now()
 	for {
 		var powerErr error
 		if controller != nil {
@@ -227,16 +234,21 @@ func (r Recoverer) recoverDrill(ctx context.Context, env *drillenv.Env, run *run
 			return r.markRecovered(env, run, u, note)
 		}
 		pending = errors.Join(powerErr, pending)
+		undos := findRequiredUndos(waiting, env, run, now.Snapshot, time.Since(begun))
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case waiting.Err() != nil:
-			err := fmt.Errorf("the cluster did not recover within %s: %w", text.ExactDuration(r.Timeout), cmp.Or(reported, pending))
+			err := fmt.Errorf("the cluster did not recover within %s: %w", text.ExactDuration(r.Timeout), cmp.Or(latest, pending))
 			return &NotRecoveredError{Err: err}
-		case reported == nil || !text.EqualExceptDurations(pending.Error(), reported.Error()):
-			reported = pending
-			r.Logf("Waiting for recovery: %v", reported)
+		case len(undos) > 0:
+			r.OnUndo(now.Snapshot, undos)
+			return &NotRecoveredError{Err: fmt.Errorf("%w: %w", ErrNothingToUndo, pending)}
+		case !slices.ContainsFunc(reported, func(err error) bool { return text.EqualExceptDurations(pending.Error(), err.Error()) }):
+			reported = append(reported, pending)
+			r.Logf("Waiting for recovery: %v", pending)
 		}
+		latest = pending
 		_ = pause.For(waiting, observer.PollInterval)
 	}
 }

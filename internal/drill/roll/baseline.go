@@ -65,7 +65,7 @@ func (r *Roll) compare(ctx context.Context, collected chaos.State) *state {
 		RolledNodes: slices.Concat(r.Done(), r.Left()), ResumeArgs: r.resumeArgs(),
 	}
 	now.problems, now.removedVIPs, now.policy = comparison.Problems(), removed, now.policy.WithoutVIPs(slices.Concat(removed, r.addedVIPs))
-	if slices.ContainsFunc(now.problems, func(p regression.Problem) bool { return p.Undo != nil }) {
+	if slices.ContainsFunc(now.problems, func(p regression.Problem) bool { return p.IsDueToSetting }) {
 		comparison.After = rules.Diagnose(r.withLayouts(ctx, collected.Snapshot))
 		now.problems = comparison.Problems()
 	}
@@ -121,7 +121,7 @@ func (t *turn) requireNoUnintendedHarm() *condition {
 		return nil
 	}
 	worst := t.latest.problems[0]
-	err := usererr.WithHint(errors.New(worst.SummaryText()), "follow the steps for the new problem in the report")
+	err := usererr.WithHint(errors.New(worst.SummaryText()), "follow the steps in the report")
 	unmet := &condition{stage: "Waiting for the check " + worst.Check + " to pass", limit: confirmationPeriod, err: err}
 	switch {
 	case worst.Breaks&diagnosis.VIPOwner != 0: // an election may have to wait for a stale lease
@@ -129,7 +129,7 @@ func (t *turn) requireNoUnintendedHarm() *condition {
 	case worst.Needs != 0:
 		unmet.limit = statusDelay
 	}
-	if worst.Undo == nil {
+	if !worst.IsDueToSetting {
 		unmet.err = withDoctorHint(errors.New(worst.Describe()))
 	}
 	return unmet
@@ -142,7 +142,7 @@ func (t *turn) attributeToHarm(outage *condition, n *cluster.Node) *condition {
 	if outage == nil || harm == nil || t.isRunning() || !t.isUndisrupted(n) {
 		return outage
 	}
-	if worst := t.latest.problems[0]; worst.Undo == nil || worst.Needs != 0 {
+	if worst := t.latest.problems[0]; !worst.IsDueToSetting || worst.Needs != 0 {
 		return outage
 	}
 	return &condition{stage: awaitingRecovery, limit: restartLimit, err: harm.err, isOutage: true}
@@ -170,7 +170,7 @@ func (r *Roll) Problems() []regression.Problem {
 	for i := range problems {
 		problems[i].Expected = nil
 	}
-	return slices.DeleteFunc(problems, func(p regression.Problem) bool { return p.Undo == nil })
+	return slices.DeleteFunc(problems, func(p regression.Problem) bool { return !p.IsDueToSetting })
 }
 
 // confirmProblems lets the user decide on each new problem once, before it reaches the next node. The problems of an earlier run
@@ -187,7 +187,7 @@ func (r *Roll) confirmProblems(ctx context.Context, next string) error {
 	r.confirmed = append(r.confirmed, unconfirmed...)
 	err := r.Env.Confirm(ctx, next, unconfirmed)
 	if err != nil {
-		if n := r.lastDone(); n != nil && r.isRepeated(n.Name) && r.recordOf(n).Change.Settings.HasEffect() {
+		if n := r.lastDone(); n != nil && r.isRepeated(n.Name) && r.recordOf(n).Change.MayHaveChangedConfig() {
 			r.Reopen(r.recordOf(n)) // the user has declined the change of that node
 		}
 		return cmp.Or(r.save(), err)

@@ -101,7 +101,7 @@ var (
 	vipChanges = []configChange{
 		{name: "new VIP", apply: addsVIP(newVIP), harm: diagnosis.Harmless},
 		{name: "VIP that this machine cannot reach", apply: addsVIP(newVIP, isUnreachable), harm: diagnosis.Harmless, failsDoctor: true},
-		{name: "VIP in another subnet", apply: addsVIP(netip.MustParseAddr("203.0.113.5"), isUnreachable), wantUndo: "remove the VIP"},
+		{name: "VIP in another subnet", apply: addsVIP(netip.MustParseAddr("203.0.113.5"), isUnreachable), wantUndo: "192.0.2.3 edit"},
 		{name: "VIP of another host", apply: addsVIP(newVIP, isOnForeignHost), harm: diagnosis.Unintended, needsARP: true, wantUndo: "192.0.2.2 edit"},
 		{name: "VIP of kube-vip", apply: addsVIP(newVIP, isAlsoOnThirdNode), harm: diagnosis.Unintended, wantUndo: "192.0.2.2 edit"},
 		{name: "address of the node", apply: addsVIP(snap.NodeAddr(2)), harm: diagnosis.Unintended, wantUndo: "-e 192.0.2.2"},
@@ -111,8 +111,8 @@ var (
 	endpointChanges = []configChange{
 		{name: "endpoint at a load balancer", apply: setsEndpoint(loadBalancer), harm: diagnosis.Harmless},
 		{name: "endpoint at a node", apply: setsEndpoint("https://192.0.2.1:6443"), harm: diagnosis.Harmless},
-		{name: "endpoint at nothing", apply: setsEndpoint("https://192.0.2.99:6443"), wantUndo: `"endpoint":"https://192.0.2.50:6443"`},
-		{name: "endpoint at the wrong port", apply: setsEndpoint("https://192.0.2.50:443"), wantUndo: `"endpoint":"https://192.0.2.50:6443"`},
+		{name: "endpoint at nothing", apply: setsEndpoint("https://192.0.2.99:6443"), wantUndo: "earlier endpoint was " + oldIssuer},
+		{name: "endpoint at the wrong port", apply: setsEndpoint("https://192.0.2.50:443"), wantUndo: "earlier endpoint was " + oldIssuer},
 	}
 	issuerChanges = []configChange{
 		{name: "second issuer", apply: setsIssuers(oldIssuer, oldIssuer, loadBalancer), harm: diagnosis.Harmless},
@@ -131,7 +131,7 @@ func (c *simulation) newPatchRoll(change func(int) snap.Change, accept ...string
 
 func describeProblems(r *Roll) (description string) {
 	for _, p := range r.Problems() {
-		description += fmt.Sprintln(p.Message(), p.Advice())
+		description += fmt.Sprintln(p.Message(), r.Advice(p, nil))
 	}
 	return description
 }
@@ -335,7 +335,7 @@ func TestRollRemovesAVIPWithConsent(t *testing.T) {
 	simulate(t, "the endpoint", func(t *testing.T, c *simulation) {
 		r := c.newPatchRoll(removesVIP, vips.ConfiguredID)
 		c.run(t.Context(), r)
-		c.expectReaction(t, r, configChange{harm: diagnosis.PossiblyIntended, wantUndo: "add the VIP again"})
+		c.expectReaction(t, r, configChange{harm: diagnosis.PossiblyIntended, wantUndo: "undo that change"})
 		if r.HasRemoved(snap.TestVIP) {
 			t.Error("the removal of the cluster endpoint must count as downtime")
 		}

@@ -157,7 +157,7 @@ func TestQuoteErrorNamesUnknownKeys(t *testing.T) {
 		"value with comma":  {auth + "hunter2:\n\n", "machine.registries.config.*.auth.*"},
 		"random key":        {auth + "aGk3Zx9QpL2mVb7T: x\n\n", "machine.registries.config.*.auth.*"},
 		"other document":    {document("Layer2VIPConfig") + "foo: [a, b]\nlnk:\n    hunter2: x\n\n", "foo, lnk"},
-		"repeated key":      {document("LinkConfig") + "addresses:\n    - adress: a\n    - adress: b\n\n", "addresses.adress"},
+		"repeated key":      {document("LinkConfig") + "addresses:\n    - ip: a\n    - ip: b\n\n", "addresses.ip"},
 		"newer document":    {document("FutureConfig") + "spec:\n    pasword: hunter2\n\n", "spec.pasword"},
 		"many keys":         {v1alpha1 + "a: 1\nb: 1\nc: 1\nd: 1\ne: 1\nf: 1\ng: 1\n\n", "a, b, c, d, e and 2 more"},
 		"output of a task":  {"task: [patch] talosctl\n" + v1alpha1 + "debugg: true\n\ntask: Failed to run task\n", "debugg"},

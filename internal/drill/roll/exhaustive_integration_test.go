@@ -101,8 +101,8 @@ func TestObedientOperator(t *testing.T) {
 			if o.writePatch(m.wrong); o.start(command, how) {
 				return // the roll has finished before the operator stopped it
 			}
-			if isRepaired && how != byKill {
-				o.pasteRepair(m.wrong)
+			if isRepaired {
+				o.pasteUndo()
 			}
 			o.writePatch(m.corrected)
 			time.Sleep(rest)
@@ -111,14 +111,19 @@ func TestObedientOperator(t *testing.T) {
 			if rest > 0 && o.planTime > 0 {
 				t.Errorf("the roll waited for %s, although nothing was restarting", o.planTime)
 			}
-			if !isFinished && (again == noStop || !o.pasteResume(noStop)) {
+			isFinished = isFinished || (again != noStop && o.pasteResume(noStop))
+			if !isFinished && (!isRepaired || len(o.skipped()) > 0) { // the corrected patch has merged with the mistake
+				o.pasteUndo()
+				isFinished = o.pasteResume(noStop)
+			}
+			if !isFinished {
 				t.Fatalf("the corrected roll failed: %+v\n%s", o.outcomes, strings.Join(o.progress, "\n"))
 			}
 
 			if unnamed := text.Without(o.lacking(m.corrected), o.skipped()...); len(unnamed) > 0 {
 				t.Errorf("%q lack the corrected change, but the result does not name them", unnamed)
 			}
-			isVerifiable := (command == patchFile || command == stageFile) && m.corrected["obsolete"] == "" && how != byKill && how != byTwoCtrlC
+			isVerifiable := (command == patchFile || command == stageFile) && isRepaired && !strings.Contains(m.corrected, "obsolete") && how != byKill && how != byTwoCtrlC
 			if isVerifiable && len(o.roll.Problems()) > 0 {
 				t.Errorf("the roll has left a problem that it could have repaired: %s", describeProblems(o.roll))
 			}

@@ -1,10 +1,10 @@
 package roll
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"maps"
+	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,8 +14,12 @@ import (
 	"time"
 
 	"github.com/adrg/xdg"
+	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
+	"mvdan.cc/sh/v3/expand"
+	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/undo"
 	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/util/text"
@@ -24,61 +28,125 @@ import (
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
-// machineConfig is a simplified configuration, or a patch for one.
-type machineConfig map[string]string
-
-// deleted is the value with which a patch deletes a setting. As in Talos, the patch fails if the setting is absent.
-const deleted = "$patch: delete"
-
 const deadEndpoint = "https://192.0.2.99:6443"
 
-var initialConfig = machineConfig{"endpoint": oldIssuer, "issuer": oldIssuer, "vip": "eth0", "obsolete": "1"}
+// The patches of the operator. Talos's own patcher merges them.
+const (
+	setLabel       = "machine: {nodeLabels: {label: a}}\n"
+	deleteObsolete = "machine: {nodeLabels: {obsolete: {$patch: delete}}}\n"
+)
+
+func setEndpoint(url string) string { return "cluster: {controlPlane: {endpoint: '" + url + "'}}\n" }
+
+func setArgument(component, name, value string) string {
+	return fmt.Sprintf("cluster: {%s: {extraArgs: {%s: '%s'}}}\n", component, name, value)
+}
+
+func addInterface(name string, vip netip.Addr) string {
+	return fmt.Sprintf("machine: {network: {interfaces: [{interface: %s, vip: {ip: %s}}]}}\n", name, vip)
+}
+
+func addVIPDocument(link string) string {
+	return fmt.Sprintf("{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: %s, link: %s}", newVIP, link)
+}
+
+var initialConfig = fmt.Sprintf(`version: v1alpha1
+machine:
+  token: abcdef.0123456789abcdef
+  certSANs: [first.example.com]
+  nodeLabels: {obsolete: "1", zone: a}
+  network: {interfaces: [{interface: eth0, vip: {ip: %s}}]}
+cluster:
+  controlPlane: {endpoint: %q}
+  apiServer: {extraArgs: {service-account-issuer: %[2]q}}
+`, snap.TestVIP, oldIssuer)
+
+type mistake struct{ wrong, corrected string }
+
+var mistakes = map[string]mistake{
+	"endpoint":                {setEndpoint(deadEndpoint), setEndpoint(loadBalancer)},
+	"issuer":                  {setArgument("apiServer", "service-account-issuer", loadBalancer) + setLabel, setLabel},
+	"link":                    {addVIPDocument("eth9"), addVIPDocument("eth0")},
+	"interface in a list":     {addInterface("eth9", newVIP), addInterface("eth1", newVIP)},
+	"kube-apiserver flag":     {setArgument("apiServer", "typo", "1"), setArgument("apiServer", "valid", "1")},
+	"etcd flag":               {setArgument("etcd", "typo", "1"), setArgument("etcd", "valid", "1")},
+	"lost VIP":                {"machine: {nodeLabels: {label: a}, network: {interfaces: {$patch: delete}}}", setLabel},
+	"label value":             {"machine: {nodeLabels: {label: wrong}}", setLabel},
+	"label key":               {"machine: {nodeLabels: {lable: a}}", setLabel},
+	"list item":               {"machine: {certSANs: [wrong.example.com]}", "machine: {certSANs: [second.example.com]}"},
+	"rejected patch":          {"machine: {nodeLabels: {absent: {$patch: delete}}}", deleteObsolete},
+	"endpoint and a deletion": {setEndpoint(deadEndpoint) + deleteObsolete, setEndpoint(loadBalancer) + deleteObsolete},
+}
+
+// machineConfig is a configuration with the settings that have symptoms in the simulation.
+type machineConfig struct {
+	source                        string
+	endpoint, issuer              string
+	links                         map[netip.Addr][]string
+	hasAPIServerTypo, hasEtcdTypo bool
+}
+
+// patched returns the configuration after one call of talosctl patch.
+func (m machineConfig) patched(patches ...string) (machineConfig, error) {
+	loaded, err := configpatcher.LoadPatches(patches)
+	if err != nil {
+		return m, err
+	}
+	output, err := configpatcher.Apply(configpatcher.WithBytes([]byte(m.source)), loaded)
+	if err != nil {
+		return m, err
+	}
+	config, _ := output.Config()
+	source, err := output.Bytes()
+	arguments := config.Cluster().APIServer().ExtraArgs()
+	m = machineConfig{
+		source: string(source), endpoint: config.Cluster().Endpoint().String(), issuer: arguments["service-account-issuer"][0],
+		hasAPIServerTypo: arguments["typo"] != nil, hasEtcdTypo: config.Cluster().Etcd().ExtraArgs()["typo"] != nil,
+		links: map[netip.Addr][]string{},
+	}
+	for _, device := range config.Machine().Network().Devices() {
+		addr := netip.MustParseAddr(device.VIPConfig().IP())
+		m.links[addr] = append(m.links[addr], device.Interface())
+	}
+	for _, vip := range config.NetworkVirtualIPConfigs() {
+		m.links[vip.VIP()] = append(m.links[vip.VIP()], vip.Link())
+	}
+	return m, err
+}
+
+func newMachineConfig() machineConfig {
+	m, _ := machineConfig{source: initialConfig}.patched("machine: {}")
+	return m
+}
 
 // applyTo gives node i the symptoms of the configuration.
 func (m machineConfig) applyTo(i int, s *cluster.Snapshot) {
 	if !s.Nodes[i-1].Reachable.Known() {
 		return
 	}
-	together(setsEndpoint(m["endpoint"])(i), setsIssuers(m["issuer"], m["issuer"])(i))(s)
-	switch m["new VIP"] {
-	case "eth0":
-		addsVIP(newVIP)(i)(s)
-	case "eth9":
+	together(setsEndpoint(m.endpoint)(i), setsIssuers(m.issuer, m.issuer)(i))(s)
+	if slices.Contains(m.links[newVIP], "eth9") {
 		if s.Nodes[i-1].VIPs.Value = append(s.Nodes[i-1].VIPs.Value, newVIP); s.VIP(newVIP) == nil {
 			s.VIPs = append(s.VIPs, cluster.VIP{Addr: newVIP, APIServer: cluster.Got(noRoute)})
 		}
+	} else if m.links[newVIP] != nil {
+		addsVIP(newVIP)(i)(s)
 	}
-	if m["vip"] == "" {
+	if m.links[snap.TestVIP] == nil {
 		removesVIP(i)(s)
 	}
-	if m["kube-apiserver flag"] == "typo" {
+	if m.hasAPIServerTypo {
 		podCrashLooping(i, apiServerPod)(s)
 	}
-	if m["etcd flag"] == "typo" {
+	if m.hasEtcdTypo {
 		misspelledEtcdFlag(i)(s)
 	}
 }
 
-type mistake struct{ wrong, corrected machineConfig }
-
-var mistakes = map[string]mistake{
-	"endpoint":            {machineConfig{"endpoint": deadEndpoint}, machineConfig{"endpoint": loadBalancer}},
-	"issuer":              {machineConfig{"issuer": loadBalancer, "label": "a"}, machineConfig{"issuer": oldIssuer, "label": "a"}},
-	"interface":           {machineConfig{"new VIP": "eth9"}, machineConfig{"new VIP": "eth0"}},
-	"kube-apiserver flag": {machineConfig{"kube-apiserver flag": "typo"}, machineConfig{"kube-apiserver flag": "valid"}},
-	"etcd flag":           {machineConfig{"etcd flag": "typo"}, machineConfig{"etcd flag": "valid"}},
-	"lost VIP":            {machineConfig{"vip": deleted, "label": "a"}, machineConfig{"vip": "eth0", "label": "a"}},
-	"label":               {machineConfig{"label": "typo"}, machineConfig{"label": "a"}},
-	"rejected patch":      {machineConfig{"absent": deleted}, machineConfig{"obsolete": deleted}},
-	"endpoint and a deletion": {
-		machineConfig{"endpoint": deadEndpoint, "obsolete": deleted}, machineConfig{"endpoint": loadBalancer, "obsolete": deleted},
-	},
-}
-
-// The commands that apply patch.json.
+// The commands that apply patch.yaml.
 const (
-	patchFile        = patch + " --patch @patch.json"
-	stageFile        = "sh -c talosctl -n {} patch mc --mode staged --patch @patch.json && talosctl -n {} reboot"
+	patchFile        = patch + " --patch @patch.yaml"
+	stageFile        = "sh -c talosctl -n {} patch mc --mode staged --patch @patch.yaml && talosctl -n {} reboot"
 	patchScript      = "./patch {}"
 	patchAndReboot   = "./apply {}"
 	simulatedCluster = "simulated"
@@ -108,6 +176,7 @@ type operator struct {
 
 	roll     *Roll    // the latest run of the roll
 	resume   []string // the command that the latest run has printed
+	undos    []undo.Undo
 	planTime time.Duration
 }
 
@@ -117,7 +186,7 @@ func newOperator(t *testing.T, c *simulation) *operator {
 	xdg.StateHome = o.dir
 	t.Cleanup(func() { xdg.StateHome = home })
 	for i := 1; i <= c.size; i++ {
-		o.configs[i] = maps.Clone(initialConfig)
+		o.configs[i] = newMachineConfig()
 	}
 	c.applyProfile = func(s *cluster.Snapshot) {
 		for i := 1; i <= c.size; i++ {
@@ -130,39 +199,29 @@ func newOperator(t *testing.T, c *simulation) *operator {
 	return o
 }
 
-func (o *operator) writePatch(patch machineConfig) {
-	content, _ := json.Marshal(patch)
-	if err := os.WriteFile(filepath.Join(o.dir, "patch.json"), content, 0o600); err != nil {
+func (o *operator) writePatch(patch string) {
+	if err := os.WriteFile(filepath.Join(o.dir, "patch.yaml"), []byte(patch), 0o600); err != nil {
 		o.t.Fatal(err)
 	}
 }
 
 // applyPatchFile is the command of the roll.
 func (o *operator) applyPatchFile(_ *simulation, i int) error {
-	var patch machineConfig
-	content, _ := os.ReadFile(filepath.Join(o.dir, "patch.json"))
-	if err := json.Unmarshal(content, &patch); err != nil {
-		return err
-	}
-	patched := maps.Clone(o.configs[i])
-	for key, value := range patch {
-		if value == deleted && patched[key] == "" {
-			return errors.New("lookup failed")
-		}
-		patched[key] = value
-	}
-	maps.DeleteFunc(patched, func(_, value string) bool { return value == deleted })
-	if o.configs[i] = patched; !o.roll.NoReboot {
-		o.reboot(i)
-		o.isEtcdDown[i] = patched["etcd flag"] == "typo"
-	}
-	return nil
+	return o.apply(i, !o.roll.NoReboot, "@"+filepath.Join(o.dir, "patch.yaml"))
 }
 
-func (o *operator) readConfig(_ context.Context, n cluster.Node) ([]byte, error) {
+func (o *operator) apply(i int, reboots bool, patches ...string) (err error) {
+	if o.configs[i], err = o.configs[i].patched(patches...); err == nil && reboots {
+		o.reboot(i)
+		o.isEtcdDown[i] = o.configs[i].hasEtcdTypo
+	}
+	return err
+}
+
+func (o *operator) readConfig(n cluster.Node) ([]byte, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return json.Marshal(o.configs[numberOf(n)])
+	return []byte(o.configs[numberOf(n)].source), nil
 }
 
 // start starts the roll, and reports whether it has exited with 0.
@@ -183,37 +242,59 @@ func (o *operator) pasteResume(how stop) bool {
 	return o.execute(o.roll, how)
 }
 
-// pasteRepair runs the commands that undo the new problems. In an editor, the operator reverts the wrong patch.
-func (o *operator) pasteRepair(wrong machineConfig) {
-	revert := func(i int, keys ...string) {
-		for _, key := range keys {
-			if o.configs[i][key] = initialConfig[key]; initialConfig[key] == "" {
-				delete(o.configs[i], key)
+// pasteUndo runs the undo that the latest run has printed. If there is none, the operator waits for the nodes and runs doctor.
+func (o *operator) pasteUndo() {
+	undos := o.undos
+	if !slices.ContainsFunc(undos, func(u undo.Undo) bool { return u.IsVerified }) {
+		time.Sleep(restartLimit)
+		undos = undo.FindAll(o.t.Context(), configReader(o.readConfig), o.snapshot(), "")
+	}
+	for _, u := range undos {
+		words := splitCommand(u.Steps[len(u.Steps)-1].Text())
+		dash := slices.Index(words, "--")
+		call := words[dash+1:]
+		if call[0] == "sh" {
+			call = splitCommand(call[2])
+		}
+		var patches []string
+		for i, word := range call {
+			if word == "--patch" {
+				patches = append(patches, call[i+1])
 			}
 		}
-	}
-	for _, problem := range o.roll.Problems() {
-		for _, step := range problem.Undo {
-			words := text.ShellSplit(step.Text())
-			dash := slices.Index(words, "--")
-			switch {
-			case slices.Contains(words, "edit") && step.IsCommand():
-				address := words[slices.Index(words, "-n")+1]
-				revert(int(address[len(address)-1]-'0'), slices.Collect(maps.Keys(wrong))...)
-			case dash > 0 && step.IsCommand():
-				repair := &Roll{Env: o.env(), NodeTimeout: nodeTimeout, All: slices.Contains(words, "--all")}
-				repair.Command, repair.NoReboot = words[dash+1:], true
-				repair.SetLeft(slices.DeleteFunc(words[:dash:dash], func(word string) bool { return !strings.HasPrefix(word, "cp-") })...)
-				o.command = func(_ *simulation, i int) error {
-					revert(i, map[bool]string{true: "issuer", false: "endpoint"}[strings.Contains(step.Text(), "issuer")])
-					return nil
-				}
-				if !o.execute(repair, noStop) {
-					o.t.Fatalf("the repair failed: %s", step)
-				}
+		reboots := call[len(call)-1] == "reboot"
+		o.command = func(_ *simulation, i int) error { return o.apply(i, reboots, patches...) }
+		if dash < 0 {
+			address := netip.MustParseAddr(call[slices.Index(call, "-n")+1])
+			if err := o.command(nil, numberOf(cluster.Node{Addr: address})); err != nil || len(patches) == 0 {
+				o.t.Fatalf("%q failed: %v", words, err)
 			}
+			if reboots { // talosctl waits for the node
+				time.Sleep(time.Minute)
+			}
+			continue
+		}
+		repair := &Roll{Env: o.env(), NodeTimeout: nodeTimeout}
+		repair.Command, repair.NoReboot = words[dash+1:], slices.Contains(words[:dash], "--no-reboot")
+		if i := slices.Index(words, "--accept"); i >= 0 {
+			repair.Accept = strings.Split(words[i+1], ",")
+		}
+		if repair.SetLeft(u.Nodes...); !o.execute(repair, noStop) {
+			o.t.Fatalf("%q failed: %+v", words, o.outcomes)
 		}
 	}
+}
+
+// splitCommand returns the words of a printed command line.
+func splitCommand(line string) (words []string) {
+	file, _ := syntax.NewParser().Parse(strings.NewReader(line), "")
+	for node := range syntax.Preorder(file) {
+		if call, isCall := node.(*syntax.CallExpr); isCall {
+			fields, _ := expand.Fields(nil, call.Args...)
+			words = append(words, fields...)
+		}
+	}
+	return words
 }
 
 // execute runs a roll as vipctl does, in a run directory of its own. It reports whether the roll has exited with 0.
@@ -228,7 +309,7 @@ func (o *operator) execute(r *Roll, how stop) bool {
 		r.Env.VIPs = append(r.Env.VIPs, v.Addr)
 	}
 	var isKilled atomic.Bool
-	r.Env.ReadConfig = o.readConfig
+	r.Env.Configs = configReader(o.readConfig)
 	r.Env.Save = func(p runstate.Progress) error {
 		if isKilled.Load() {
 			return nil
@@ -264,18 +345,22 @@ func (o *operator) execute(r *Roll, how stop) bool {
 	o.outcomes = nil
 	err = r.Run(ctx)
 	if r == o.roll {
-		o.resume = text.ShellSplit(r.ResumeCommand().Text())
+		o.resume, o.undos = text.ShellSplit(r.ResumeCommand().Text()), r.Undos(ctx)
 	}
 	return err == nil && !slices.ContainsFunc(o.outcomes, func(out chaos.Outcome) bool { return out.Result != chaos.ResultPass })
 }
 
-// lacking returns the nodes that do not have the patch.
-func (o *operator) lacking(patch machineConfig) (nodes []string) {
+// lacking returns the nodes whose configuration is not the initial one with only the given patch. A repeated patch appends its
+// list items again.
+func (o *operator) lacking(patch string) (nodes []string) {
+	var accepted []string
+	for m := newMachineConfig(); len(accepted) < 3; {
+		m, _ = m.patched(patch)
+		accepted = append(accepted, m.source)
+	}
 	for i := 1; i <= o.size; i++ {
-		for key, value := range patch {
-			if o.configs[i][key] != strings.TrimPrefix(value, deleted) {
-				nodes = text.AppendUnique(nodes, snap.NodeName(i))
-			}
+		if !slices.Contains(accepted, o.configs[i].source) {
+			nodes = append(nodes, snap.NodeName(i))
 		}
 	}
 	return nodes
@@ -297,7 +382,7 @@ func TestResumeAfterARepairPatchesEveryNode(t *testing.T) {
 			if o.writePatch(m.wrong); o.start(patchFile, atPrompt) || len(o.roll.Done()) > 0 {
 				t.Fatalf("done = %q; want a stop, and no node with an accepted change", o.roll.Done())
 			}
-			o.pasteRepair(m.wrong)
+			o.pasteUndo()
 			want := m.wrong
 			if isEdited {
 				want = m.corrected
@@ -312,7 +397,7 @@ func TestResumeAfterARepairPatchesEveryNode(t *testing.T) {
 
 func TestResumeRunsTheCorrectedPatchForANewVIPAtOnce(t *testing.T) {
 	simulate(t, "wrong interface", func(t *testing.T, c *simulation) {
-		o, m := newOperator(t, c), mistakes["interface"]
+		o, m := newOperator(t, c), mistakes["link"]
 		if o.writePatch(m.wrong); o.start(patchFile, noStop) {
 			t.Fatal("a VIP without an owner passed")
 		}
@@ -328,7 +413,7 @@ func TestResumeRepeatsNoNodeThatHasTheChange(t *testing.T) {
 		simulate(t, string(how), func(t *testing.T, c *simulation) {
 			o := newOperator(t, c)
 			o.delay = 5 * time.Second
-			o.writePatch(machineConfig{"endpoint": deadEndpoint, "obsolete": deleted})
+			o.writePatch(setEndpoint(deadEndpoint) + deleteObsolete)
 			if o.start(patchFile, how) || !o.pasteResume(noStop) {
 				t.Fatal("want a stop, and then a pass")
 			}
@@ -342,13 +427,13 @@ func TestResumeRepeatsNoNodeThatHasTheChange(t *testing.T) {
 // A script that worked with an earlier release may generate its files for each run, or change a node that is done.
 func TestResumeOnlyNamesAHealthyNodeThatIsDone(t *testing.T) {
 	for name, between := range map[string]func(*operator){
-		"edited patch":  func(o *operator) { o.writePatch(machineConfig{"label": "job 2"}) },
-		"a later value": func(o *operator) { o.configs[2]["label"] = "hotfix" },
+		"edited patch":  func(o *operator) { o.writePatch("machine: {nodeLabels: {label: b}}") },
+		"a later value": func(o *operator) { o.apply(2, false, "machine: {nodeLabels: {label: hotfix}}") },
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			o := newOperator(t, c)
 			o.delay = 5 * time.Second
-			o.writePatch(machineConfig{"label": "job 1"})
+			o.writePatch(setLabel)
 			o.start(patchFile, byCtrlC)
 			between(o)
 			if !o.pasteResume(noStop) || strings.Join(c.acted, " ") != allNodes || !slices.Equal(o.skipped(), []string{"cp-2"}) {
@@ -383,4 +468,51 @@ func TestResultNamesANodeWithAnUncorrectedImage(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestResultNamesANodeWhosePatchWasCorrectedDuringTheRoll(t *testing.T) {
+	simulate(t, "after the first node", func(t *testing.T, c *simulation) {
+		o, m := newOperator(t, c), mistakes["label key"]
+		o.writePatch(m.wrong)
+		time.AfterFunc(5*time.Second, func() { o.writePatch(m.corrected) })
+		if !o.start(patchFile, noStop) || !slices.Equal(o.skipped(), []string{"cp-2"}) {
+			t.Fatalf("named %q; want a pass that names cp-2", o.skipped())
+		}
+		if o.pasteUndo(); o.configs[2].source != newMachineConfig().source {
+			t.Errorf("after the undo, cp-2 has:\n%s", o.configs[2].source)
+		}
+	})
+}
+
+func TestRepeatedAttemptKeepsTheEarliestState(t *testing.T) {
+	simulate(t, "the first attempt fails after its patch", func(t *testing.T, c *simulation) {
+		o := newOperator(t, c)
+		o.writePatch(setLabel)
+		o.roll, c.command = c.newRoll(patchScript), func(c *simulation, i int) error { return cmp.Or(o.applyPatchFile(c, i), errInjected) }
+		o.delay = 5 * time.Second
+		if o.execute(o.roll, noStop) || o.pasteResume(byCtrlC) || !slices.Equal(o.roll.Done(), []string{"cp-2"}) {
+			t.Fatalf("done = %q; want cp-2 after the second attempt", o.roll.Done())
+		}
+		o.configs[2] = newMachineConfig()
+		if !o.pasteResume(noStop) || len(o.lacking(setLabel)) > 0 {
+			t.Errorf("%q lack the patch; want the reverted node repeated", o.lacking(setLabel))
+		}
+	})
+}
+
+func TestUndoAfterASecondAttemptRestoresTheOriginal(t *testing.T) {
+	simulate(t, "a misspelled flag stays", func(t *testing.T, c *simulation) {
+		o, m := newOperator(t, c), mistakes["kube-apiserver flag"]
+		o.writePatch(m.wrong)
+		o.start(patchFile, noStop)
+		if o.writePatch(m.corrected); o.pasteResume(noStop) {
+			t.Fatal("the roll passed with the misspelled flag")
+		}
+		if o.pasteUndo(); o.configs[2].source != newMachineConfig().source {
+			t.Errorf("after the undo, cp-2 has:\n%s", o.configs[2].source)
+		}
+		if !o.pasteResume(noStop) || len(o.lacking(m.corrected)) > 0 || len(o.skipped()) > 0 {
+			t.Errorf("%q lack the patch, and the result names %q", o.lacking(m.corrected), o.skipped())
+		}
+	})
 }

@@ -1,17 +1,20 @@
 package roll
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/settings"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
-	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/drill/undo"
+	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/util/userfile"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -48,48 +51,55 @@ func (r *Roll) isRepeated(name string) bool {
 	return n != nil && r.recordOf(n) != nil && r.recordOf(n).Change != nil
 }
 
-// beginChange replaces the change of the step's node before the command runs.
+// beginChange replaces the change of the step's node before the command runs. It keeps the state before an earlier attempt.
 func (s *step) beginChange(ctx context.Context, n *cluster.Node) {
-	change := &runstate.Change{Inputs: s.digestInputs(n), HasAllDocuments: true}
-	change.Settings.Before = settings.Parse(s.readConfig(ctx, n))
-	s.Record(s.turn.target).Change = change
+	record := s.Record(s.turn.target)
+	earlier := cmp.Or(record.Change, &runstate.Change{})
+	change := &runstate.Change{Inputs: s.digestInputs(n), Config: settings.Begin(undo.Read(ctx, s.Env.Configs, n, false), earlier.Config)}
+	if record.Change != nil {
+		change.IsCorrected = earlier.IsCorrected || change.Inputs == nil || !maps.Equal(change.Inputs, earlier.Inputs)
+		change.HasUnknownLeftovers = earlier.HasUnknownLeftovers
+	}
+	if change.IsCorrected && earlier.Settings.Before != nil {
+		effect, now := s.readEffect(ctx, n, *earlier)
+		change.HasUnknownLeftovers = effect.HasEffect() && !effect.IsUndoneIn(now)
+	}
+	record.Change, s.staged = change, undo.Read(ctx, s.Env.Configs, n, true)
 }
 
-// endChange completes the record of the step's node, if the command has run and exited.
+// endChange completes the change of the step's node, if the command has run and exited.
 func (s *step) endChange(ctx context.Context) {
 	if len(s.Command) == 0 || s.turn.exitedAt.IsZero() {
 		return
 	}
-	if n := s.latest.find(s.turn.node); n != nil {
-		s.Record(s.turn.target).Change.Settings.After = settings.Parse(s.readConfig(ctx, n))
+	n := s.latest.find(s.turn.node)
+	if n == nil {
+		return
 	}
+	change := s.Record(s.turn.target).Change
+	config, staged := undo.Read(ctx, s.Env.Configs, n, false), undo.Read(ctx, s.Env.Configs, n, true)
+	areKnown := config != nil && staged != nil && s.staged != nil
+	if change.IsStaged = areKnown && !bytes.Equal(staged, s.staged) && !bytes.Equal(staged, config); change.IsStaged {
+		config = staged
+	}
+	change.Config.After = settings.Parse(config)
 }
 
-// readEffect returns the recorded effect of the command on a node, and the node's present settings in the same documents.
-func (r *resumption) readEffect(ctx context.Context, n *cluster.Node, change runstate.Change) (effect settings.Change, now settings.Digests) {
-	const sendsStringSince = 12
-	config, was := r.readConfig(ctx, n), cmp.Or(r.inBaseline(n), n)
-	if change.HasAllDocuments || analysis.RunsTalosMinorAtLeast(was, sendsStringSince) {
-		effect, now = change.Settings, settings.Parse(config)
-	} else {
-		effect, now = change.Settings.LimitToFirstDocument(config)
+// readEffect returns the recorded effect of the command on a node, and the node's present settings in the same format.
+func (r *Roll) readEffect(ctx context.Context, n *cluster.Node, change runstate.Change) (effect settings.Change, now settings.Digests) {
+	config := undo.Read(ctx, r.Env.Configs, n, change.IsStaged)
+	effect, now = change.Config, settings.Parse(config)
+	if change.Settings.Before != nil {
+		effect, now = settings.CompareReleased(change.Settings, config, diagnosis.SendsRawConfig(cmp.Or(r.inBaseline(n), n)))
 	}
-	if effect.After == nil { // vipctl was killed during the turn
-		effect.After = now
-	}
-	return effect, now
+	return effect.Until(now), now
 }
 
-// readConfig returns nil if the node's configuration cannot be read.
-func (r *Roll) readConfig(ctx context.Context, n *cluster.Node) []byte {
-	if !n.Reachable.Known() {
-		return nil
-	}
-	config, err := r.Env.ReadConfig(ctx, *n)
-	if err != nil {
-		return nil
-	}
-	return config
+// compareInputs reports whether the command's files for a node are known both then and now, and whether a file has changed.
+func (r *Roll) compareInputs(n *cluster.Node, change runstate.Change) (areKnown, isEdited bool) {
+	inputs := r.digestInputs(n)
+	areKnown = change.Inputs != nil && inputs != nil && len(change.Inputs) == len(inputs)
+	return areKnown, areKnown && !maps.Equal(change.Inputs, inputs)
 }
 
 // digestInputs returns the digest of each file that the command reads for a node, or nil if those files are unknown.

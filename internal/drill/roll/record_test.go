@@ -1,7 +1,6 @@
 package roll
 
 import (
-	"context"
 	"testing"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
@@ -19,12 +18,17 @@ const (
 func (c *simulation) interruptedPatch(version string, config *string) (*Roll, *cluster.Node) {
 	r := c.stepAfter(patch, release(version)(2), nil).Roll
 	r.Baseline = r.latest.Snapshot
-	r.Env.ReadConfig = func(context.Context, cluster.Node) ([]byte, error) { return []byte(*config), nil }
+	r.Env.Configs = configReader(func(cluster.Node) ([]byte, error) { return []byte(*config), nil })
 	return r, r.latest.Snapshot.Node("cp-2")
 }
 
 func examineRecovered(t *testing.T, r *Roll, n *cluster.Node) evidence {
 	return (&resumption{Roll: r, isRecovered: true}).examine(t.Context(), n, *r.recordOf(n))
+}
+
+func releasedDigests(config string) settings.Digests {
+	_, digests := settings.CompareReleased(settings.Change{}, []byte(config), false)
+	return digests
 }
 
 // Earlier releases recorded only the first document of Talos 1.11 and older.
@@ -47,7 +51,7 @@ func TestRecordOfAnEarlierReleaseIsComparedWithTheSameDocuments(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			r, n := c.interruptedPatch(tt.version, &tt.now)
-			recorded := settings.Change{Before: settings.Parse([]byte(tt.before)), After: settings.Parse([]byte(tt.after))}
+			recorded := settings.Change{Before: releasedDigests(tt.before), After: releasedDigests(tt.after)}
 			r.Record(n.Name).Change = &runstate.Change{Settings: recorded}
 			e := examineRecovered(t, r, n)
 			if got := e.isAttemptComplete; got != tt.wantEffect {

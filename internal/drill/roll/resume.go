@@ -74,6 +74,7 @@ func (r *resumption) resume(ctx context.Context) error {
 		}
 	}
 	r.reviewImages()
+	r.reviewChanges()
 	r.inherited = r.latest.problems
 	return nil
 }

@@ -3,7 +3,6 @@ package roll
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
@@ -48,7 +47,7 @@ func (e evidence) describe() string {
 	case e.isUndone:
 		return "no longer has the change"
 	case e.isEdited:
-		return "received the change before its files were edited"
+		return reasonEdited
 	}
 	return "received the change in an earlier run, and vipctl cannot verify that the change is still the same"
 }
@@ -64,23 +63,15 @@ type decision struct {
 
 // decide returns the decision for a node on which the roll has acted. It does no I/O.
 func decide(record runstate.Record, e evidence) decision {
-	isUnfinished := record.Status != runstate.Done && (record.Change == nil || !record.Change.HasSucceeded)
-	if record.Attempt != nil {
-		isUnfinished = !e.isAttemptComplete
-	}
-	isKnownToLack := e.isUndone || e.isEdited
-	needsRepetition := !e.isCurrent()
-	if record.Status == runstate.Done || (record.Attempt != nil && e.expectsReboot) {
-		needsRepetition = !e.isOverwritten && (e.isUndone || (e.isEdited && e.hasNewProblem))
-	}
+	repeats, isKnownToLack := needsRepetition(record, e), e.isUndone || e.isEdited
 	switch {
-	case isUnfinished:
+	case isUnfinished(record, e):
 		return decision{status: runstate.Remaining}
-	case needsRepetition && e.harm == "" && isKnownToLack:
+	case repeats && e.harm == "" && isKnownToLack:
 		return decision{status: runstate.Remaining, isRepeated: true, reason: e.describe() + ", so the roll repeats that node"}
-	case needsRepetition && e.harm == "":
+	case repeats && e.harm == "":
 		return decision{status: runstate.Remaining, isRepeated: true}
-	case needsRepetition && isKnownToLack:
+	case repeats && isKnownToLack:
 		reason := e.describe() + ". Repeating the command " + e.harm + ", so apply the rest of the change to that node yourself"
 		return decision{status: runstate.Omitted, reason: reason}
 	case e.isConfigChange && !e.isCurrent():
@@ -89,38 +80,70 @@ func decide(record runstate.Record, e evidence) decision {
 	return decision{status: runstate.Done}
 }
 
+// isUnfinished reports whether the action on a node has failed, or the node fails verification.
+func isUnfinished(record runstate.Record, e evidence) bool {
+	if record.Attempt != nil {
+		return !e.isAttemptComplete
+	}
+	return record.Status != runstate.Done && (record.Change == nil || !record.Change.HasSucceeded)
+}
+
+// needsRepetition requires evidence against a node whose change was accepted, and evidence in favor of any other node.
+func needsRepetition(record runstate.Record, e evidence) bool {
+	isAccepted := record.Status == runstate.Done || (record.Attempt != nil && e.expectsReboot)
+	if !isAccepted {
+		return !e.isCurrent()
+	}
+	return !e.isOverwritten && (e.isUndone || (e.isEdited && e.hasNewProblem))
+}
+
 // examine compares a node and the command's files with the node's record. A roll of an earlier release has recorded no change.
 func (r *resumption) examine(ctx context.Context, n *cluster.Node, record runstate.Record) evidence {
-	isNewProblem := func(p regression.Problem) bool { return p.Harm != diagnosis.Harmless && p.Affects(n.Name) }
-	e := evidence{expectsReboot: !r.NoReboot, hasNewProblem: slices.ContainsFunc(r.latest.problems, isNewProblem)}
-	change := *cmp.Or(record.Change, &runstate.Change{})
+	var e evidence
 	var effect settings.Change
-	var now settings.Digests
 	if len(r.Command) > 0 {
+		change := *cmp.Or(record.Change, &runstate.Change{})
+		var now settings.Digests
 		effect, now = r.readEffect(ctx, n, change)
+		e = r.examineChange(n, change, effect, now)
+		e.isUndone = e.isUndone || isRolledBack(record.Versions, n)
 	}
+	isNewProblem := func(p regression.Problem) bool { return p.Harm != diagnosis.Harmless && p.Affects(n.Name) }
+	e.expectsReboot, e.hasNewProblem = !r.NoReboot, slices.ContainsFunc(r.latest.problems, isNewProblem)
 	e.isAttemptComplete = record.Attempt != nil && r.isRecovered && r.task().hasSucceeded(record.Attempt, n, effect)
-	if len(r.Command) == 0 {
-		return e
-	}
+	return e
+}
 
+func (r *resumption) examineChange(n *cluster.Node, change runstate.Change, effect settings.Change, now settings.Digests) evidence {
 	calls := slices.Concat(callList(change.Calls), r.task().planned)
-	inputs := r.digestInputs(n)
-	areInputsKnown := change.Inputs != nil && inputs != nil && len(change.Inputs) == len(inputs)
-	e.isConfigChange = r.NoReboot || calls.has(talosctl.Call.ChangesConfig) || effect.HasEffect()
-	e.isVerified = areInputsKnown && change.Settings.IsKnown() && now != nil
-	e.isEdited = areInputsKnown && !maps.Equal(change.Inputs, inputs)
-	e.isUndone = effect.IsUndoneIn(now) || isRolledBack(record.Versions, n)
-	e.isOverwritten = effect.IsOverwrittenIn(now)
+	areInputsKnown, isEdited := r.compareInputs(n, change)
+	e := evidence{
+		isConfigChange: r.NoReboot || calls.has(talosctl.Call.ChangesConfig) || effect.HasEffect(),
+		isVerified:     areInputsKnown && (change.Config.IsKnown() || change.Settings.IsKnown()) && now != nil,
+		isEdited:       isEdited,
+		isUndone:       effect.IsUndoneIn(now),
+		isOverwritten:  effect.IsOverwrittenIn(now),
+		harm:           r.describeHarm(n, calls, effect.HasDeletionIn(now)),
+	}
+	// If vipctl could not read the configuration after the command, a change that was undone since looks like no change.
+	if change.Config.Until(now).IsKnown() && change.Config.After == nil && !effect.HasEffect() {
+		e.isUndone = calls.has(talosctl.Call.ChangesConfig) && e.harm == ""
+		e.isConfigChange = e.isConfigChange || (len(calls) == 0 && !r.hasNewImage(n))
+	}
+	return e
+}
+
+// describeHarm returns evidence.harm.
+func (r *resumption) describeHarm(n *cluster.Node, calls callList, hasDeletion bool) string {
 	was := r.inBaseline(n)
 	hasRemovedVIP := was != nil && len(r.latest.findVIPsRemovedFrom(was, n)) > 0
 	switch {
 	case calls.does(talosctl.Upgrade) && r.hasNewImage(n):
-		e.harm = "would overwrite the image for a rollback"
-	case !calls.does(talosctl.ApplyConfig) && (effect.HasDeletionIn(now) || hasRemovedVIP):
-		e.harm = "would fail on a setting that it has already deleted"
+		return "would overwrite the image for a rollback"
+	case !calls.does(talosctl.ApplyConfig) && (hasDeletion || hasRemovedVIP):
+		return "would fail on a setting that it has already deleted"
 	}
-	return e
+	return ""
 }
 
 // hasSucceeded reports whether the action of an attempt is complete. A single talosctl call is complete if it had an effect, even
@@ -134,7 +157,7 @@ func (t task) hasSucceeded(attempt *runstate.Attempt, n *cluster.Node, effect se
 	case t.isUpgrade():
 		return hasImageChanged(attempt.Node, n)
 	}
-	return effect.HasEffect()
+	return effect.HasLatestAttemptEffect()
 }
 
 // isRolledBack reports whether the roll has upgraded a node that now runs its earlier version. v may be nil.

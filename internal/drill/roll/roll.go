@@ -15,6 +15,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
+	"github.com/vipctl/vipctl/internal/drill/undo"
 	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -56,9 +57,8 @@ type Env struct {
 	Roles []string
 	// Collect queries the cluster. The VIP need not have an owner. With chaos.ErrSplitBrain, it can also return a state.
 	Collect func(context.Context) (chaos.State, error)
-	// ReadConfig returns the active machine configuration of a node.
-	ReadConfig func(context.Context, cluster.Node) ([]byte, error)
-	// ReadLayout returns the properties of that configuration that determine the form of a patch.
+	Configs undo.Reader
+	// ReadLayout returns the properties of a node's configuration that determine the form of a patch.
 	ReadLayout func(context.Context, cluster.Node) (cluster.ConfigLayout, error)
 	// ReadPreviousRelease returns the Talos release to which a node rolls back, or "" if that is unknown.
 	ReadPreviousRelease func(context.Context, cluster.Node) string
@@ -136,6 +136,7 @@ func (r *Roll) Run(ctx context.Context) error {
 			r.LongestTurn = max(r.LongestTurn, time.Since(begun).Seconds())
 			r.skipUnlistedNodes()
 			r.reviewImages()
+			r.reviewChanges()
 		}
 		err := r.save()
 		r.Env.OnOutcome(s.out, s.caveats)

@@ -210,6 +210,17 @@ func (c *simulation) startCommand(ctx context.Context, n cluster.Node) (<-chan e
 	return exited, nil
 }
 
+// configReader reads the configuration of a node that has staged none.
+type configReader func(cluster.Node) ([]byte, error)
+
+func (read configReader) MachineConfig(_ context.Context, n cluster.Node) ([]byte, error) {
+	return read(n)
+}
+
+func (read configReader) PersistentMachineConfig(_ context.Context, n cluster.Node) ([]byte, error) {
+	return read(n)
+}
+
 func isNow(period [2]time.Duration) bool {
 	now := time.Since(snap.TestTime)
 	return period[0] <= now && now < period[1]
@@ -254,7 +265,7 @@ func (c *simulation) env() Env {
 			}
 			return chaos.State{Snapshot: a.Snapshot, Owner: a.VIPs[0].Owner}, ctx.Err()
 		},
-		ReadConfig: func(context.Context, cluster.Node) ([]byte, error) { return nil, errors.New("permission denied") },
+		Configs: configReader(func(cluster.Node) ([]byte, error) { return nil, errors.New("permission denied") }),
 		ReadLayout: func(context.Context, cluster.Node) (cluster.ConfigLayout, error) {
 			return cluster.ConfigLayout{}, errors.New("permission denied")
 		},

@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/settings"
 	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -14,10 +16,14 @@ import (
 const (
 	reasonRetired = "was unreachable and not an etcd member. If it rejoins the cluster, it needs a roll of its own"
 	reasonRemoved = "is no longer in the cluster"
+	reasonEdited  = "received the change before its files were edited"
 	reasonJoined  = "joined the cluster after the roll began, and needs a roll of its own"
 )
 
-const rollAgain = "If you have corrected the change since, start a new roll of that node"
+const (
+	rollAgain        = "If you have corrected the change since, start a new roll of that node"
+	undoAndRollAgain = "If those settings are a mistake, undo the change, and start a new roll of that node"
+)
 
 // remark returns the remark of a record.
 func remark(node, reason string) string { return node + " " + reason + "." }
@@ -50,6 +56,36 @@ func (r *Roll) reviewImages() {
 		isDone := record != nil && record.Status == runstate.Done
 		if isDone && (r.hasNewImage(n) || r.hasNewImage(last)) && haveImagesDiverged(n, last, r.inBaseline(n), r.inBaseline(last)) {
 			record.Remark = remark(n.Name, "runs another Talos image than "+last.Name+". "+rollAgain)
+		}
+	}
+}
+
+// reviewChanges names the nodes that are done, but have an earlier version of the change. The user can correct a file while the
+// roll runs, or repeat a node without undoing its first attempt.
+func (r *Roll) reviewChanges() {
+	var reference settings.Change
+	for _, record := range slices.Backward(r.Records) {
+		n := r.latest.find(r.NodeBefore(record))
+		if n == nil || record.Status != runstate.Done || record.Change == nil {
+			continue
+		}
+		reason, change := "", record.Change
+		_, isEdited := r.compareInputs(n, *change)
+		switch leftovers := change.Config.Leftovers(reference); {
+		case isEdited:
+			reason = reasonEdited + ". " + rollAgain
+		case change.HasUnknownLeftovers:
+			reason = "may still have settings from an earlier attempt, because patches merge. Compare its configuration with your files"
+		case change.IsCorrected && len(leftovers) > 0:
+			reason = "still has settings from an earlier attempt in " + text.List(leftovers) + ", because patches merge. " + undoAndRollAgain
+		}
+		if reason != "" {
+			record.Remark, record.IsOutdated = remark(n.Name, reason), true
+		} else if record.IsOutdated {
+			r.SetStatus(record, runstate.Done)
+		}
+		if record.Remark == "" && len(change.Config.Inherited) == 0 && !reference.IsKnown() {
+			reference = change.Config
 		}
 	}
 }

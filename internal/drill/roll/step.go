@@ -23,7 +23,8 @@ type step struct {
 	exited     <-chan error // receives the command's result; nil unless the command is running
 	moved      chan moved   // has room for one result for each VIP
 	terminate  func()
-	canSuspend bool // the result of the last call to Env.SuspendCommand
+	staged     []byte // the configuration for the next boot, before the command
+	canSuspend bool   // the result of the last call to Env.SuspendCommand
 }
 
 // terminationTimeout is how long a step waits for a terminated command, which may run as another user.
@@ -158,7 +159,7 @@ func (s *step) send(ctx context.Context, e event) {
 	}
 	if fx.terminate {
 		s.terminate()
-		_ = s.record(chaos.KindFailed, "Terminated the command, because another node has failed")
+		_ = s.record(chaos.KindFailed, "Terminated the command, because another node has failed: "+s.turn.failure.Error())
 	}
 	if s.turn.phase == ended {
 		s.terminate() // before the command could resume

@@ -16,6 +16,8 @@ type Record struct {
 	Status Status
 	// Remark states in full sentences why a node may lack the change, although it does not remain. The result names such a node.
 	Remark string
+	// IsOutdated is true if the node is known to have an earlier version of the change. Each run determines that anew.
+	IsOutdated bool
 	// Attempt is set on at most one node: the node in progress, or the node at which the roll has stopped.
 	Attempt *Attempt
 	// Change is nil until the command has run, and if an earlier release saved the roll.
@@ -54,11 +56,22 @@ type Change struct {
 	HasSucceeded bool `json:"hasSucceeded,omitempty"`
 	// Inputs maps each patch and configuration file of the command to its digest. It is nil if anything else can determine the
 	// command's effect.
-	Inputs   map[string]string `json:"inputs,omitzero"`
-	Calls    []talosctl.Call   `json:"calls,omitempty"`
-	Settings settings.Change   `json:"settings,omitzero"`
-	// HasAllDocuments is false if an earlier release saved Settings, which then cover only the first document of Talos 1.11 and older.
-	HasAllDocuments bool `json:"hasAllDocuments,omitempty"`
+	Inputs map[string]string `json:"inputs,omitzero"`
+	Calls  []talosctl.Call   `json:"calls,omitempty"`
+	// Config covers every attempt. Earlier releases saved Settings instead, which only settings.CompareReleased can use.
+	Config   settings.Change `json:"config,omitzero"`
+	Settings settings.Change `json:"settings,omitzero"`
+	// IsStaged is true if Config.After was only the configuration for the next boot.
+	IsStaged bool `json:"isStaged,omitempty"`
+	// IsCorrected is true if an earlier attempt may have had other inputs.
+	IsCorrected bool `json:"isCorrected,omitempty"`
+	// HasUnknownLeftovers is true if the change of such an attempt was in effect, and an earlier release had recorded that change.
+	HasUnknownLeftovers bool `json:"hasUnknownLeftovers,omitempty"`
+}
+
+// MayHaveChangedConfig is false if the command is known to have left the configuration as it was, or has not tried to change it.
+func (c *Change) MayHaveChangedConfig() bool {
+	return c.Config.HasEffect() || c.Settings.HasEffect() || (!c.Config.IsKnown() && slices.ContainsFunc(c.Calls, talosctl.Call.ChangesConfig))
 }
 
 // Versions are the Talos versions of a node before and after a roll.
@@ -99,6 +112,17 @@ func (p *Progress) Attempt() *Attempt {
 		}
 	}
 	return nil
+}
+
+// NodeBefore returns a node as it was before the roll acted on it. At least its name is known.
+func (p *Progress) NodeBefore(r *Record) *cluster.Node {
+	if p.Baseline != nil && p.Baseline.Node(r.Name) != nil {
+		return p.Baseline.Node(r.Name)
+	}
+	if r.Attempt != nil {
+		return r.Attempt.Node
+	}
+	return &cluster.Node{Name: r.Name}
 }
 
 // SetAttempt makes a node the only node in progress.
@@ -142,7 +166,7 @@ func (p *Progress) Merge(names ...string) {
 
 // SetStatus makes a node the last one with a new status, and removes its remark.
 func (p *Progress) SetStatus(r *Record, status Status) {
-	if r.Remark = ""; r.Status == status {
+	if r.Remark, r.IsOutdated = "", false; r.Status == status {
 		return
 	}
 	r.Status = status

@@ -27,6 +27,10 @@ type Progress struct {
 	NoReboot bool     `json:"noReboot,omitempty"`
 	// Directory is the working directory of Command. It is "" if an earlier release saved the roll.
 	Directory string `json:"directory,omitempty"`
+	// Talosconfig and Selection are the file and the flags with which the latest run reached the cluster. They are empty if an
+	// earlier release saved the roll.
+	Talosconfig string            `json:"talosconfig,omitempty"`
+	Selection   cluster.Selection `json:"selection,omitzero"`
 	// Overrides is empty if the roll has no --accept flag, or an earlier release saved it.
 	Overrides Overrides `json:"overrides,omitzero"`
 	// Restarts has an entry for each node that passed. It is empty if an earlier release saved the roll.

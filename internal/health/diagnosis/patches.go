@@ -74,7 +74,7 @@ func (d *Diagnosis) rollPatches(nodes []*cluster.Node, patchesFor func(*cluster.
 		}
 	}
 	if slices.ContainsFunc(nodes, mayLoseDocuments) {
-		steps = append(steps, avoidBrokenTalosctl)
+		steps = append(steps, AvoidBrokenTalosctl)
 	}
 	flags := []string{"--no-reboot"}
 	if len(d.Etcd.Members) > 0 && len(d.Etcd.Members) < quorum.MinVoters { // the roll cannot know that these patches never stop etcd
@@ -92,8 +92,8 @@ func (d *Diagnosis) rollPatches(nodes []*cluster.Node, patchesFor func(*cluster.
 // AllowPeersSteps returns the steps that open etcd's peer port in the firewall of the nodes. That restarts nothing, and needs no
 // roll. Unless a firewall blocks by default, an existing rule drops the connections, and the chain lacks the name of that rule.
 func (d *Diagnosis) AllowPeersSteps(nodes []*cluster.Node) (steps []remedy.Step) {
-	if slices.ContainsFunc(nodes, sendsRawConfig) {
-		steps = append(steps, avoidBrokenTalosctl)
+	if slices.ContainsFunc(nodes, SendsRawConfig) {
+		steps = append(steps, AvoidBrokenTalosctl)
 	}
 	steps = append(steps, remedy.Instruction("Allow the port for all etcd members in a NetworkRuleConfig, which restarts nothing:"))
 	for _, n := range nodes {
@@ -107,15 +107,17 @@ func (d *Diagnosis) AllowPeersSteps(nodes []*cluster.Node) (steps []remedy.Step)
 	return steps
 }
 
-var avoidBrokenTalosctl = remedy.Instruction("Do not use talosctl 1.12.0 to 1.12.4, which would delete the configuration's other documents.")
+// AvoidBrokenTalosctl accompanies a patch for a node for which SendsRawConfig is true.
+var AvoidBrokenTalosctl = remedy.Instruction("Do not use talosctl 1.12.0 to 1.12.4, which would delete the configuration's other documents.")
 
 // mayLoseDocuments reports whether some talosctl releases read only the first document of the node's configuration, and then
 // apply that as the whole configuration (siderolabs/talos#12787).
 func mayLoseDocuments(n *cluster.Node) bool {
-	return len(n.ConfigLayout.Value.Kinds) > 0 && sendsRawConfig(n)
+	return len(n.ConfigLayout.Value.Kinds) > 0 && SendsRawConfig(n)
 }
 
-func sendsRawConfig(n *cluster.Node) bool {
+// SendsRawConfig reports whether a node sends its configuration in the format of Talos 1.11 and older.
+func SendsRawConfig(n *cluster.Node) bool {
 	const lastAffectedMinor = 11
 	return n.Version.Known() && !analysis.RunsTalosMinorAtLeast(n, lastAffectedMinor+1)
 }

@@ -31,15 +31,13 @@ var (
 		Check: vips.UsedID, Severity: diagnosis.Fail, Harm: diagnosis.PossiblyIntended,
 		Summary:  "the new cluster endpoint {endpoint} does not serve the Kubernetes API",
 		Evidence: "{reason}",
+		Fix:      []string{"Keep the new endpoint only if workers and other clients can reach it. The earlier endpoint was {earlier}."},
 	}
 	endpointRemoved = diagnosis.Type{
 		Check: vips.UsedID, Severity: diagnosis.Fail, Harm: diagnosis.PossiblyIntended,
 		Summary:  "the cluster endpoint still points at the removed VIP {removed}",
 		Evidence: "Its clients lose the Kubernetes API when no node has the VIP.",
-		Fix: []string{
-			"Unless another program takes over the address, add the VIP again:", diagnosis.EditConfig,
-			"Move the endpoint before you remove the VIP. See " + diagnosis.VIPGuide,
-		},
+		Fix:      []string{"Unless another program takes over the address, move the endpoint before you remove the VIP. See " + diagnosis.VIPGuide},
 	}
 )
 
@@ -97,10 +95,21 @@ func (c Comparison) checkIssuers(found *diagnosis.Report) {
 		}
 	}
 	if len(rejecting) > 0 {
-		found.Add(&tokensRejected, rejecting...).With("issuer", issuers).Steps = c.After.RestoreIssuerSteps(c.Before, rejecting)
+		found.Add(&tokensRejected, rejecting...).With("issuer", issuers)
 	}
 	if len(unverified) > 0 {
-		found.Add(&tokensUnverified, unverified...).Steps = c.After.RestoreIssuerSteps(c.Before, unverified)
+		found.Add(&tokensUnverified, unverified...)
+	}
+}
+
+// repairTokens adds the repair of a changed issuer. An undo is no substitute if it would also revert a working endpoint.
+func (c Comparison) repairTokens(p *Problem) {
+	p.Repair = c.After.RestoreIssuerSteps(c.Before, p.Nodes)
+	hasMoved := func(n *cluster.Node) bool {
+		return hasNewEndpoint(c.Before.Snapshot, n) && c.whyNotServing(n.Endpoint.Value) == ""
+	}
+	if slices.ContainsFunc(c.After.Nodes.FilterByNames(p.Nodes), hasMoved) {
+		p.changedNodes = nil
 	}
 }
 
@@ -121,7 +130,7 @@ func (c Comparison) checkEndpoints(found *diagnosis.Report) {
 		}
 		nodes := c.After.Nodes.NamesMatching(func(n *cluster.Node) bool { return n.Endpoint.Value == endpoint && hasNewEndpoint(before, n) })
 		s := found.Add(&endpointNotServing, nodes...).With("endpoint", endpoint).With("reason", reason)
-		s.Steps = c.After.RestoreEndpointSteps(earlierEndpoint(before, s.FirstNode()), nodes)
+		s.With("earlier", earlierEndpoint(before, s.FirstNode()))
 	}
 	for _, addr := range c.RemovedVIPs {
 		nodes := c.After.Nodes.NamesMatching(func(n *cluster.Node) bool {

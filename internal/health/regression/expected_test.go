@@ -154,7 +154,7 @@ func TestExpectedStateNamesTheNextStepAndNoCommand(t *testing.T) {
 			var result string
 			for _, p := range tc.problems(t) {
 				result += fmt.Sprintln(p.Message(), p.Advice())
-				if p.Expected == nil || slices.ContainsFunc(p.Advice(), remedy.Step.IsCommand) {
+				if p.Expected == nil || p.NodesToUndo() != nil || slices.ContainsFunc(p.Advice(), remedy.Step.IsCommand) {
 					t.Fatalf("want an expected state without a command:\n%s", result)
 				}
 			}
@@ -195,8 +195,8 @@ func TestPossibleMistakeKeepsItsRepair(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for _, p := range tc.problems(t) {
-				if p.Expected != nil || !slices.ContainsFunc(p.Advice(), remedy.Step.IsCommand) {
-					t.Errorf("%s %v; want a problem with a command", p.Message(), p.Advice())
+				if p.Expected != nil || (p.NodesToUndo() == nil && !slices.ContainsFunc(append(p.Advice(), p.Repair...), remedy.Step.IsCommand)) {
+					t.Errorf("%s %v; want a problem with an undo or a command", p.Message(), p.Advice())
 				}
 			}
 		})

@@ -30,8 +30,13 @@ type Comparison struct {
 // Problem is a symptom that the change has caused.
 type Problem struct {
 	*diagnosis.Symptom
-	// Undo reverts the setting that causes the problem. It is nil if that setting is unknown.
-	Undo []remedy.Step
+	// IsDueToSetting is true if a changed setting is known to cause the problem.
+	IsDueToSetting bool
+	// Repair restores only that setting. Most problems have none, because the undo of the change is their repair.
+	Repair []remedy.Step
+	// changedNodes are the nodes that have that setting. It is nil if the user should keep the rest of the change.
+	changedNodes []string
+	fix          []remedy.Step
 	// Expected is nil unless the problem is a normal result of a deliberate change.
 	Expected *Expectation
 }
@@ -44,13 +49,21 @@ func (p Problem) Message() string {
 	return p.Describe()
 }
 
-// Advice returns the steps that follow the message. The steps of an expected problem never undo the change.
+// NodesToUndo returns the nodes on which the user should undo the change. That is never the advice for an expected problem.
+func (p Problem) NodesToUndo() []string {
+	if p.Expected != nil {
+		return nil
+	}
+	return p.changedNodes
+}
+
+// Advice returns the steps that follow the message, apart from the undo and the repair.
 func (p Problem) Advice() []remedy.Step {
 	switch {
 	case p.Expected != nil:
 		return p.Expected.Next
-	case p.Undo != nil:
-		return p.Undo
+	case p.IsDueToSetting:
+		return p.fix
 	default: // doctor also reads the logs, and relates the problem to the older ones
 		return []remedy.Step{remedy.Instruction("To see how to fix the problem, run:"), remedy.Command("vipctl doctor")}
 	}
@@ -76,7 +89,14 @@ func (c Comparison) Problems() (problems []Problem) {
 	c.checkIssuers(compared)
 	c.checkEndpoints(compared)
 	for _, s := range compared.Symptoms {
-		problems = append(problems, Problem{Symptom: s, Undo: s.FixSteps()})
+		p := Problem{Symptom: s, IsDueToSetting: true, changedNodes: s.Nodes, fix: slices.Concat(s.ExpandSteps(s.Fix...), s.Steps)}
+		switch {
+		case c.isAdded(s.VIP):
+			p.changedNodes = nodesWithVIP(c.After, s.VIP)
+		case s.Is(&tokensRejected), s.Is(&tokensUnverified):
+			c.repairTokens(&p)
+		}
+		problems = append(problems, p)
 	}
 	problems = append(problems, c.findNewFailures()...)
 	slices.SortStableFunc(problems, func(a, b Problem) int { return cmp.Compare(b.Harm, a.Harm) })
@@ -84,14 +104,14 @@ func (c Comparison) Problems() (problems []Problem) {
 	return withoutRepetitions(problems)
 }
 
-// withoutRepetitions keeps only the first problem of each VIP, and drops what a problem with an undo already covers.
+// withoutRepetitions keeps only the first problem of each VIP, and drops what a problem with a known setting already covers.
 func withoutRepetitions(problems []Problem) (kept []Problem) {
 	for _, p := range problems {
 		covers := func(earlier Problem) bool {
 			if p.VIP.IsValid() {
 				return earlier.VIP == p.VIP
 			}
-			return earlier.Check == p.Check && earlier.Undo != nil && p.Undo == nil
+			return earlier.Check == p.Check && earlier.IsDueToSetting && !p.IsDueToSetting
 		}
 		if !slices.ContainsFunc(kept, covers) {
 			kept = append(kept, p)
@@ -113,7 +133,7 @@ func (c Comparison) findNewFailures() (problems []Problem) {
 		case slices.Contains(lost, s.VIP): // checkLostVIPs reports the cause
 			p.Harm = diagnosis.Harmless
 		case c.isAdded(s.VIP) && s.Harm != diagnosis.Harmless:
-			p.Undo = c.removeVIPSteps(s.VIP)
+			p.IsDueToSetting, p.changedNodes = true, nodesWithVIP(c.After, s.VIP)
 		}
 		problems = append(problems, p)
 	}

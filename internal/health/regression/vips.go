@@ -8,7 +8,6 @@ import (
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/health/rules/vips"
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -16,7 +15,6 @@ var (
 	vipLost = diagnosis.Type{
 		Check: vips.ConfiguredID, Severity: diagnosis.Fail, Harm: diagnosis.Unintended,
 		Summary: "{vip} is no longer configured on {nodes}",
-		Fix:     []string{"If a patch is missing, add the VIP again:", diagnosis.EditConfig},
 	}
 	vipIsNodeAddress = diagnosis.Type{
 		Check: vips.SourcesID, Severity: diagnosis.Fail, Harm: diagnosis.Unintended,
@@ -43,16 +41,13 @@ var (
 		Check: vips.ResponseID, Severity: diagnosis.Fail, Harm: diagnosis.Unintended, Needs: diagnosis.ResponseNeeds,
 		Summary:  "{vip} no longer responds",
 		Evidence: "Its owner {nodes} is running, but the request failed: {error}.",
-		Fix: []string{
-			"If the roll changed the network or firewall settings of {nodes}, undo that change:", diagnosis.EditConfig,
-			"Otherwise, check the path to the VIP:", "$ vipctl doctor",
-		},
+		Fix:      []string{"Unless the roll has changed network or firewall settings, check the path to the VIP:", "$ vipctl doctor"},
 	}
 )
 
 const missingFinalizerEvidence = "Talos shows no VIP finalizer after the change."
 
-var checkInterface = []string{"Configure the VIP on an interface that exists and is up:", diagnosis.EditConfig}
+var checkInterface = []string{"A VIP requires an interface that exists and is up."}
 
 // LostVIPs returns the VIPs that are no longer configured on at least one node.
 func LostVIPs(before, after *cluster.Snapshot) (lost []netip.Addr) {
@@ -90,7 +85,6 @@ func (c Comparison) checkLostVIPs(found *diagnosis.Report) {
 			s.Harm = diagnosis.PossiblyIntended
 			s.Fix = []string{
 				"This is expected if you are replacing or removing the VIP. To confirm that in advance, add --accept " + vips.ConfiguredID + ".",
-				"Otherwise, add the VIP again:", diagnosis.EditConfig,
 			}
 		}
 	}
@@ -107,9 +101,9 @@ func (c Comparison) checkAddedVIPs(found *diagnosis.Report) {
 			switch {
 			case !analysis.HasAddress(was, v.Addr), n != nil && !analysis.HasAddress(n, v.Addr):
 			case was.Addr == v.Addr:
-				found.Add(&vipIsNodeAddress, was.Name).On(v.Addr).Steps = c.removeVIPSteps(v.Addr)
+				found.Add(&vipIsNodeAddress, was.Name).On(v.Addr)
 			default:
-				found.Add(&vipWasAssigned, was.Name).On(v.Addr).Steps = c.removeVIPSteps(v.Addr)
+				found.Add(&vipWasAssigned, was.Name).On(v.Addr)
 			}
 		}
 	}
@@ -160,19 +154,4 @@ func (c Comparison) isAdded(addr netip.Addr) bool {
 
 func nodesWithVIP(d *diagnosis.Diagnosis, addr netip.Addr) []string {
 	return d.Nodes.NamesMatching(func(n *cluster.Node) bool { return slices.Contains(n.VIPs.Value, addr) })
-}
-
-// removeVIPSteps returns the steps that remove a new VIP. They use no roll, which would refuse a VIP with a conflict, and no
-// patch, because the style of the configuration is unknown.
-func (c Comparison) removeVIPSteps(addr netip.Addr) []remedy.Step {
-	nodes := nodesWithVIP(c.After, addr)
-	steps := []remedy.Step{remedy.Instruction("To undo the change, remove the VIP " + addr.String() + " from " + text.List(nodes) + ":")}
-	for _, n := range c.After.Nodes.FilterByNames(nodes) {
-		edit := remedy.Command("talosctl -n %s edit machineconfig", n.At())
-		if n.Via == "" && !c.After.Snapshot.Forwarded { // the conflict may have made a talosconfig endpoint unreachable
-			edit = remedy.Command("talosctl -e %s -n %s edit machineconfig", n.At(), n.At())
-		}
-		steps = append(steps, edit)
-	}
-	return steps
 }

@@ -19,9 +19,11 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/powerctl"
 	"github.com/vipctl/vipctl/internal/drill/recovery"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/undo"
 	"github.com/vipctl/vipctl/internal/util/statefile"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/power"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
@@ -36,7 +38,8 @@ func newRecoverCommand(f *factory.Factory) *cobra.Command {
 		Short: "Clean up after an interrupted drill or failover",
 		Long: `recover powers on a node or starts a kubelet that an interrupted command left
 off, and waits for the cluster to recover. It does not restore etcd. For that,
-see "vipctl etcd backup --help".
+see "vipctl etcd backup --help". If a roll's configuration change prevents the
+recovery, recover prints the command that undoes the change, and exits.
 
 RUN is a run ID or a run directory, which may come from another host. The
 default is the most recent unfinished run. If there is none, recover queries the
@@ -108,7 +111,8 @@ func recoverRun(ctx context.Context, f *factory.Factory, id string, wait time.Du
 	return withOpenRun(id, func(run *runs.Run) error {
 		err := recoverOpenRun(ctx, f, run, wait)
 		_, isStillRunning := errors.AsType[*usererr.RefusedError](err)
-		if err != nil && !isStillRunning && !statefile.IsRefused(err) && ctx.Err() == nil {
+		clusterExists := isStillRunning || errors.Is(err, recovery.ErrNothingToUndo)
+		if err != nil && !clusterExists && !statefile.IsRefused(err) && ctx.Err() == nil {
 			f.Streams.Errorf("If the cluster no longer exists, dismiss this run with:")
 			f.Streams.WriteLines([]string{"$ vipctl recover " + text.ShellQuote(id) + " --forget"})
 		}
@@ -196,6 +200,7 @@ func recoverOpenRun(ctx context.Context, f *factory.Factory, run *runs.Run, time
 		Logf:    f.Streams.Errorf,
 		OnWait:  f.Streams.Waiting,
 		Timeout: timeout,
+		OnUndo:  func(now *cluster.Snapshot, undos []undo.Undo) { printUndosAndResume(f.Streams, now, undos) },
 		NewEnv: func(u runstate.Undo) (*drillenv.Env, error) {
 			applyUndoRecordDefaults(&f.Flags, u)
 			return newEnv(f)

@@ -39,7 +39,8 @@ func newRollCommand(f *factory.Factory) *cobra.Command {
 		SuggestFor: []string{"reboot", "upgrade", "patch", "apply-config"},
 		Long: `roll reboots control plane nodes one at a time: broken nodes first, and the VIP
 owner last. A node is done when it has booted, runs its current static pods,
-serves, and has no new problem. Otherwise, roll stops. Resume with --continue.
+serves, and has no new problem. Otherwise, roll stops, and prints the command
+that undoes its configuration change on that node. Resume with --continue.
 If a migration could intend the problem, such as a new token issuer, roll
 prompts before the next node. With --yes, it continues and reports the problem.
 

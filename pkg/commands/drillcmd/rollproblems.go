@@ -2,11 +2,12 @@ package drillcmd
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/roll"
+	"github.com/vipctl/vipctl/internal/drill/undo"
 	"github.com/vipctl/vipctl/internal/health/regression"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -26,14 +27,11 @@ func (d *session) confirmProblems(ctx context.Context, next string, problems []r
 }
 
 // reportProblems converts the new problems of a roll for its report.
-func (d *session) reportProblems(problems []regression.Problem) (converted []report.RollProblem) {
-	for _, p := range problems {
-		problem := report.RollProblem{ID: p.Check, Message: p.Message(), Nodes: p.Nodes, Expected: p.Expected != nil}
-		lines, commands := d.env.Observer.Renderer().Steps(p.Advice()...)
-		for _, line := range lines {
-			problem.Fix = append(problem.Fix, report.FixStep{Text: line, IsCommand: slices.Contains(commands, line)})
-		}
-		converted = append(converted, problem)
+func (o *rollOptions) reportProblems(renderer remedy.Renderer, undos []undo.Undo) (converted []report.RollProblem) {
+	for _, p := range o.Problems() {
+		converted = append(converted, report.RollProblem{
+			ID: p.Check, Message: p.Message(), Nodes: p.Nodes, Fix: reportSteps(renderer, o.Advice(p, undos)), Expected: p.Expected != nil,
+		})
 	}
 	return converted
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli/factory"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/undo"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
@@ -15,10 +16,11 @@ import (
 )
 
 // reportProgress updates the roll's part of the report.
-func (o *rollOptions) reportProgress(d *session) {
+func (o *rollOptions) reportProgress(d *session, undos ...undo.Undo) {
 	r := rollReport(o.Progress)
 	r.CommandAffectsOtherNodes = d.doc.Roll != nil && d.doc.Roll.CommandAffectsOtherNodes
-	r.NewProblems = d.reportProblems(o.Problems())
+	renderer := d.env.Observer.Renderer()
+	r.NewProblems, r.Undo = o.reportProblems(renderer, undos), reportUndos(renderer, undos)
 	switch {
 	case r.CommandAffectsOtherNodes:
 		r.SetResumeCommand(d.initial.Snapshot)

@@ -63,9 +63,12 @@ func (o *rollOptions) run(ctx context.Context, f *factory.Factory) (err error) {
 		}
 		if !o.DryRun {
 			o.ID = cmp.Or(o.ID, d.run.ID)
+			o.Talosconfig, o.Selection = d.env.Observer.Talosconfig.Path, d.initial.Snapshot.Selection
 		}
 		err := o.Run(ctx)
-		o.reportProgress(d)
+		if !o.DryRun {
+			o.reportProgress(d, o.Undos(ctx)...)
+		}
 		return err
 	})
 }
@@ -87,7 +90,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 		RunDirectory:        d.run.Path,
 		Roles:               d.env.Observer.Talosconfig.Roles(),
 		Collect:             d.env.CollectState,
-		ReadConfig:          d.env.Observer.Talos.MachineConfig,
+		Configs:             d.env.Observer.Talos,
 		ReadLayout:          d.env.Observer.Talos.ConfigLayout,
 		StartCommand:        command.Start,
 		SuspendCommand:      command.Suspend,
@@ -148,6 +151,9 @@ func (o *rollOptions) confirm(ctx context.Context, d *session, warnings []string
 	now, accepted, err := o.Plan(ctx)
 	d.progress.stopTimer()
 	o.reportProgress(d)
+	if ctx.Err() == nil && (err != nil || len(o.Left()) > 0) {
+		o.warnOfEarlierChanges(ctx, d)
+	}
 	if err != nil || len(o.Left()) == 0 {
 		return o.withQuorumHint(err)
 	}
@@ -196,7 +202,7 @@ func (o *rollOptions) describePlan(now chaos.State) (lines []string) {
 		lines = append(lines, now.Owner+" owns the VIP and goes last, so the VIP moves only once.")
 	}
 	lines = append(lines, o.DescribeHandovers(now.Snapshot)...)
-	if len(o.Env.VIPs) == 0 {
+	if len(o.Env.VIPs)+len(now.Snapshot.VIPs) == 0 {
 		lines = append(lines, "No node has a VIP, so the downtime is not measured.")
 	}
 	if o.Continue && len(o.Command) > 0 {

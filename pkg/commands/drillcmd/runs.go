@@ -96,13 +96,17 @@ func isRunning(run *runs.Run) bool {
 
 func newRunsShowCommand(f *factory.Factory) *cobra.Command {
 	return &cobra.Command{
-		Use:               "show RUN",
-		Short:             "Show the report of a run",
-		Long:              "show prints the report of a past run. Use -o markdown for a ticket, -o junit\nfor CI, or -o html for a page with timelines.",
+		Use:   "show RUN",
+		Short: "Show the report of a run",
+		Long: `show prints the report of a past run. Use -o markdown for a ticket, -o junit
+for CI, or -o html for a page with timelines.
+
+If a roll has left a configuration change on a node, show queries that node,
+and prints the undo only while the node still has the change.`,
 		Example:           "  vipctl runs show last -o wide\n  vipctl runs show last -o markdown",
 		Args:              cobrautil.RangeArgs(1, 1, "one run", "last"),
 		ValidArgsFunction: completeRuns(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			run, doc, err := readRun(args[0])
 			if err != nil {
 				return explainRunError(args[0], run, err)
@@ -110,10 +114,7 @@ func newRunsShowCommand(f *factory.Factory) *cobra.Command {
 			if len(doc.Drills) == 0 && f.IsTableOutput() { // the report can be a single error
 				f.Streams.Errorf("Run %s disrupted no node. Its result was:", run.ID)
 			}
-			var progress runstate.Progress
-			if run.Roll(&progress) == nil && doc.Roll != nil && len(doc.Roll.Left) > 0 {
-				doc.Roll.ReplacedBy = runstate.FindReplacement(run, progress)
-			}
+			refreshRoll(cmd.Context(), f, run, doc.Roll)
 			return f.WriteDocument(doc)
 		},
 	}

@@ -1,16 +1,22 @@
 package drillcmd
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
+	"github.com/vipctl/vipctl/internal/drill/undo"
 	"github.com/vipctl/vipctl/internal/health/remedy"
+	"github.com/vipctl/vipctl/internal/observer"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
 )
 
@@ -18,6 +24,25 @@ import (
 // switched is the node whose power the user is about to change, or "". A pending power cut of that node needs
 // no warning.
 func WarnOfUnfinished(streams *cli.Streams, switched string) {
+	warnOfUnfinished(streams, switched, nil)
+}
+
+// WarnOfRuns is like WarnOfUnfinished, but prints the undo for each change that a roll has left in the cluster of a snapshot. The
+// snapshot may be nil.
+func WarnOfRuns(ctx context.Context, streams *cli.Streams, o *observer.Observer, now *cluster.Snapshot) {
+	var undos []undo.Undo
+	if now != nil && os.Getenv(clusterlock.RollVariable) == "" {
+		undos = undo.FindAll(ctx, o.Talos, now, "")
+	}
+	if len(undos) > 0 && Running(ctx, o, now) != nil {
+		undos = nil
+	}
+	warnOfUnfinished(streams, "", undos)
+	printUndosAndResume(streams, now, undos)
+}
+
+// warnOfUnfinished omits the rolls of the undos.
+func warnOfUnfinished(streams *cli.Streams, switched string, undos []undo.Undo) {
 	if err := runs.Unreadable(); err != nil {
 		printWarning(streams, err)
 	}
@@ -49,10 +74,13 @@ func WarnOfUnfinished(streams *cli.Streams, switched string) {
 			streams.Errorf("warning: a %s%s is running. Its target is %s.", what, of, u.Target)
 			continue
 		}
+		if slices.ContainsFunc(undos, func(u undo.Undo) bool { return u.RollID == roll.ID }) {
+			continue
+		}
 		if len(roll.Left()) > 0 && runstate.FindReplacement(run, roll) == "" {
 			renderer := remedy.For(u.Before)
 			renderer.Selection.Talosconfig = u.Talosconfig
-			next = append(next, "Or, to also process the remaining nodes:", "$ "+renderer.Command("vipctl roll --continue %s", run.ID))
+			next = append(next, "Or, to also process the remaining nodes:", "$ "+renderer.Command("vipctl roll --continue %s", cmp.Or(roll.ID, run.ID)))
 		}
 		streams.Errorf("warning: a %s%s did not finish. To restore the cluster:", what, of)
 		streams.WriteLines(next)
