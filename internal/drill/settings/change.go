@@ -21,6 +21,13 @@ type Change struct {
 func Begin(config []byte, earlier Change) Change {
 	values := decodeSettings(config)
 	c := Change{Before: digestAll(values), Values: map[Path]json.RawMessage{}, Inherited: Digests{}}
+	if c.Before == nil { // assume that the node is as the previous attempt has left it
+		c.Before, c.Values = earlier.Before, earlier.Values
+		for _, path := range earlier.paths() {
+			c.Inherited[path] = earlier.After[path]
+		}
+		return c
+	}
 	for path, value := range values {
 		if encoded, err := json.Marshal(value); err == nil && c.Before[path] != mapping && isPublic(path, value) {
 			c.Values[path] = encoded

@@ -279,6 +279,15 @@ func TestUndoKeepsLaterChanges(t *testing.T) {
 	}
 }
 
+func TestUnreadableConfigurationKeepsTheEarliestState(t *testing.T) {
+	original := generateConfig(t, "legacy")
+	patched := mustPatch(t, original, "machine: {certSANs: [typo]}")
+	change := Begin(nil, changeOf(original, patched)).Until(Parse(patched))
+	if undo := change.Undo(change.After); !isSameConfig(mustPatch(t, patched, undo.Patches...), original) || change.HasLatestAttemptEffect() {
+		t.Errorf("undo = %+v; want the undo of the first attempt, and no effect of the second", undo)
+	}
+}
+
 func TestUndoPatchesNoUnknownDocument(t *testing.T) {
 	const volume = `name: data, provisioning: {diskSelector: {match: "!system_disk"}, minSize: 1GB`
 	original := mustPatch(t, generateConfig(t, "documents"), document("UserVolumeConfig", volume+"}"))
