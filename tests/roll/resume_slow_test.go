@@ -54,7 +54,7 @@ func TestRollResumesAfterThePrintedRepair(t *testing.T) {
 func TestRollResumesAfterTheUndoOfAMisspelledFlag(t *testing.T) {
 	t.Parallel()
 	l := newShimLab(t, lab.Spec{TalosVersion: "v1.11.6", KubeletDelay: 2 * time.Second})
-	l.writeFile("patch.yaml", "cluster: {apiServer: {extraArgs: {audit-log-maxag: '7'}}}")
+	l.writeFile("patch.yaml", "cluster: {apiServer: {extraArgs: {no-such-flag: '7'}}}")
 	stopped := l.roll("$A $B --node-timeout 3m --no-reboot -- talosctl -n {} patch mc --mode no-reboot -p @patch.yaml")
 	if stopped.Code != e2etest.ExitNotRecovered || len(stopped.Roll.Undo) != 1 {
 		t.Fatalf("want a node that has not recovered, and its undo\n%s", stopped.Result)
@@ -62,7 +62,8 @@ func TestRollResumesAfterTheUndoOfAMisspelledFlag(t *testing.T) {
 	fix := stopped.Roll.Undo[0].Fix
 	undo := fix[len(fix)-1].Text
 	doctor := l.shell("vipctl doctor")
-	if !strings.Contains(doctor.Stderr, undo) || !strings.Contains(doctor.Stderr, stopped.Roll.ResumeCommand) || strings.Contains(doctor.Stderr, "vipctl recover") {
+	hasCommands := strings.Contains(doctor.Stderr, undo) && strings.Contains(doctor.Stderr, stopped.Roll.ResumeCommand)
+	if !hasCommands || strings.Contains(doctor.Stderr, "vipctl recover") {
 		t.Errorf("want the undo and the resume instead of recover\n%s", doctor)
 	}
 	if r := l.shell("vipctl recover --wait 2m"); r.Code != e2etest.ExitNotRecovered || !strings.Contains(r.Stderr, undo) {
@@ -71,7 +72,8 @@ func TestRollResumesAfterTheUndoOfAMisspelledFlag(t *testing.T) {
 
 	l.mustRun(undo)
 	l.writeFile("patch.yaml", "cluster: {apiServer: {extraArgs: {audit-log-maxage: '7'}}}")
-	if r := l.roll(strings.TrimPrefix(stopped.Roll.ResumeCommand, "vipctl roll ")); r.Code != 0 || len(r.Drills) != 2 || len(r.Roll.Skipped)+len(r.Roll.Undo) > 0 {
+	r := l.roll(strings.TrimPrefix(stopped.Roll.ResumeCommand, "vipctl roll "))
+	if r.Code != 0 || len(r.Drills) != 2 || len(r.Roll.Skipped)+len(r.Roll.Undo) > 0 {
 		t.Errorf("want a plain pass of both nodes\n%s", r.Result)
 	}
 }

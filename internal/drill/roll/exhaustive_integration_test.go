@@ -123,7 +123,8 @@ func TestObedientOperator(t *testing.T) {
 			if unnamed := text.Without(o.lacking(m.corrected), o.skipped()...); len(unnamed) > 0 {
 				t.Errorf("%q lack the corrected change, but the result does not name them", unnamed)
 			}
-			isVerifiable := (command == patchFile || command == stageFile) && isRepaired && !strings.Contains(m.corrected, "obsolete") && how != byKill && how != byTwoCtrlC
+			isRepeatable := isRepaired && !strings.Contains(m.corrected, "obsolete")
+			isVerifiable := (command == patchFile || command == stageFile) && isRepeatable && how != byKill && how != byTwoCtrlC
 			if isVerifiable && len(o.roll.Problems()) > 0 {
 				t.Errorf("the roll has left a problem that it could have repaired: %s", describeProblems(o.roll))
 			}

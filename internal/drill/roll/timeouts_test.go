@@ -121,7 +121,8 @@ func TestTimeoutsOfOneNodeAreEvidence(t *testing.T) {
 				r.All = false
 				r.SetLeft("cp-2")
 				result, err := c.run(t.Context(), r)
-				if message := fmt.Sprint(err); result == chaos.ResultPass || !strings.Contains(message, "cp-3") || strings.Contains(message, "could not observe") {
+				message := fmt.Sprint(err)
+				if result == chaos.ResultPass || !strings.Contains(message, "cp-3") || strings.Contains(message, "could not observe") {
 					t.Errorf("result = %s, %v; want a stop because of cp-3", result, err)
 				}
 				if elapsed := time.Since(snap.TestTime); elapsed > start+chaos.RebootLimit+stablePeriod {

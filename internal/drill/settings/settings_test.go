@@ -14,7 +14,7 @@ const (
 )
 
 func TestChange(t *testing.T) {
-	newEndpoint := strings.Replace(endpoint, "old", "new", 1)
+	newEndpoint, thirdEndpoint := strings.Replace(endpoint, "old", "new", 1), strings.Replace(endpoint, "old", "newer", 1)
 	for name, tt := range map[string]struct {
 		before, after, now                            string
 		hasEffect, isUndone, isOverwritten, isDeleted bool
@@ -24,7 +24,7 @@ func TestChange(t *testing.T) {
 		"an unrelated edit":       {before: endpoint, after: newEndpoint, now: newEndpoint + layer2, hasEffect: true},
 		"reverted":                {before: endpoint, after: newEndpoint, now: endpoint, hasEffect: true, isUndone: true},
 		"partly reverted":         {before: endpoint, after: newEndpoint + layer2, now: endpoint + layer2, hasEffect: true, isUndone: true},
-		"a third value":           {before: endpoint, after: newEndpoint, now: strings.Replace(endpoint, "old", "newer", 1), hasEffect: true, isOverwritten: true},
+		"a third value":           {before: endpoint, after: newEndpoint, now: thirdEndpoint, hasEffect: true, isOverwritten: true},
 		"a deleted document":      {before: layer2, hasEffect: true, isDeleted: true},
 		"a restored document":     {before: layer2, now: layer2, hasEffect: true, isUndone: true},
 		"a deleted list item":     {before: "a: [x, y]", after: "a: [y]", now: "a: [y]", hasEffect: true, isDeleted: true},
