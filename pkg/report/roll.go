@@ -51,7 +51,7 @@ func (r *Roll) skippedLines() (lines []string) {
 	for _, s := range r.Skipped {
 		label := "Skipped: "
 		if slices.Contains(r.Done, s.Node) {
-			label = "Not repeated: "
+			label = "Warning: "
 		}
 		lines = append(lines, label+s.Reason)
 	}

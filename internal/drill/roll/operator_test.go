@@ -21,6 +21,7 @@ import (
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/undo"
 	"github.com/vipctl/vipctl/internal/health/regression"
+	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -250,7 +251,7 @@ func (o *operator) pasteUndo() {
 		undos = undo.FindAll(o.t.Context(), configReader(o.readConfig), o.snapshot(), "")
 	}
 	for _, u := range undos {
-		words := splitCommand(u.Steps[len(u.Steps)-1].Text())
+		words := splitCommand(u.Steps[slices.IndexFunc(u.Steps, remedy.Step.IsCommand)].Text())
 		dash := slices.Index(words, "--")
 		call := words[dash+1:]
 		if call[0] == "sh" {
@@ -278,6 +279,9 @@ func (o *operator) pasteUndo() {
 		repair.Command, repair.NoReboot = words[dash+1:], slices.Contains(words[:dash], "--no-reboot")
 		if i := slices.Index(words, "--accept"); i >= 0 {
 			repair.Accept = strings.Split(words[i+1], ",")
+		}
+		if i := slices.Index(words, "--vip"); i >= 0 {
+			repair.NamedVIPs = []netip.Addr{netip.MustParseAddr(words[i+1])}
 		}
 		if repair.SetLeft(u.Nodes...); !o.execute(repair, noStop) {
 			o.t.Fatalf("%q failed: %+v", words, o.outcomes)
@@ -307,6 +311,9 @@ func (o *operator) execute(r *Roll, how stop) bool {
 	r.Env.VIPs = nil
 	for _, v := range o.snapshot().VIPs {
 		r.Env.VIPs = append(r.Env.VIPs, v.Addr)
+	}
+	if r.NamedVIPs != nil {
+		r.Env.VIPs = r.NamedVIPs
 	}
 	var isKilled atomic.Bool
 	r.Env.Configs = configReader(o.readConfig)
@@ -515,4 +522,24 @@ func TestUndoAfterASecondAttemptRestoresTheOriginal(t *testing.T) {
 			t.Errorf("%q lack the patch, and the result names %q", o.lacking(m.corrected), o.skipped())
 		}
 	})
+}
+
+func TestInterruptedRollOffersTheUndoOfEveryNode(t *testing.T) {
+	for _, name := range []string{"list item", "link"} {
+		simulate(t, name, func(t *testing.T, c *simulation) {
+			o, m := newOperator(t, c), mistakes[name]
+			if name == "link" { // a working VIP that the operator did not mean to add
+				m = mistake{wrong: m.corrected, corrected: setLabel}
+			}
+			o.delay = 12 * time.Second
+			if o.writePatch(m.wrong); o.start(patchFile, byCtrlC) || len(o.roll.Done()) != 2 {
+				t.Fatalf("done = %q; want a stop after two nodes", o.roll.Done())
+			}
+			o.undos = nil // the operator takes the command from doctor
+			o.pasteUndo()
+			if o.writePatch(m.corrected); !o.pasteResume(noStop) || len(o.lacking(m.corrected))+len(o.skipped()) > 0 {
+				t.Errorf("%q lack the patch, and the result names %q", o.lacking(m.corrected), o.skipped())
+			}
+		})
+	}
 }

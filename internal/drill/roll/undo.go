@@ -11,8 +11,8 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
-// Undos returns the undo for the nodes whose change may be a mistake: those at which the roll has stopped, those with an outdated
-// change, and those with a new problem. If ctx is canceled, the user may also have stopped the roll because of its latest node.
+// Undos returns the undo for the nodes whose change may be a mistake: those with a new problem or an outdated change, and every
+// node if the roll has stopped at a change, or the user has interrupted it by canceling ctx. It saves that selection.
 func (r *Roll) Undos(ctx context.Context) []undo.Undo {
 	select {
 	case <-r.Env.Abandon: // the user does not wait for another request
@@ -28,12 +28,17 @@ func (r *Roll) Undos(ctx context.Context) []undo.Undo {
 			suspects = append(suspects, r.recordOf(n))
 		}
 	}
-	if last := r.lastDone(); last != nil && ctx.Err() != nil && r.Attempt() == nil && len(r.Left()) > 0 {
-		suspects = append(suspects, r.recordOf(last))
-	}
-	return undo.Find(context.WithoutCancel(ctx), r.Env.Configs, r.latest.Snapshot, &r.Progress, func(record *runstate.Record) bool {
-		return undo.IsStoppedAt(record) || record.IsOutdated || slices.Contains(suspects, record)
+	hasStoppedAtChange := slices.ContainsFunc(r.Records, func(record *runstate.Record) bool {
+		return undo.IsStoppedAt(record) && record.Change.MayHaveChangedConfig()
 	})
+	suspectsAll := hasStoppedAtChange || (ctx.Err() != nil && len(r.Left()) > 0)
+	for _, record := range r.Records {
+		if record.Change != nil {
+			record.Change.IsSuspect = suspectsAll || record.IsOutdated || slices.Contains(suspects, record)
+		}
+	}
+	_ = r.save() // Run has reported any error of the same file
+	return undo.Find(context.WithoutCancel(ctx), r.Env.Configs, r.latest.Snapshot, &r.Progress, undo.IsSuspect)
 }
 
 // Advice returns the steps for a new problem, ending with those of the undos that repair it.

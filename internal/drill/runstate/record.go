@@ -63,6 +63,8 @@ type Change struct {
 	Settings settings.Change `json:"settings,omitzero"`
 	// IsStaged is true if Config.After was only the configuration for the next boot.
 	IsStaged bool `json:"isStaged,omitempty"`
+	// IsSuspect is true if the latest run has offered to undo the change.
+	IsSuspect bool `json:"isSuspect,omitempty"`
 	// IsCorrected is true if an earlier attempt may have had other inputs.
 	IsCorrected bool `json:"isCorrected,omitempty"`
 	// HasUnknownLeftovers is true if the change of such an attempt was in effect, and an earlier release had recorded that change.

@@ -107,16 +107,19 @@ func FindReplacement(run *runs.Run, stopped Progress) string {
 
 // replaces reports whether a roll has done more than repair the nodes on which an earlier roll has acted.
 func (p Progress) replaces(earlier Progress) bool {
-	mayBeRepair := !p.IsForAllNodes && (p.NoReboot || len(p.Command) == 0)
+	calls := talosctl.Find(p.Command)
+	isPatch := slices.ContainsFunc(calls, talosctl.Call.ChangesConfig) && !slices.ContainsFunc(calls, replacesImage)
+	mayBeRepair := !p.IsForAllNodes && (p.NoReboot || len(p.Command) == 0 || isPatch)
 	return slices.ContainsFunc(p.Records, func(r *Record) bool {
 		return r.IsTouched() && (!mayBeRepair || !earlier.Find(r.Name).IsTouched())
 	})
 }
 
+func replacesImage(call talosctl.Call) bool { return call.Does(talosctl.Upgrade, talosctl.Rollback) }
+
 // ReleaseBeforeUpgrade returns the Talos release that a node ran before the last roll that replaced its image. It returns "" if
 // there is no such roll, or the node has changed its release since.
 func ReleaseBeforeUpgrade(n cluster.Node) string {
-	isUpgrade := func(call talosctl.Call) bool { return call.Does(talosctl.Upgrade, talosctl.Rollback) }
 	for _, progress := range RollsOfCluster(runs.All(), n.Cluster.Value) {
 		record := progress.Find(n.Name)
 		if record == nil || record.Versions == nil {
@@ -126,7 +129,7 @@ func ReleaseBeforeUpgrade(n cluster.Node) string {
 		if v.After != n.Version.Value.Tag {
 			return ""
 		}
-		if v.Before != v.After || (record.Change != nil && slices.ContainsFunc(record.Change.Calls, isUpgrade)) {
+		if v.Before != v.After || (record.Change != nil && slices.ContainsFunc(record.Change.Calls, replacesImage)) {
 			return v.Before
 		}
 	}

@@ -51,6 +51,7 @@ func TestReplacedRollIsNotSuggested(t *testing.T) {
 		"upgrade of the failed node": {`{"done": ["cp-3"], "command": ["upgrade"]}`, true},
 		"patch of an untouched node": {`{"done": ["cp-1"], "command": ["patch"], "noReboot": true}`, true},
 		"repair of changed nodes":    {`{"done": ["cp-2", "cp-3"], "command": ["patch"], "noReboot": true}`, false},
+		"undo with a reboot":         {`{"done": ["cp-2"], "command": ["sh", "-c", "talosctl patch mc -p x && talosctl reboot"]}`, false},
 		"reboot of the failed node":  {`{"done": ["cp-3"]}`, false},
 		"roll that changed nothing":  {`{"command": ["upgrade"], "isForAllNodes": true}`, false},
 	} {

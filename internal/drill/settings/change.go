@@ -33,14 +33,16 @@ func Begin(config []byte, earlier Change) Change {
 			c.Values[path] = encoded
 		}
 	}
-	for _, path := range earlier.Until(c.Before).find(applied, c.Before) {
+	earlier = earlier.Until(c.Before)
+	for _, path := range earlier.find(applied, c.Before) {
+		isEditedList := c.Before[path].content() != earlier.After[path].content() // its earlier value would revert the edit
 		c.Inherited[path] = c.Before[path]
 		delete(c.Before, path)
 		delete(c.Values, path)
 		if digest, existed := earlier.Before[path]; existed {
 			c.Before[path] = digest
 		}
-		if value, isKept := earlier.Values[path]; isKept {
+		if value, isKept := earlier.Values[path]; isKept && !isEditedList {
 			c.Values[path] = value
 		}
 	}
@@ -68,6 +70,12 @@ func (c Change) HasLatestAttemptEffect() bool {
 		inherited, isInherited := c.Inherited[path]
 		return !isInherited || inherited != c.After[path]
 	})
+}
+
+// Overlaps reports whether both changes affect a setting other than a mapping.
+func (c Change) Overlaps(other Change) bool {
+	others := other.paths()
+	return slices.ContainsFunc(c.paths(), func(path Path) bool { return c.isSignificant(path) && slices.Contains(others, path) })
 }
 
 // IsUndoneIn reports whether a later configuration has reverted a value that the command has set or deleted.

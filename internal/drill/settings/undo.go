@@ -14,7 +14,7 @@ type Undo struct {
 	// Names are the settings that still have the change. There is nothing to undo if Names is empty.
 	Names []string
 	// Patches are strategic merge patches for one call of talosctl, each on one line. Patches is nil if an earlier value may be secret,
-	// or a patch could have side effects.
+	// or a patch could have side effects, such as the loss of a list item that was added since.
 	Patches []string
 }
 
@@ -31,7 +31,9 @@ func (c Change) Undo(now Digests) Undo {
 		}
 	}
 	undo := Undo{Names: namesOf(paths)}
-	if slices.ContainsFunc(paths, c.lacksValue) || slices.ContainsFunc(paths, isInUnknownDocument(paths)) {
+	isEditedList := func(path Path) bool { return now[path].content() != c.After[path].content() }
+	if slices.ContainsFunc(paths, c.lacksValue) || slices.ContainsFunc(paths, isEditedList) ||
+		slices.ContainsFunc(paths, isInUnknownDocument(paths)) {
 		return undo
 	}
 

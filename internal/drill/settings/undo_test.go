@@ -279,6 +279,18 @@ func TestUndoKeepsLaterChanges(t *testing.T) {
 	}
 }
 
+func TestUndoRemovesNoLaterListItem(t *testing.T) {
+	original := mustPatch(t, generateConfig(t, "legacy"), "machine: {certSANs: [first]}")
+	patched := mustPatch(t, original, "machine: {certSANs: [typo]}")
+	now := mustPatch(t, patched, "machine: {certSANs: [later]}")
+	first := changeOf(original, patched)
+	for _, change := range []Change{first, Begin(now, first).Until(Parse(now))} {
+		if undo := change.Undo(Parse(now)); undo.Patches != nil || len(undo.Names) != 1 {
+			t.Errorf("undo = %+v; want only the name of the list", undo)
+		}
+	}
+}
+
 func TestUnreadableConfigurationKeepsTheEarliestState(t *testing.T) {
 	original := generateConfig(t, "legacy")
 	patched := mustPatch(t, original, "machine: {certSANs: [typo]}")

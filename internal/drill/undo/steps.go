@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/talosctl"
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -34,7 +35,7 @@ var (
 func plan(now *cluster.Snapshot, changed []changedNode) (undos []Undo) {
 	var groups [][]changedNode
 	for _, c := range changed {
-		ownsVIP := slices.ContainsFunc(c.node.VIPs.Value, func(addr netip.Addr) bool { return analysis.HasAddress(c.node, addr) })
+		ownsVIP := slices.ContainsFunc(c.earlierVIPs, func(addr netip.Addr) bool { return analysis.HasAddress(c.node, addr) })
 		needsRoll := c.Patches != nil && !c.isStaged && !c.hasFailed && (c.isDone || len(changed) > 1 || ownsVIP)
 		i := slices.IndexFunc(groups, func(group []changedNode) bool {
 			return slices.Equal(group[0].Patches, c.Patches) && group[0].hasBooted == c.hasBooted && group[0].isVerified == c.isVerified
@@ -86,11 +87,11 @@ func (c changedNode) describe(nodes string) string {
 	}
 	switch {
 	case c.isStaged:
-		return fact + " The change is staged for the next boot. To discard it:"
+		return fact + ` The change is staged for the next boot. This command discards it, although talosctl reports "no changes detected":`
 	case len(names) == 0:
 		return fact + " To undo the change," + fromFiles
 	case c.Patches == nil:
-		return fact + " vipctl prints no patch for settings that may be secret, or that it does not know. To undo the change," + fromFiles
+		return fact + " A patch could reveal a secret or affect other settings. To undo the change," + fromFiles
 	case c.hasBooted:
 		return fact + " A corrected patch would merge with that change. To undo it and reboot:"
 	}
@@ -138,11 +139,17 @@ func rollCommand(now *cluster.Snapshot, group []changedNode) remedy.Step {
 	if len(now.Nodes) < quorum.MinVoters {
 		accepted = append(accepted, checks.BlockerQuorum)
 	}
-	if slices.ContainsFunc(group, func(c changedNode) bool { return c.hasNewVIP }) {
+	if kept, removesVIP := splitVIPs(now, group); removesVIP {
 		accepted = append(accepted, vips.ConfiguredID)
+		for _, addr := range kept { // the roll protects only these VIPs
+			flags = append(flags, "--vip", addr.String())
+		}
+		if len(kept) == 0 {
+			accepted = append(accepted, checks.BlockerSuccessor)
+		}
 	}
 	if len(accepted) > 0 {
-		flags = []string{"--accept", strings.Join(accepted, ",")}
+		flags = append(flags, "--accept", strings.Join(accepted, ","))
 	}
 	roll, call := remedy.Command("vipctl roll").WithArgs(namesOf(group)).WithArgs(flags), remedy.Command("talosctl -n {}")
 	if c := group[0]; c.hasBooted {
@@ -150,6 +157,29 @@ func rollCommand(now *cluster.Snapshot, group []changedNode) remedy.Step {
 		return roll.WithArgs([]string{"--", "sh", "-c", script.Text()})
 	}
 	return roll.WithArgs([]string{"--no-reboot", "--", "talosctl", "-n", "{}"}).WithArgs(patchArgs(talosctl.ModeNoReboot, group[0].Patches...))
+}
+
+// splitVIPs returns the VIPs that the undo removes from no node of the group, and whether it removes any VIP.
+func splitVIPs(now *cluster.Snapshot, group []changedNode) (kept []netip.Addr, removesVIP bool) {
+	for _, v := range now.VIPs {
+		isAdded := func(c changedNode) bool {
+			return slices.Contains(c.node.VIPs.Value, v.Addr) && !slices.Contains(c.earlierVIPs, v.Addr)
+		}
+		if !slices.ContainsFunc(group, isAdded) {
+			kept = append(kept, v.Addr)
+		}
+	}
+	return kept, len(kept) < len(now.VIPs)
+}
+
+// repeatSteps returns the steps that run the command of a finished roll again for some nodes.
+func repeatSteps(roll *runstate.Progress, nodes []string) []remedy.Step {
+	command := remedy.Command("vipctl roll").WithArgs(nodes)
+	if roll.NoReboot {
+		command = command.WithArgs([]string{"--no-reboot"})
+	}
+	command = command.WithArgs([]string{"--"}).WithArgs(roll.Command)
+	return []remedy.Step{remedy.Instruction("Then apply the corrected change, from the same directory as before:"), command}
 }
 
 func patchArgs(mode string, patches ...string) []string {

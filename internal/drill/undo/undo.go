@@ -56,6 +56,11 @@ func IsStoppedAt(record *runstate.Record) bool {
 	return record.Status == runstate.Remaining && record.Change != nil
 }
 
+// IsSuspect reports whether the change of a node may be a mistake.
+func IsSuspect(record *runstate.Record) bool {
+	return IsStoppedAt(record) || (record.Change != nil && record.Change.IsSuspect)
+}
+
 // Find returns the undo for each selected node that still has the roll's change. Nodes with the same undo can share an entry.
 func Find(ctx context.Context, reader Reader, now *cluster.Snapshot, roll *runstate.Progress, isSelected func(*runstate.Record) bool) []Undo {
 	var changed []changedNode
@@ -70,12 +75,15 @@ func Find(ctx context.Context, reader Reader, now *cluster.Snapshot, roll *runst
 	undos := plan(now, changed)
 	for i := range undos {
 		undos[i].RollID = roll.ID
+		if record := roll.Find(undos[i].Nodes...); record != nil && record.Remark != "" && len(roll.Left()) == 0 {
+			undos[i].Steps = append(undos[i].Steps, repeatSteps(roll, undos[i].Nodes)...)
+		}
 	}
 	return undos
 }
 
-// FindAll returns the undo for the nodes at which the cluster's rolls have stopped, except for the roll with the given ID. For
-// each node, it returns only the most recent undo. A change no longer counts once a later command has finished its node.
+// FindAll returns the undo for the suspect nodes of the cluster's stopped rolls, except for the roll with the given ID. For each
+// node, it returns only the most recent undo.
 func FindAll(ctx context.Context, reader Reader, now *cluster.Snapshot, exceptID string) (undos []Undo) {
 	isSeen := map[string]bool{"": true, exceptID: true}
 	for run, roll := range runstate.RollsOfCluster(runs.All(), runstate.ClusterID(now)) {
@@ -85,19 +93,23 @@ func FindAll(ctx context.Context, reader Reader, now *cluster.Snapshot, exceptID
 		isSeen[roll.ID] = true
 		undos = append(undos, Find(ctx, reader, now, &roll, func(record *runstate.Record) bool {
 			isCovered := slices.ContainsFunc(undos, func(u Undo) bool { return slices.Contains(u.Nodes, record.Name) })
-			return IsStoppedAt(record) && !isCovered && !IsSuperseded(run, &roll, record)
+			return len(roll.Left()) > 0 && IsSuspect(record) && !isCovered && !IsSuperseded(run, &roll, record)
 		})...)
 	}
 	return slices.DeleteFunc(undos, func(u Undo) bool { return len(u.Settings) == 0 })
 }
 
-// IsSuperseded reports whether the command of a later run has finished a node. Its configuration then counts as intended.
+// IsSuperseded reports whether a later run has finished a node with a command that concerns the same settings. Those settings
+// then count as intended. The command may have had an effect only on other nodes, because this node already had the settings.
 func IsSuperseded(run *runs.Run, roll *runstate.Progress, record *runstate.Record) bool {
+	mayOverlap := func(r *runstate.Record) bool {
+		return r.Change != nil && (!record.Change.Config.IsKnown() || r.Change.Config.Overlaps(record.Change.Config))
+	}
 	for laterRun, later := range runstate.RollsOfCluster(runs.All(), roll.Cluster) {
 		if laterRun.ID <= run.ID {
 			break
 		}
-		if r := later.Find(record.Name); r != nil && r.Status == runstate.Done && len(later.Command) > 0 {
+		if r := later.Find(record.Name); r != nil && r.Status == runstate.Done && slices.ContainsFunc(later.Records, mayOverlap) {
 			return true
 		}
 	}
@@ -107,13 +119,13 @@ func IsSuperseded(run *runs.Run, roll *runstate.Progress, record *runstate.Recor
 // changedNode is a node that has, or may have, the change of a roll.
 type changedNode struct {
 	settings.Undo
-	node       *cluster.Node
-	isVerified bool
-	isDone     bool
-	hasFailed  bool // the roll has not verified the node
-	isStaged   bool // only the configuration for the next boot has the change
-	hasBooted  bool
-	hasNewVIP  bool
+	node        *cluster.Node
+	isVerified  bool
+	isDone      bool
+	hasFailed   bool // the roll has not verified the node
+	isStaged    bool // only the configuration for the next boot has the change
+	hasBooted   bool
+	earlierVIPs []netip.Addr
 }
 
 func inspect(ctx context.Context, reader Reader, now *cluster.Snapshot, roll *runstate.Progress, record *runstate.Record) (c changedNode, isChanged bool) {
@@ -123,10 +135,9 @@ func inspect(ctx context.Context, reader Reader, now *cluster.Snapshot, roll *ru
 		return c, false
 	}
 	change := record.Change
-	isNew := func(addr netip.Addr) bool { return !slices.Contains(was.VIPs.Value, addr) }
 	c = changedNode{
 		node: n, isDone: record.Status == runstate.Done, hasFailed: record.Attempt != nil,
-		hasBooted: n.BootedSince(was), hasNewVIP: slices.ContainsFunc(n.VIPs.Value, isNew),
+		hasBooted: n.BootedSince(was), earlierVIPs: was.VIPs.Value,
 	}
 	active := settings.Parse(Read(ctx, reader, n, false))
 	if c.isVerified = active != nil; !c.isVerified {

@@ -131,7 +131,7 @@ func TestWorkingNodesShareARoll(t *testing.T) {
 	}
 }
 
-func TestChangeCountsUntilALaterCommandFinishesItsNode(t *testing.T) {
+func TestChangeCountsUntilALaterRollChangesItsSettings(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
 	xdg.StateHome = t.TempDir()
 	saveAndCount := func(roll *runstate.Progress) int {
@@ -145,12 +145,28 @@ func TestChangeCountsUntilALaterCommandFinishesItsNode(t *testing.T) {
 		}
 		return len(FindAll(t.Context(), configs{active: withLabel}, newSnapshot(), ""))
 	}
-	reboot := &runstate.Progress{Records: []*runstate.Record{{Name: "cp-2", Status: runstate.Done}}}
-	patch := &runstate.Progress{Records: reboot.Records, Command: []string{"patch"}}
+	finished := func(after string) *runstate.Progress {
+		roll := stoppedRoll(original, after, "")
+		roll.SetStatus(roll.Record("cp-2"), runstate.Done)
+		roll.SetLeft()
+		return roll
+	}
 	got := [...]int{
-		saveAndCount(stoppedRoll(original, withLabel, "")), saveAndCount(stoppedRoll(withLabel, withLabel, "")), saveAndCount(reboot), saveAndCount(patch),
+		saveAndCount(stoppedRoll(original, withLabel, "")), saveAndCount(stoppedRoll(withLabel, withLabel, "")),
+		saveAndCount(finished(withEtcd)), saveAndCount(finished(withLabel)),
 	}
 	if got != [...]int{1, 1, 1, 0} {
-		t.Errorf("undos after a stop, a second stop, a reboot and a patch = %v; want none only after the patch", got)
+		t.Errorf("undos after a stop, a second stop, an unrelated roll and a related roll = %v; want none only after the last", got)
+	}
+}
+
+func TestUndoRollProtectsOnlyTheVIPsThatRemain(t *testing.T) {
+	roll, now, added := stoppedRoll(original, withLabel, ""), newSnapshot(), snap.NodeAddr(60)
+	roll.SetStatus(roll.Record("cp-2"), runstate.Done)
+	roll.SetAttempt("cp-2", nil)
+	now.VIPs, now.Nodes[1].VIPs.Value = append(now.VIPs, cluster.VIP{Addr: added}), append(now.Nodes[1].VIPs.Value, added)
+	got := commandsOf(Find(t.Context(), configs{active: withLabel}, now, roll, func(*runstate.Record) bool { return true }))
+	if want := "vipctl roll cp-2 --vip 192.0.2.50 --accept vip-configured-alike --no-reboot"; !strings.HasPrefix(got, want) {
+		t.Errorf("got %s; want %s", got, want)
 	}
 }

@@ -131,7 +131,7 @@ func mentionStoppedRolls(streams *cli.Streams) {
 		}
 		isSeen[roll.Cluster] = true
 		if len(roll.Left()) > 0 && !run.Unfinished() {
-			streams.Errorf("A roll stopped before it finished %s. To see why, and how to resume it:", text.List(roll.Left()))
+			streams.Errorf("A roll stopped before it finished %s. To see why, and how to undo or resume it:", text.List(roll.Left()))
 			streams.WriteLines([]string{"$ vipctl runs show " + text.ShellQuote(id)})
 		}
 	}

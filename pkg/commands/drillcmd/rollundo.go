@@ -39,13 +39,26 @@ func reportSteps(renderer remedy.Renderer, steps []remedy.Step) []report.FixStep
 func printUndos(streams *cli.Streams, now *cluster.Snapshot, undos []undo.Undo) {
 	for _, u := range undos {
 		streams.Errorf("warning: roll %s has left a change on %s.", u.RollID, text.List(u.Nodes))
-		for _, step := range reportSteps(remedy.For(now), u.Steps) {
-			if step.IsCommand {
-				streams.WriteLines([]string{"$ " + step.Text})
-			} else {
-				streams.Errorf("%s", step.Text)
-			}
+		printSteps(streams, reportSteps(remedy.For(now), u.Steps))
+	}
+}
+
+func printSteps(streams *cli.Streams, steps []report.FixStep) {
+	for _, step := range steps {
+		if step.IsCommand {
+			streams.WriteLines([]string{"$ " + step.Text})
+		} else {
+			streams.Errorf("%s", step.Text)
 		}
+	}
+}
+
+// printUndoOfKilledRoll prints the undo for a run without a report, if that run is a roll.
+func printUndoOfKilledRoll(ctx context.Context, f *factory.Factory, run *runs.Run) {
+	var roll report.Roll
+	refreshRoll(ctx, f, run, &roll)
+	for _, u := range roll.Undo {
+		printSteps(f.Streams, u.Fix)
 	}
 }
 
@@ -89,16 +102,11 @@ func refreshRoll(ctx context.Context, f *factory.Factory, run *runs.Run, stored 
 	if len(stored.Left) > 0 {
 		stored.ReplacedBy = runstate.FindReplacement(run, progress)
 	}
-	var listed []string
-	for _, u := range stored.Undo {
-		listed = append(listed, u.Nodes...)
-	}
-	if latestRun, latest := runstate.FindRoll(run.Path, progress.Cluster); latestRun != nil && latestRun.ID != run.ID {
-		run, progress, listed = latestRun, latest, nil
+	if latestRun, latest := runstate.FindRoll(run.Path, progress.Cluster); latestRun != nil {
+		run, progress = latestRun, latest
 	}
 	isSelected := func(record *runstate.Record) bool {
-		isPending := undo.IsStoppedAt(record) && record.Change.MayHaveChangedConfig()
-		return (isPending || slices.Contains(listed, record.Name)) && !undo.IsSuperseded(run, &progress, record)
+		return undo.IsSuspect(record) && record.Change.MayHaveChangedConfig() && !undo.IsSuperseded(run, &progress, record)
 	}
 	if !slices.ContainsFunc(progress.Records, isSelected) {
 		stored.SetUndo(nil)

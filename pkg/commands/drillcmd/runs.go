@@ -108,6 +108,9 @@ and prints the undo only while the node still has the change.`,
 		ValidArgsFunction: completeRuns(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			run, doc, err := readRun(args[0])
+			if run != nil && errors.Is(err, fs.ErrNotExist) && !isRunning(run) {
+				printUndoOfKilledRoll(cmd.Context(), f, run)
+			}
 			if err != nil {
 				return explainRunError(args[0], run, err)
 			}

@@ -41,7 +41,7 @@ func WarnOfRuns(ctx context.Context, streams *cli.Streams, o *observer.Observer,
 	printUndosAndResume(streams, now, undos)
 }
 
-// warnOfUnfinished omits the rolls of the undos.
+// warnOfUnfinished omits the rolls of the undos, unless they were killed.
 func warnOfUnfinished(streams *cli.Streams, switched string, undos []undo.Undo) {
 	if err := runs.Unreadable(); err != nil {
 		printWarning(streams, err)
@@ -74,7 +74,8 @@ func warnOfUnfinished(streams *cli.Streams, switched string, undos []undo.Undo) 
 			streams.Errorf("warning: a %s%s is running. Its target is %s.", what, of, u.Target)
 			continue
 		}
-		if slices.ContainsFunc(undos, func(u undo.Undo) bool { return u.RollID == roll.ID }) {
+		hasUndo := slices.ContainsFunc(undos, func(u undo.Undo) bool { return u.RollID == roll.ID })
+		if hasUndo && run.ReadReport(&struct{}{}) == nil { // a killed roll has no report, and its node may only need time
 			continue
 		}
 		if len(roll.Left()) > 0 && runstate.FindReplacement(run, roll) == "" {
