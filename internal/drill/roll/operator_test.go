@@ -280,9 +280,6 @@ func (o *operator) pasteUndo() {
 		if i := slices.Index(words, "--accept"); i >= 0 {
 			repair.Accept = strings.Split(words[i+1], ",")
 		}
-		if i := slices.Index(words, "--vip"); i >= 0 {
-			repair.NamedVIPs = []netip.Addr{netip.MustParseAddr(words[i+1])}
-		}
 		if repair.SetLeft(u.Nodes...); !o.execute(repair, noStop) {
 			o.t.Fatalf("%q failed: %+v", words, o.outcomes)
 		}
@@ -311,9 +308,6 @@ func (o *operator) execute(r *Roll, how stop) bool {
 	r.Env.VIPs = nil
 	for _, v := range o.snapshot().VIPs {
 		r.Env.VIPs = append(r.Env.VIPs, v.Addr)
-	}
-	if r.NamedVIPs != nil {
-		r.Env.VIPs = r.NamedVIPs
 	}
 	var isKilled atomic.Bool
 	r.Env.Configs = configReader(o.readConfig)
@@ -525,20 +519,25 @@ func TestUndoAfterASecondAttemptRestoresTheOriginal(t *testing.T) {
 }
 
 func TestInterruptedRollOffersTheUndoOfEveryNode(t *testing.T) {
-	for _, name := range []string{"list item", "link"} {
+	unwantedVIP := mistake{wrong: addVIPDocument("eth0"), corrected: setLabel}
+	for name, tt := range map[string]struct {
+		mistake
+		done int
+	}{
+		"a list item":         {mistakes["list item"], 2},
+		"a VIP on one node":   {unwantedVIP, 1},
+		"a VIP on both nodes": {unwantedVIP, 2},
+	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
-			o, m := newOperator(t, c), mistakes[name]
-			if name == "link" { // a working VIP that the operator did not mean to add
-				m = mistake{wrong: m.corrected, corrected: setLabel}
-			}
-			o.delay = 12 * time.Second
-			if o.writePatch(m.wrong); o.start(patchFile, byCtrlC) || len(o.roll.Done()) != 2 {
-				t.Fatalf("done = %q; want a stop after two nodes", o.roll.Done())
+			o := newOperator(t, c)
+			o.delay = time.Duration(tt.done) * 6 * time.Second
+			if o.writePatch(tt.wrong); o.start(patchFile, byCtrlC) || len(o.roll.Done()) != tt.done {
+				t.Fatalf("done = %q; want a stop after %d nodes", o.roll.Done(), tt.done)
 			}
 			o.undos = nil // the operator takes the command from doctor
 			o.pasteUndo()
-			if o.writePatch(m.corrected); !o.pasteResume(noStop) || len(o.lacking(m.corrected))+len(o.skipped()) > 0 {
-				t.Errorf("%q lack the patch, and the result names %q", o.lacking(m.corrected), o.skipped())
+			if o.writePatch(tt.corrected); !o.pasteResume(noStop) || len(o.lacking(tt.corrected))+len(o.skipped()) > 0 {
+				t.Errorf("%q lack the patch, and the result names %q", o.lacking(tt.corrected), o.skipped())
 			}
 		})
 	}

@@ -30,18 +30,15 @@ var (
 	etcdSettings   = text.LazyRegexp(`^(cluster\.etcd|Etcd)`)
 )
 
-// plan returns the undo for the changed nodes. talosctl patches a failed node directly, because a roll could refuse that node. A roll
-// protects the nodes that are done, a VIP's owner, and any working node that is not the only one to patch.
+// plan returns the undo for the changed nodes. Nodes with the same patches share a roll.
 func plan(now *cluster.Snapshot, changed []changedNode) (undos []Undo) {
 	var groups [][]changedNode
 	for _, c := range changed {
-		ownsVIP := slices.ContainsFunc(c.earlierVIPs, func(addr netip.Addr) bool { return analysis.HasAddress(c.node, addr) })
-		needsRoll := c.Patches != nil && !c.isStaged && !c.hasFailed && (c.isDone || len(changed) > 1 || ownsVIP)
 		i := slices.IndexFunc(groups, func(group []changedNode) bool {
 			return slices.Equal(group[0].Patches, c.Patches) && group[0].hasBooted == c.hasBooted && group[0].isVerified == c.isVerified
 		})
 		switch {
-		case !needsRoll:
+		case !c.needsRoll(now, len(changed)):
 			undos = append(undos, newUndo([]changedNode{c}, c.directCommand(now)))
 		case i < 0:
 			groups = append(groups, []changedNode{c})
@@ -53,6 +50,23 @@ func plan(now *cluster.Snapshot, changed []changedNode) (undos []Undo) {
 		undos = append(undos, newUndo(group, rollCommand(now, group)))
 	}
 	return undos
+}
+
+// needsRoll reports whether a roll must protect the patch of a working node. count is the number of changed nodes. A roll would
+// refuse a failed node, and the only node with a VIP.
+func (c changedNode) needsRoll(now *cluster.Snapshot, count int) bool {
+	lacksSuccessor := func(addr netip.Addr) bool {
+		return !slices.ContainsFunc(now.Each(), func(n *cluster.Node) bool { return n != c.node && slices.Contains(n.VIPs.Value, addr) })
+	}
+	if c.Patches == nil || c.isStaged || c.hasFailed || slices.ContainsFunc(c.addedVIPs(), lacksSuccessor) {
+		return false
+	}
+	ownsVIP := slices.ContainsFunc(c.earlierVIPs, func(addr netip.Addr) bool { return analysis.HasAddress(c.node, addr) })
+	return c.isDone || count > 1 || ownsVIP
+}
+
+func (c changedNode) addedVIPs() []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(c.node.VIPs.Value), func(addr netip.Addr) bool { return slices.Contains(c.earlierVIPs, addr) })
 }
 
 func newUndo(group []changedNode, command remedy.Step) Undo {
@@ -139,17 +153,11 @@ func rollCommand(now *cluster.Snapshot, group []changedNode) remedy.Step {
 	if len(now.Nodes) < quorum.MinVoters {
 		accepted = append(accepted, checks.BlockerQuorum)
 	}
-	if kept, removesVIP := splitVIPs(now, group); removesVIP {
+	if slices.ContainsFunc(group, func(c changedNode) bool { return len(c.addedVIPs()) > 0 }) {
 		accepted = append(accepted, vips.ConfiguredID)
-		for _, addr := range kept { // the roll protects only these VIPs
-			flags = append(flags, "--vip", addr.String())
-		}
-		if len(kept) == 0 {
-			accepted = append(accepted, checks.BlockerSuccessor)
-		}
 	}
 	if len(accepted) > 0 {
-		flags = append(flags, "--accept", strings.Join(accepted, ","))
+		flags = []string{"--accept", strings.Join(accepted, ",")}
 	}
 	roll, call := remedy.Command("vipctl roll").WithArgs(namesOf(group)).WithArgs(flags), remedy.Command("talosctl -n {}")
 	if c := group[0]; c.hasBooted {
@@ -157,19 +165,6 @@ func rollCommand(now *cluster.Snapshot, group []changedNode) remedy.Step {
 		return roll.WithArgs([]string{"--", "sh", "-c", script.Text()})
 	}
 	return roll.WithArgs([]string{"--no-reboot", "--", "talosctl", "-n", "{}"}).WithArgs(patchArgs(talosctl.ModeNoReboot, group[0].Patches...))
-}
-
-// splitVIPs returns the VIPs that the undo removes from no node of the group, and whether it removes any VIP.
-func splitVIPs(now *cluster.Snapshot, group []changedNode) (kept []netip.Addr, removesVIP bool) {
-	for _, v := range now.VIPs {
-		isAdded := func(c changedNode) bool {
-			return slices.Contains(c.node.VIPs.Value, v.Addr) && !slices.Contains(c.earlierVIPs, v.Addr)
-		}
-		if !slices.ContainsFunc(group, isAdded) {
-			kept = append(kept, v.Addr)
-		}
-	}
-	return kept, len(kept) < len(now.VIPs)
 }
 
 // repeatSteps returns the steps that run the command of a finished roll again for some nodes.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/drill/settings"
@@ -157,4 +158,10 @@ func inspect(ctx context.Context, reader Reader, now *cluster.Snapshot, roll *ru
 	staged := settings.Parse(Read(ctx, reader, n, true)) // Talos 1.9 and older do not report it
 	c.Undo, c.isStaged, c.isVerified = change.Config.Until(staged).Undo(staged), true, staged != nil
 	return c, len(c.Names) > 0 || !c.isVerified
+}
+
+// IsRunBy reports whether the undo is a roll with the given command.
+func (u Undo) IsRunBy(command []string) bool {
+	suffix := " " + remedy.Command("--").WithArgs(command).Text()
+	return slices.ContainsFunc(u.Steps, func(step remedy.Step) bool { return strings.HasSuffix(step.Text(), suffix) })
 }

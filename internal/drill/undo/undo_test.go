@@ -125,9 +125,13 @@ func TestWorkingNodesShareARoll(t *testing.T) {
 		roll.Record(name).Change = roll.Record("cp-2").Change
 	}
 	const patch = "patch machineconfig --mode no-reboot " + deleteLabel
-	got := commandsOf(Find(t.Context(), configs{active: withLabel}, newSnapshot(), roll, func(*runstate.Record) bool { return true }))
-	if want := direct + patch + "\nvipctl roll cp-3 cp-1 --no-reboot -- talosctl -n {} " + patch; got != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	undos := Find(t.Context(), configs{active: withLabel}, newSnapshot(), roll, func(*runstate.Record) bool { return true })
+	if got, want := commandsOf(undos), direct+patch+"\nvipctl roll cp-3 cp-1 --no-reboot -- talosctl -n {} "+patch; got != want {
+		t.Fatalf("got:\n%s\nwant:\n%s", got, want)
+	}
+	command := strings.Fields(strings.ReplaceAll("talosctl -n {} "+patch, "'", ""))
+	if !undos[1].IsRunBy(command) || undos[0].IsRunBy(command) || undos[1].IsRunBy(nil) {
+		t.Errorf("want %q to be the command of only the second undo", command)
 	}
 }
 
@@ -157,16 +161,5 @@ func TestChangeCountsUntilALaterRollChangesItsSettings(t *testing.T) {
 	}
 	if got != [...]int{1, 1, 1, 0} {
 		t.Errorf("undos after a stop, a second stop, an unrelated roll and a related roll = %v; want none only after the last", got)
-	}
-}
-
-func TestUndoRollProtectsOnlyTheVIPsThatRemain(t *testing.T) {
-	roll, now, added := stoppedRoll(original, withLabel, ""), newSnapshot(), snap.NodeAddr(60)
-	roll.SetStatus(roll.Record("cp-2"), runstate.Done)
-	roll.SetAttempt("cp-2", nil)
-	now.VIPs, now.Nodes[1].VIPs.Value = append(now.VIPs, cluster.VIP{Addr: added}), append(now.Nodes[1].VIPs.Value, added)
-	got := commandsOf(Find(t.Context(), configs{active: withLabel}, now, roll, func(*runstate.Record) bool { return true }))
-	if want := "vipctl roll cp-2 --vip 192.0.2.50 --accept vip-configured-alike --no-reboot"; !strings.HasPrefix(got, want) {
-		t.Errorf("got %s; want %s", got, want)
 	}
 }

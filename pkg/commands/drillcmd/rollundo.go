@@ -87,7 +87,7 @@ func (o *rollOptions) warnOfEarlierChanges(ctx context.Context, d *session) {
 	reader, now := d.env.Observer.Talos, d.initial.Snapshot
 	undos := undo.Find(ctx, reader, now, &o.Progress, undo.IsStoppedAt)
 	if len(undos) == 0 {
-		undos = undo.FindAll(ctx, reader, now, o.ID)
+		undos = slices.DeleteFunc(undo.FindAll(ctx, reader, now, o.ID), func(u undo.Undo) bool { return u.IsRunBy(o.Command) })
 	}
 	printUndos(d.streams, now, undos)
 }
