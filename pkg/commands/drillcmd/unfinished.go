@@ -63,29 +63,34 @@ func warnOfUnfinished(streams *cli.Streams, switched string, undos []undo.Undo) 
 		if _, err := os.Stat(u.Talosconfig); u.Talosconfig != "" && errors.Is(err, fs.ErrNotExist) {
 			continue // the cluster was deleted, as happens when a lab exits
 		}
-		what, next := "drill", []string{"$ vipctl recover " + text.ShellQuote(run.ID)}
-		var roll runstate.Progress
-		if u.IsTemporary() {
-			what = u.Mode + " of " + u.Target
-		} else if run.Roll(&roll) == nil {
-			what = "roll"
-		}
-		if clusterlock.IsRunning(u) {
-			streams.Errorf("warning: a %s%s is running. Its target is %s.", what, of, u.Target)
-			continue
-		}
-		hasUndo := slices.ContainsFunc(undos, func(u undo.Undo) bool { return u.RollID == roll.ID })
-		if hasUndo && run.ReadReport(&struct{}{}) == nil { // a killed roll has no report, and its node may only need time
-			continue
-		}
-		if len(roll.Left()) > 0 && runstate.FindReplacement(run, roll) == "" {
-			renderer := remedy.For(u.Before)
-			renderer.Selection.Talosconfig = u.Talosconfig
-			next = append(next, "Or, to also process the remaining nodes:", "$ "+renderer.Command("vipctl roll --continue %s", cmp.Or(roll.ID, run.ID)))
-		}
-		streams.Errorf("warning: a %s%s did not finish. To restore the cluster:", what, of)
-		streams.WriteLines(next)
+		warnOfRun(streams, run, u, of, undos)
 	}
+}
+
+// warnOfRun prints the next steps for a run whose fault may still be in effect. suffix names its cluster, or is "".
+func warnOfRun(streams *cli.Streams, run *runs.Run, u runstate.Undo, suffix string, undos []undo.Undo) {
+	what, next := "drill", []string{"$ vipctl recover " + text.ShellQuote(run.ID)}
+	var roll runstate.Progress
+	if u.IsTemporary() {
+		what = u.Mode + " of " + u.Target
+	} else if run.Roll(&roll) == nil {
+		what = "roll"
+	}
+	if clusterlock.IsRunning(u) {
+		streams.Errorf("warning: a %s%s is running. Its target is %s.", what, suffix, u.Target)
+		return
+	}
+	hasUndo := slices.ContainsFunc(undos, func(u undo.Undo) bool { return u.RollID == roll.ID })
+	if hasUndo && run.ReadReport(&struct{}{}) == nil { // a killed roll has no report, and its node may only need time
+		return
+	}
+	if len(roll.Left()) > 0 && runstate.FindReplacement(run, roll) == "" {
+		renderer := remedy.For(u.Before)
+		renderer.Selection.Talosconfig = u.Talosconfig
+		next = append(next, "Or, to also process the remaining nodes:", "$ "+renderer.Command("vipctl roll --continue %s", cmp.Or(roll.ID, run.ID)))
+	}
+	streams.Errorf("warning: a %s%s did not finish. To restore the cluster:", what, suffix)
+	streams.WriteLines(next)
 }
 
 // printWarning prints an error and its hint as a warning.
