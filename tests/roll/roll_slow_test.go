@@ -170,7 +170,10 @@ func TestRoll(t *testing.T) {
 		{"a second Ctrl-C", `exec vipctl roll --all --yes -- sh -c '
 			test -e $XDG_STATE_HOME/x && exec talosctl -e {} -n {} reboot; touch $XDG_STATE_HOME/x; exec sleep 600'`,
 			5, "vipctl roll --continue", func(lab *e2etest.Lab, r *e2etest.Process) {
-				r.WaitForStderr("Running the command")
+				e2etest.Eventually(r.T, "the marker of the first attempt", func() (os.FileInfo, bool) {
+					info, err := os.Stat(filepath.Join(r.StateDir, "x"))
+					return info, err == nil
+				})
 				r.Signal(syscall.SIGINT)
 				r.WaitForStderr("Ctrl-C again")
 				time.Sleep(1100 * time.Millisecond) // two signals within a second count as one
