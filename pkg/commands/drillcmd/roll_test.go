@@ -245,3 +245,11 @@ func loadReleasedRoll(t *testing.T, release, clusterID string) *rollOptions {
 	}
 	return o
 }
+
+func TestUndoIsInTheFixOfOnlyOneProblem(t *testing.T) {
+	undo, doctor := report.FixStep{Text: "undo", IsCommand: true}, report.FixStep{Text: "vipctl doctor", IsCommand: true}
+	got := withoutRepeatedUndos([]report.RollProblem{{Fix: []report.FixStep{doctor, undo}}, {Fix: []report.FixStep{doctor, undo}}}, []report.FixStep{undo})
+	if !slices.Equal(got[0].Fix, []report.FixStep{doctor}) || !slices.Equal(got[1].Fix, []report.FixStep{doctor, undo}) {
+		t.Errorf("problems = %+v; want the undo only in the last one", got)
+	}
+}

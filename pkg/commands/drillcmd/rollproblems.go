@@ -2,6 +2,7 @@ package drillcmd
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/roll"
@@ -33,5 +34,22 @@ func (o *rollOptions) reportProblems(renderer remedy.Renderer, undos []undo.Undo
 			ID: p.Check, Message: p.Message(), Nodes: p.Nodes, Fix: reportSteps(renderer, o.Advice(p, undos)), Expected: p.Expected != nil,
 		})
 	}
-	return converted
+	var steps []report.FixStep
+	for _, u := range undos {
+		steps = append(steps, reportSteps(renderer, u.Steps)...)
+	}
+	return withoutRepeatedUndos(converted, steps)
+}
+
+// withoutRepeatedUndos keeps an undo only in the last problem that it repairs. A script runs the commands of every problem, and
+// an undo can fail the second time.
+func withoutRepeatedUndos(problems []report.RollProblem, undo []report.FixStep) []report.RollProblem {
+	var later []report.FixStep
+	for i := range slices.Backward(problems) {
+		problems[i].Fix = slices.DeleteFunc(problems[i].Fix, func(step report.FixStep) bool {
+			return slices.Contains(undo, step) && slices.Contains(later, step)
+		})
+		later = append(later, problems[i].Fix...)
+	}
+	return problems
 }
