@@ -143,7 +143,7 @@ func TestRollStopsAtAPromptOfItsCommand(t *testing.T) {
 
 func TestCommandWithAStoppedProcessSurvivesTheReboot(t *testing.T) {
 	t.Parallel()
-	l := newRollLab(t, lab.Spec{})
+	l := newRollLab(t, lab.Spec{BootTime: 5 * time.Second}) // a shorter outage can fall between two queries of the script
 	l.writeFile("maintain.sh", `talosctl -n $1 reboot
 		while vipctl etcd --timeout 1s; do :; done
 		sleep 60 & kill -STOP $!; sleep 8; kill -KILL $!`)
