@@ -28,6 +28,8 @@ var (
 	// rebootSettings matches the settings for which Talos 1.13 and older can reject --mode no-reboot (Runtime.CanApplyImmediate).
 	rebootSettings = text.LazyRegexp(`^machine\.(type|files|env|udev|disks|systemDiskEncryption|baseRuntimeSpecOverrides|features)\b`)
 	etcdSettings   = text.LazyRegexp(`^(cluster\.etcd|Etcd)`)
+	// kubernetesSettings matches the settings that may restart kube-apiserver.
+	kubernetesSettings = text.LazyRegexp(`^(cluster\b|Kube)`)
 )
 
 // plan returns the undo for the changed nodes. Nodes with the same patches share a roll.
@@ -53,16 +55,28 @@ func plan(now *cluster.Snapshot, changed []changedNode) (undos []Undo) {
 }
 
 // needsRoll reports whether a roll must protect the patch of a working node. count is the number of changed nodes. A roll would
-// refuse a failed node, and the only node with a VIP.
+// refuse a broken node, and the only node with a VIP.
 func (c changedNode) needsRoll(now *cluster.Snapshot, count int) bool {
 	lacksSuccessor := func(addr netip.Addr) bool {
 		return !slices.ContainsFunc(now.Each(), func(n *cluster.Node) bool { return n != c.node && slices.Contains(n.VIPs.Value, addr) })
 	}
-	if c.Patches == nil || c.isStaged || c.hasFailed || slices.ContainsFunc(c.addedVIPs(), lacksSuccessor) {
+	switch {
+	case c.Patches == nil, c.isStaged, slices.ContainsFunc(c.addedVIPs(), lacksSuccessor):
 		return false
+	case c.hasFailed: // the node may have recovered since
+		return c.mayServeVIP(now) && slices.ContainsFunc(c.Names, kubernetesSettings().MatchString)
 	}
-	ownsVIP := slices.ContainsFunc(c.earlierVIPs, func(addr netip.Addr) bool { return analysis.HasAddress(c.node, addr) })
-	return c.isDone || count > 1 || ownsVIP
+	return c.isDone || count > 1 || len(c.ownedVIPs()) > 0
+}
+
+func (c changedNode) mayServeVIP(now *cluster.Snapshot) bool {
+	mayServe := func(addr netip.Addr) bool { return analysis.APIAt(now, addr).State() != analysis.APIFailing }
+	return analysis.IsReady(c.node) && slices.ContainsFunc(c.ownedVIPs(), mayServe)
+}
+
+// ownedVIPs returns the VIPs that the node owns, apart from those that the change has added.
+func (c changedNode) ownedVIPs() []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(c.earlierVIPs), func(addr netip.Addr) bool { return !analysis.HasAddress(c.node, addr) })
 }
 
 func (c changedNode) addedVIPs() []netip.Addr {

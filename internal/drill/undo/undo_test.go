@@ -163,3 +163,25 @@ func TestChangeCountsUntilALaterRollChangesItsSettings(t *testing.T) {
 		t.Errorf("undos after a stop, a second stop, an unrelated roll and a related roll = %v; want none only after the last", got)
 	}
 }
+
+func TestFailedNodeThatServesAVIPGetsARoll(t *testing.T) {
+	const withFlag = original + "cluster: {apiServer: {extraArgs: {v: '9'}}}\n"
+	isNotReady := snap.EditNode(2, func(n *cluster.Node) { n.Stage.Value.Ready = false })
+	for name, tt := range map[string]struct {
+		config   string
+		changes  []snap.Change
+		wantRoll bool
+	}{
+		"serves the VIP":              {config: withFlag, changes: []snap.Change{snap.MoveVIP(2)}, wantRoll: true},
+		"cannot be probed":            {config: withFlag, changes: []snap.Change{snap.MoveVIP(2), snap.AccessedThroughProxy}, wantRoll: true},
+		"does not own the VIP":        {config: withFlag},
+		"is not ready":                {config: withFlag, changes: []snap.Change{snap.MoveVIP(2), isNotReady}},
+		"does not serve":              {config: withFlag, changes: []snap.Change{snap.MoveVIP(2), snap.SetVIPResponse(snap.APIServerResponse(2, 500))}},
+		"keeps kube-apiserver intact": {config: withLabel, changes: []snap.Change{snap.MoveVIP(2)}},
+	} {
+		undos := Find(t.Context(), configs{active: tt.config}, newSnapshot(tt.changes...), stoppedRoll(original, tt.config, ""), IsStoppedAt)
+		if got := commandsOf(undos); got == "" || strings.HasPrefix(got, "vipctl roll cp-2 ") != tt.wantRoll {
+			t.Errorf("%s: undo = %q; want a roll: %t", name, got, tt.wantRoll)
+		}
+	}
+}

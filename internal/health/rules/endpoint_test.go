@@ -164,12 +164,16 @@ func TestRollAcceptsThePrintedEndpointChange(t *testing.T) {
 	}
 }
 
-func TestIssuerRepairOfARollPatchesTheDocuments(t *testing.T) {
+func TestRepairsOfARollPatchTheDocuments(t *testing.T) {
 	before := rules.Diagnose(withUnusedVIP(onRelease("v1.14.1")))
 	after := rules.Diagnose(withUnusedVIP(onRelease("v1.14.1"), withIssuer(vipURL, 3)))
-	want, steps := `"issuerURL":"`+nodeURL, after.RestoreIssuerSteps(before, []string{"cp-3"})
-	if !slices.ContainsFunc(steps, func(s remedy.Step) bool { return s.IsCommand() && strings.Contains(s.Text(), want) }) {
-		t.Errorf("steps = %v; want a command with %s", steps, want)
+	for want, steps := range map[string][]remedy.Step{
+		`"issuerURL":"` + nodeURL:                    after.RestoreIssuerSteps(before, []string{"cp-3"}),
+		`"KubeClusterConfig","endpoint":"` + nodeURL: after.RestoreEndpointSteps(nodeURL, []string{"cp-3"}),
+	} {
+		if !slices.ContainsFunc(steps, func(s remedy.Step) bool { return s.IsCommand() && strings.Contains(s.Text(), want) }) {
+			t.Errorf("steps = %v; want a command with %s", steps, want)
+		}
 	}
 }
 
@@ -207,8 +211,7 @@ func TestPatchOfAnOldReleaseNamesTheTalosctlThatDropsDocuments(t *testing.T) {
 		for _, n := range s.Each() {
 			n.Version.Value.Tag, n.ConfigLayout = tt.release, cluster.Got(cluster.ConfigLayout{Kinds: tt.kinds})
 		}
-		tokens := cluster.TokenSettings{Issuers: []string{nodeURL}, Audiences: []string{nodeURL}}
-		steps := fmt.Sprint(rules.Diagnose(s).SetTokensSteps(tokens, []string{"cp-1"}))
+		steps := fmt.Sprint(rules.Diagnose(s).RestoreEndpointSteps("https://192.0.2.1:6443", []string{"cp-1"}))
 		if strings.Contains(steps, "talosctl 1.12.0") != tt.want {
 			t.Errorf("%s with %q: steps = %s; want the warning: %t", tt.release, tt.kinds, steps, tt.want)
 		}
