@@ -111,8 +111,8 @@ var (
 	endpointChanges = []configChange{
 		{name: "endpoint at a load balancer", apply: setsEndpoint(loadBalancer), harm: diagnosis.Harmless},
 		{name: "endpoint at a node", apply: setsEndpoint("https://192.0.2.1:6443"), harm: diagnosis.Harmless},
-		{name: "endpoint at nothing", apply: setsEndpoint("https://192.0.2.99:6443"), wantUndo: "earlier endpoint was " + oldIssuer},
-		{name: "endpoint at the wrong port", apply: setsEndpoint("https://192.0.2.50:443"), wantUndo: "earlier endpoint was " + oldIssuer},
+		{name: "endpoint at nothing", apply: setsEndpoint("https://192.0.2.99:6443"), wantUndo: `"endpoint":"https://192.0.2.50:6443"`},
+		{name: "endpoint at the wrong port", apply: setsEndpoint("https://192.0.2.50:443"), wantUndo: `"endpoint":"https://192.0.2.50:6443"`},
 	}
 	issuerChanges = []configChange{
 		{name: "second issuer", apply: setsIssuers(oldIssuer, oldIssuer, loadBalancer), harm: diagnosis.Harmless},

@@ -146,6 +146,17 @@ func workerAddresses(n *cluster.Node) (addresses []string) {
 	return addresses
 }
 
+// RestoreEndpointSteps returns the steps that give nodes an earlier cluster endpoint.
+func (d *Diagnosis) RestoreEndpointSteps(endpoint string, names []string) []remedy.Step {
+	nodes := d.Nodes.FilterByNames(names)
+	steps := stepsForLayout(nodes, func(layoutOf layoutFunc) []remedy.Step {
+		return d.rollPatches(nodes, func(n *cluster.Node) []configpatch.Patch {
+			return []configpatch.Patch{configpatch.Endpoint(layoutOf(n), endpoint)}
+		})
+	})
+	return slices.Insert(steps, 0, remedy.Instruction("Otherwise, restore the earlier endpoint."))
+}
+
 // RestoreIssuerSteps returns the steps that give nodes the token settings of an earlier diagnosis.
 func (d *Diagnosis) RestoreIssuerSteps(earlier *Diagnosis, names []string) []remedy.Step {
 	tokens, isKnown := earlier.sharedTokens()

@@ -32,7 +32,7 @@ type Problem struct {
 	*diagnosis.Symptom
 	// IsDueToSetting is true if a changed setting is known to cause the problem.
 	IsDueToSetting bool
-	// Repair restores only that setting. Most problems have none, because the undo of the change is their repair.
+	// Repair restores only that setting, for when no exact undo exists. Most problems have none.
 	Repair []remedy.Step
 	// changedNodes are the nodes that have that setting. It is nil if the user should keep the rest of the change.
 	changedNodes []string
@@ -95,6 +95,8 @@ func (c Comparison) Problems() (problems []Problem) {
 			p.changedNodes = nodesWithVIP(c.After, s.VIP)
 		case s.Is(&tokensRejected), s.Is(&tokensUnverified):
 			c.repairTokens(&p)
+		case s.Is(&endpointNotServing):
+			p.Repair = c.After.RestoreEndpointSteps(earlierEndpoint(c.Before.Snapshot, s.FirstNode()), s.Nodes)
 		}
 		problems = append(problems, p)
 	}
