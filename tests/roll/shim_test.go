@@ -4,7 +4,9 @@ package roll
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -118,13 +120,26 @@ func TestRollAppliesAnEtcdChangeToOneNodeAtATime(t *testing.T) {
 		talosctl -n $(address $node) get machineconfig | sed `+addEtcdFlag+` >$node.yaml
 		echo "talosctl -n $(address $node) apply-config -f $node.yaml"
 	done >apply.sh`).AssertOutput(t, 0, "")
+	// This talosctl records when the roll has released the call for an address.
+	l.writeFile("bin/talosctl", "#!/bin/sh\n"+`touch "$(cat "$2.name").applied"; PATH=${PATH#*:} exec talosctl "$@"`)
+	l.shell("chmod +x bin/talosctl").AssertOutput(t, 0, "")
+	l.prependPath(l.dir + "/bin")
 	r := l.roll("$A --no-reboot --node-timeout 3m -- sh apply.sh {}")
 	if r.Code != 0 || r.hasCaveat("after a reboot") {
 		t.Errorf("want a pass with the change in effect\n%s", r.Result)
 	}
-	starts := slices.DeleteFunc(l.eventsOf(truth.ProcessStarted), func(e truth.Event) bool { return e.Detail != "etcd" })
-	if len(starts) != 3 || starts[1].At-starts[0].At < 2*time.Second || starts[2].At-starts[1].At < 2*time.Second {
-		t.Errorf("etcd started at %+v; want three restarts, one at a time", starts)
+	if got, want := l.nodesWith(truth.EtcdReady), l.expand("$A $B $OWNER"); got != want {
+		t.Fatalf("etcd restarted on %q; want %q", got, want)
+	}
+	restarts := l.eventsOf(truth.EtcdReady)
+	for i, next := range restarts[1:] {
+		marker, err := os.Stat(filepath.Join(l.dir, next.Node+".applied"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if appliedAt := truth.Now() - time.Since(marker.ModTime()); appliedAt < restarts[i].At {
+			t.Errorf("%s was changed %s before etcd was ready on %s", next.Node, restarts[i].At-appliedAt, restarts[i].Node)
+		}
 	}
 }
 
