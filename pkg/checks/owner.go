@@ -105,7 +105,7 @@ func newVIP(a *Assessment, v *analysis.VIP) VIP {
 		out.Sightings = []Sighting{newSighting(a.Snapshot.Earlier.TakenAt, v.Verdicts[0]), newSighting(a.Snapshot.TakenAt, v.Verdicts[1])}
 	}
 	for _, f := range v.Findings {
-		do := vips.SymptomOfFinding(a.diagnosis, v, f).FixText()
+		do := vips.SymptomOfFinding(a.diagnosis, v, f).AsProblem().FixText()
 		out.Findings = append(out.Findings, VIPFinding{Kind: f.Kind, Node: f.Node, Message: f.Text, Hint: strings.Join(do, "; "), Do: do})
 	}
 	if elections := a.Snapshot.VIP(v.Addr).Elections; len(elections) > 0 {

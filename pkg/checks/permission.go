@@ -165,7 +165,7 @@ func faultTolerance(a *Assessment) int {
 	if err != nil || len(a.VIPs) == 0 || slices.ContainsFunc(list, isRefused) {
 		return 0
 	}
-	if slices.ContainsFunc(a.diagnosis.Symptoms(), func(s *diagnosis.Symptom) bool { return s.MayBePlanned || s.IsRecurring() }) {
+	if slices.ContainsFunc(a.diagnosis.Symptoms(), func(s *diagnosis.AnalyzedSymptom) bool { return s.MayBePlanned || s.IsRecurring() }) {
 		return 0 // another node may fail at the same time
 	}
 	if a.diagnosis.Run(etcd.QuorumID).Status == diagnosis.Unreadable {

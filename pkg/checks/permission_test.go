@@ -1044,7 +1044,7 @@ func TestDrillRequiresCanIYes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		isRecentFailure := func(s *diagnosis.Symptom) bool {
+		isRecentFailure := func(s *diagnosis.AnalyzedSymptom) bool {
 			return (s.Severity == diagnosis.Note || s.IsLatent) && s.Prevents(Reboot.Name) && slices.Contains(s.BlockedNodes, target)
 		}
 		if slices.ContainsFunc(a.diagnosis.Symptoms(), isRecentFailure) {

@@ -76,7 +76,7 @@ func (a *Assessment) Problems(results []Result) []Problem {
 }
 
 // newProblem builds the Problem for a root cause.
-func (a *Assessment) newProblem(cause *diagnosis.Symptom) Problem {
+func (a *Assessment) newProblem(cause diagnosis.Problem) Problem {
 	p := Problem{
 		ID: cause.Check, Severity: string(cause.Severity), Nodes: append([]string{}, cause.Nodes...),
 		What: cause.SummaryText(), Evidence: cause.EvidenceText(), So: cause.ImpactText(),

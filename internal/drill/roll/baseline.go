@@ -89,7 +89,7 @@ func (r *Roll) withLayouts(ctx context.Context, snapshot *cluster.Snapshot) *clu
 
 // mayRemove reports whether the user has accepted the loss of a VIP, or doctor has found that VIP to be a mistake.
 func (r *Roll) mayRemove(addr netip.Addr) bool {
-	isMistake := func(s *diagnosis.Symptom) bool { return s.WrongVIP == addr }
+	isMistake := func(s *diagnosis.AnalyzedSymptom) bool { return s.WrongVIP == addr }
 	return slices.Contains(slices.Concat(r.Accept, r.Overrides.IDs), vips.ConfiguredID) || slices.ContainsFunc(r.baseline.diagnosis.Symptoms(), isMistake)
 }
 

@@ -96,7 +96,7 @@ func (d *Diagnosis) Run(id string) Outcome {
 		}
 		messages = append(messages, s.Describe())
 		outcome.Nodes = text.AppendUnique(outcome.Nodes, s.Nodes...)
-		outcome.Fix = text.AppendUnique(outcome.Fix, s.FixText()...)
+		outcome.Fix = text.AppendUnique(outcome.Fix, s.AsProblem().FixText()...)
 	}
 	if len(messages) == 0 {
 		unmet = d.withGaps(check, unmet)

@@ -21,7 +21,7 @@ type Diagnosis struct {
 	Checks   []*Check       // in display order
 
 	// Symptoms returns the symptoms. The rules run on the first call.
-	Symptoms func() Symptoms
+	Symptoms func() []*AnalyzedSymptom
 	// Logs returns the log messages of the nodes.
 	Logs func() *evidence.Logs
 }
@@ -47,7 +47,7 @@ const (
 func New(s *cluster.Snapshot, checks []*Check, finalRules ...Rule) *Diagnosis {
 	etcd := analysis.Analyze(s)
 	d := &Diagnosis{Snapshot: s, Nodes: etcd.Nodes, Etcd: etcd, Checks: checks}
-	d.Symptoms = sync.OnceValue(func() Symptoms { return d.runRules(finalRules) })
+	d.Symptoms = sync.OnceValue(func() []*AnalyzedSymptom { return analyze(d.runRules(finalRules)) })
 	d.Logs = sync.OnceValue(func() *evidence.Logs { return evidence.NewLogs(s) })
 	for i := range s.VIPs {
 		d.VIPs = append(d.VIPs, analysis.NewVIP(d.Nodes, &s.VIPs[i]))
@@ -74,17 +74,7 @@ func (d *Diagnosis) runRules(finalRules []Rule) Symptoms {
 	for _, rule := range slices.Concat(first, last, finalRules) {
 		rule(d, found)
 	}
-	for _, symptom := range found.Symptoms {
-		symptom.checkForStartup()
-	}
-	symptoms := found.Symptoms.dropSuperseded().dropHistoryDuringFailure().merge()
-	for _, symptom := range symptoms {
-		symptom.LogLine = symptom.selectLogLine()
-		symptom.checkForSharedCause()
-	}
-	symptoms.attributeToResources()
-	symptoms.compareWithWorkingNodes()
-	return symptoms
+	return found.Symptoms
 }
 
 // APIServerAddress returns the address and port of the kube-apiserver on a VIP or a node.

@@ -36,7 +36,7 @@ func diagnose(s *cluster.Snapshot, report func(*diagnosis.Report), requires ...d
 	}})
 }
 
-func rootCauses(d *diagnosis.Diagnosis) diagnosis.Symptoms {
+func rootCauses(d *diagnosis.Diagnosis) []diagnosis.Problem {
 	return d.RootCauses([]diagnosis.Outcome{d.Run(checkID)})
 }
 
@@ -170,7 +170,7 @@ func TestOwnErrorReplacesGenericFix(t *testing.T) {
 		"value out of range": {"Repair."},
 	} {
 		d := diagnose(snap.Healthy(3), func(r *diagnosis.Report) { r.Add(stopped, "cp-1").Error = componentError })
-		if diff := cmp.Diff(want, d.Symptoms()[0].FixText()); diff != "" {
+		if diff := cmp.Diff(want, d.Symptoms()[0].AsProblem().FixText()); diff != "" {
 			t.Errorf("fix for %q (-want +got):\n%s", componentError, diff)
 		}
 	}
@@ -216,7 +216,7 @@ func TestRebootIsSuggestedOnlyIfEtcdToleratesIt(t *testing.T) {
 			r.Add(failure("down", 0, 0), "cp-1").AddReboot(remedy.ConfirmedBySnapshot(), "Reboot {node}:")
 		})
 		var commands []string
-		for _, step := range d.Symptoms()[0].FixSteps() {
+		for _, step := range d.Symptoms()[0].AsProblem().FixSteps() {
 			if step.IsCommand() {
 				commands = append(commands, step.Text())
 			}

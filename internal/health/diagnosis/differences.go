@@ -19,19 +19,18 @@ var podSettings = map[string]string{
 
 // comparison is a failure, with the nodes that have it and the nodes that work.
 type comparison struct {
-	*Symptom
+	*AnalyzedSymptom
 	failing, working []*cluster.Node
 }
 
 // compareWithWorkingNodes adds what distinguishes the nodes of each failed component to its evidence and its fix.
-func (all Symptoms) compareWithWorkingNodes() {
-	all.linkCauses()
-	defer all.unlinkCauses()
+func (all analyzedSymptoms) compareWithWorkingNodes() {
+	causes := all.findCauses()
 	for _, s := range all {
-		if s.cause != nil || !s.isLastingComponentFailure() {
+		if causes[s] != nil || !s.isLastingComponentFailure() {
 			continue
 		}
-		c := comparison{Symptom: s, failing: s.d.Nodes.FilterByNames(s.Nodes), working: all.workingNodes(s.d)}
+		c := comparison{AnalyzedSymptom: s, failing: s.d.Nodes.FilterByNames(s.Nodes), working: all.workingNodes(s.d)}
 		switch {
 		case len(c.failing) == 0:
 		case len(c.working) == 0:
@@ -52,7 +51,7 @@ func (c comparison) findDifference() {
 }
 
 // isLastingComponentFailure reports whether a service or pod of a node fails, and no requested stop or restart explains that.
-func (s *Symptom) isLastingComponentFailure() bool {
+func (s *AnalyzedSymptom) isLastingComponentFailure() bool {
 	if !s.isComponentFailure() || s.Breaks&Machine != 0 || s.Logs == nil {
 		return false
 	}
@@ -70,9 +69,9 @@ func (s *Symptom) isComponentFailure() bool {
 }
 
 // workingNodes returns the nodes that serve the Kubernetes API and have no failed component.
-func (all Symptoms) workingNodes(d *Diagnosis) []*cluster.Node {
+func (all analyzedSymptoms) workingNodes(d *Diagnosis) []*cluster.Node {
 	return slices.DeleteFunc(slices.Clone(d.Nodes.Each()), func(n *cluster.Node) bool {
-		hasFailure := slices.ContainsFunc(all, func(s *Symptom) bool { return s.isComponentFailure() && slices.Contains(s.Nodes, n.Name) })
+		hasFailure := slices.ContainsFunc(all, func(s *AnalyzedSymptom) bool { return s.isComponentFailure() && slices.Contains(s.Nodes, n.Name) })
 		return hasFailure || !d.Nodes.APIServers.IsServing(n)
 	})
 }

@@ -74,16 +74,16 @@ var fixByCause = map[analysis.FailureCause][]string{
 }
 
 // errorCause returns the cause that the symptom's error or log line names, or "".
-func (s *Symptom) errorCause() analysis.FailureCause {
+func (s *AnalyzedSymptom) errorCause() analysis.FailureCause {
 	cause := cmp.Or(s.Cause, analysis.CauseInError(s.Error))
-	if !HasFix(cause) && s.LogLine != nil {
-		cause = analysis.CauseInError(s.LogLine.Line)
+	if !HasFix(cause) && s.logLine != nil {
+		cause = analysis.CauseInError(s.logLine.Line)
 	}
 	return cause
 }
 
 // errorFix returns the step templates for the cause of the symptom, or nil.
-func (s *Symptom) errorFix() []string {
+func (s *AnalyzedSymptom) errorFix() []string {
 	if s.kill != nil {
 		return s.kill.fix()
 	}

@@ -20,7 +20,7 @@ func (s *Symptom) Faults() []string {
 }
 
 // IsWarning reports whether the symptom neither blocks a reboot nor is a failure, even after a recent start has ended.
-func (s *Symptom) IsWarning() bool {
+func (s *AnalyzedSymptom) IsWarning() bool {
 	isStartupFailure := s.recentStart != "" && s.origin.Severity == Fail
 	return s.Severity != Fail && !isStartupFailure && !s.Prevents("reboot")
 }

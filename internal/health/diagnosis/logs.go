@@ -35,13 +35,13 @@ func (s *Symptom) selectLogLine() *evidence.Group {
 	return line
 }
 
-// QuotedLines returns the log messages of a root cause: its own, and the errors of the components that it made fail.
-func (s *Symptom) QuotedLines() (lines []evidence.Group) {
-	if s.LogLine != nil {
-		lines = append(lines, *s.LogLine)
+// QuotedLines returns the log messages of a problem: its own, and the errors of the components that it made fail.
+func (p Problem) QuotedLines() (lines []evidence.Group) {
+	if p.logLine != nil {
+		lines = append(lines, *p.logLine)
 	}
-	for _, witness := range s.witnesses() {
-		line := witness.LogLine
+	for _, witness := range p.witnesses() {
+		line := witness.logLine
 		if line == nil || slices.ContainsFunc(lines, line.IsSameMessage) {
 			continue
 		}
@@ -55,23 +55,23 @@ func (s *Symptom) QuotedLines() (lines []evidence.Group) {
 
 // isExplained reports whether the failing component's own error is known. A failed request to a dependency is not
 // such an error, unless a Talos controller made the request, or a recent change explains the failure.
-func (s *Symptom) isExplained() bool {
-	hasOwnLine := s.LogLine != nil && (!s.LogLine.Secondary || s.LogLine.Log == cluster.KernelLog || s.difference != "")
+func (s *AnalyzedSymptom) isExplained() bool {
+	hasOwnLine := s.logLine != nil && (!s.logLine.Secondary || s.logLine.Log == cluster.KernelLog || s.difference != "")
 	return hasOwnLine || s.hasOwnError() || HasFix(s.Cause)
 }
 
 // readLogSteps returns the step templates that read the symptom's log. vipctl may have read that log already, but its
 // filters can miss the decisive line.
-func (s *Symptom) readLogSteps() []string {
+func (s *AnalyzedSymptom) readLogSteps() []string {
 	if s.Logs == nil || s.Severity == Note || (len(s.Nodes) > 0 && !s.d.IsAnyReachable(s.Nodes[:1])) {
 		return nil
 	}
 	log := s.Logs.MainLog()
-	if s.LogLine != nil {
-		log = s.LogLine.Log
+	if s.logLine != nil {
+		log = s.logLine.Log
 	}
 	switch {
-	case log == "kube-apiserver" && s.LogLine == nil && s.d.Nodes.APIServers.LacksPod(s.FirstNode()): // there is no container
+	case log == "kube-apiserver" && s.logLine == nil && s.d.Nodes.APIServers.LacksPod(s.FirstNode()): // there is no container
 		return nil
 	case strings.HasPrefix(log, "kube-"):
 		return s.d.ReadPodLogSteps(log)

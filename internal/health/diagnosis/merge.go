@@ -1,18 +1,16 @@
 package diagnosis
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 // dropSuperseded removes each symptom from the nodes on which a more specific symptom supersedes it. A cluster-wide
 // symptom is removed if it is superseded on any node.
-func (all Symptoms) dropSuperseded() (kept Symptoms) {
+func (all analyzedSymptoms) dropSuperseded() (kept analyzedSymptoms) {
 	supersededOn := map[*Type][]string{}
 	for _, s := range all {
 		for _, t := range s.Supersedes {
@@ -40,8 +38,8 @@ type mergeKey struct {
 }
 
 // merge combines the symptoms that would read the same on the same nodes.
-func (all Symptoms) merge() (merged Symptoms) {
-	byKey := map[mergeKey]*Symptom{}
+func (all analyzedSymptoms) merge() (merged analyzedSymptoms) {
+	byKey := map[mergeKey]*AnalyzedSymptom{}
 	for _, s := range all {
 		key := s.mergeKey()
 		first := byKey[key]
@@ -73,23 +71,7 @@ func (all Symptoms) merge() (merged Symptoms) {
 	return merged
 }
 
-// joinNotes combines the notes that have a JointSummary. It only affects the output, because each note can block other actions.
-func (all Symptoms) joinNotes() (joined Symptoms) {
-	for _, s := range all {
-		first := analysis.FindFirst(joined, func(other *Symptom) bool { return s.JointSummary != "" && other.JointSummary == s.JointSummary })
-		if first == nil {
-			joined = append(joined, s)
-			continue
-		}
-		nodes := slices.Concat(first.Nodes, first.Affected, s.Nodes, s.Affected)
-		slices.Sort(nodes)
-		first.Nodes, first.Past = slices.Compact(nodes), nil
-		first.Summary, first.Evidence = s.JointSummary, cmp.Or(first.Evidence, s.Evidence)
-	}
-	return joined
-}
-
-func (s *Symptom) addVIPOf(part *Symptom) {
+func (s *AnalyzedSymptom) addVIPOf(part *AnalyzedSymptom) {
 	for _, node := range part.Nodes {
 		s.vipsByNode[node] = append(s.vipsByNode[node], part.VIP)
 	}
@@ -97,7 +79,7 @@ func (s *Symptom) addVIPOf(part *Symptom) {
 
 // IsOfOtherVIPs reports whether a node has the symptom only for other VIPs than the given ones. A merged symptom can concern
 // a different VIP on each node.
-func (s *Symptom) IsOfOtherVIPs(node string, addrs []netip.Addr) bool {
+func (s *AnalyzedSymptom) IsOfOtherVIPs(node string, addrs []netip.Addr) bool {
 	concerned, isMerged := s.vipsByNode[node]
 	if !isMerged {
 		concerned = []netip.Addr{s.VIP}

@@ -33,23 +33,23 @@ func formatPeriods(periods []Period) string {
 }
 
 // EvidenceText returns the observations behind the symptom, or "" if its summary has them all.
-func (s *Symptom) EvidenceText() string {
-	sentences := []string{s.Expand(s.Evidence), s.recentStart}
-	if analysis.IsError(s.Error) {
-		sentences = append(sentences, `The error is "`+s.Error+`".`)
-	} else if s.Error != "" {
-		sentences = append(sentences, `The service status is "`+s.Error+`".`)
+func (p Problem) EvidenceText() string {
+	sentences := []string{p.Expand(p.Evidence), p.recentStart}
+	if analysis.IsError(p.Error) {
+		sentences = append(sentences, `The error is "`+p.Error+`".`)
+	} else if p.Error != "" {
+		sentences = append(sentences, `The service status is "`+p.Error+`".`)
 	}
-	sentences = append(sentences, s.memory, s.Expand(s.difference))
+	sentences = append(sentences, p.memory, p.Expand(p.difference))
 	var effects []string
-	for _, effect := range s.effects {
+	for _, effect := range p.effects {
 		effects = append(effects, effect.SummaryText())
 	}
 	if len(effects) > 0 {
 		sentences = append(sentences, "At the same time, "+strings.Join(effects, ", and "))
 	}
-	for _, witness := range s.witnesses() {
-		if witness.hasOwnError() && witness.Error != s.Error {
+	for _, witness := range p.witnesses() {
+		if witness.hasOwnError() && witness.Error != p.Error {
 			sentences = text.AppendUnique(sentences, witness.Expand("A service on {nodes} failed with ")+`"`+witness.Error+`".`)
 		}
 	}
@@ -57,17 +57,25 @@ func (s *Symptom) EvidenceText() string {
 }
 
 // Describe returns the summary and the evidence as one line.
-func (s *Symptom) Describe() string {
-	return strings.TrimSuffix(joinSentences([]string{s.SummaryText(), s.EvidenceText()}), ".")
+func (p Problem) Describe() string {
+	return strings.TrimSuffix(joinSentences([]string{p.SummaryText(), p.EvidenceText()}), ".")
 }
 
-// BlockReasonText returns the reason why the symptom makes an action unsafe.
-func (s *Symptom) BlockReasonText() string { return cmp.Or(s.Expand(s.BlockReason), s.Describe()) }
+// Describe is like Problem.Describe, without the consequences.
+func (s *AnalyzedSymptom) Describe() string { return s.AsProblem().Describe() }
 
-// ImpactText returns the impact of a root cause. It starts with what users lose, from the VIP down to the nodes.
-func (s *Symptom) ImpactText() string {
+// Describe is like Problem.Describe, with only what the rule has reported.
+func (s *Symptom) Describe() string { return s.AsProblem().Describe() }
+
+// BlockReasonText returns the reason why the symptom makes an action unsafe.
+func (s *AnalyzedSymptom) BlockReasonText() string {
+	return cmp.Or(s.Expand(s.BlockReason), s.Describe())
+}
+
+// ImpactText returns the impact of a problem. It starts with what users lose, from the VIP down to the nodes.
+func (p Problem) ImpactText() string {
 	var losses, warnings []string
-	for _, symptom := range slices.Backward(append(Symptoms{s}, s.Consequences...)) {
+	for _, symptom := range slices.Backward(p.symptoms()) {
 		if symptom.Loss != "" {
 			losses = text.AppendUnique(losses, symptom.Expand(symptom.Loss))
 		}
@@ -75,30 +83,30 @@ func (s *Symptom) ImpactText() string {
 			warnings = text.AppendUnique(warnings, symptom.Expand(symptom.Warning))
 		}
 	}
-	impact := s.Expand(s.Impact)
-	if impact == "" && len(losses)+len(warnings) == 0 && s.Severity != Note {
-		impact = s.d.Check(s.Check).Impact
+	impact := p.Expand(p.Impact)
+	if impact == "" && len(losses)+len(warnings) == 0 && p.Severity != Note {
+		impact = p.d.Check(p.Check).Impact
 	}
 	return joinSentences(slices.Concat(losses, []string{impact}, warnings))
 }
 
 // FixSteps returns the steps that fix the symptom, followed by the fallbacks of the symptom and its consequences.
-func (s *Symptom) FixSteps() []remedy.Step {
-	templates := slices.Concat(s.errorFix(), s.Fix)
-	if !s.isExplained() {
-		templates = slices.Concat(s.FixIfUnexplained, s.readLogSteps(), templates)
+func (p Problem) FixSteps() []remedy.Step {
+	templates := slices.Concat(p.errorFix(), p.Fix)
+	if !p.isExplained() {
+		templates = slices.Concat(p.FixIfUnexplained, p.readLogSteps(), templates)
 	}
-	if len(templates)+len(s.Steps) == 0 && s.Severity != Note {
-		templates = s.generalFix()
+	if len(templates)+len(p.Steps) == 0 && p.Severity != Note {
+		templates = p.generalFix()
 	}
-	if s.precaution != "" {
-		templates = slices.Concat([]string{s.precaution}, templates)
+	if p.precaution != "" {
+		templates = slices.Concat([]string{p.precaution}, templates)
 	}
-	steps := slices.Concat(s.ExpandSteps(slices.Concat(s.waitSteps(), templates)...), s.Steps, s.Fallback)
-	for _, consequence := range s.Consequences {
+	steps := slices.Concat(p.ExpandSteps(slices.Concat(p.waitSteps(), templates)...), p.Steps, p.Fallback)
+	for _, consequence := range p.Consequences {
 		steps = append(steps, consequence.Fallback...)
 	}
-	return s.d.withWorkingAPI(dropRepeatedSteps(steps))
+	return p.d.withWorkingAPI(dropRepeatedSteps(steps))
 }
 
 // RecoverOtherMembers returns the step templates that replace a fix for which etcd has too few healthy members. The reason is
@@ -108,7 +116,7 @@ func RecoverOtherMembers(reason string) []string {
 }
 
 // generalFix returns the step templates for a symptom whose fix was withheld, or whose error has no known fix.
-func (s *Symptom) generalFix() []string {
+func (s *AnalyzedSymptom) generalFix() []string {
 	if s.isFixWithheld {
 		return RecoverOtherMembers("The fix requires a healthy etcd quorum.")
 	}
@@ -119,7 +127,7 @@ func (s *Symptom) generalFix() []string {
 	if len(steps) == 0 {
 		steps = readKernelLog
 	}
-	if rejectedSetting().MatchString(s.Error) || (s.LogLine != nil && rejectedSetting().MatchString(s.LogLine.Line)) {
+	if rejectedSetting().MatchString(s.Error) || (s.logLine != nil && rejectedSetting().MatchString(s.logLine.Line)) {
 		const correctSetting = "If the error names a setting, or began with a configuration change, correct or revert that setting:"
 		return append([]string{correctSetting, EditConfig}, steps...)
 	}
@@ -132,8 +140,8 @@ var rejectedSetting = text.LazyRegexp(
 )
 
 // FixText renders FixSteps.
-func (s *Symptom) FixText() []string {
-	lines, _ := remedy.For(s.d.Snapshot).Steps(s.FixSteps()...)
+func (p Problem) FixText() []string {
+	lines, _ := remedy.For(p.d.Snapshot).Steps(p.FixSteps()...)
 	return lines
 }
 

@@ -105,9 +105,9 @@ func (r *Report) Quotes(message evidence.Group) bool {
 }
 
 // dropHistoryDuringFailure removes the notes about events that have stopped, which would distract from a failure.
-func (all Symptoms) dropHistoryDuringFailure() Symptoms {
-	if !slices.ContainsFunc(all, func(s *Symptom) bool { return s.Severity == Fail }) {
+func (all analyzedSymptoms) dropHistoryDuringFailure() analyzedSymptoms {
+	if !slices.ContainsFunc(all, (*AnalyzedSymptom).isFailure) {
 		return all
 	}
-	return slices.DeleteFunc(all, func(s *Symptom) bool { return len(s.lastEvents) > 0 && s.Severity == Note })
+	return slices.DeleteFunc(all, func(s *AnalyzedSymptom) bool { return len(s.lastEvents) > 0 && s.Severity == Note })
 }

@@ -16,12 +16,11 @@ func (s *Symptom) Impair(resource Components, nodes ...string) {
 
 // attributeToResources lists each unexplained symptom under the fault of its node's disk, memory or network. That fault
 // becomes as severe as the symptom.
-func (all Symptoms) attributeToResources() {
-	all.linkCauses()
-	defer all.unlinkCauses()
+func (all analyzedSymptoms) attributeToResources() {
+	causes := all.findCauses()
 	for _, s := range all {
 		fault := all.findResourceFault(s)
-		if fault == nil || s.cause != nil || s.Severity == Note || s.hasUnrelatedError() {
+		if fault == nil || causes[s] != nil || s.Severity == Note || s.hasUnrelatedError() {
 			continue
 		}
 		s.resourceFault = fault
@@ -34,10 +33,10 @@ func (all Symptoms) attributeToResources() {
 }
 
 // findResourceFault returns the first fault of a resource that s needs, or nil unless each node of s has such a fault.
-func (all Symptoms) findResourceFault(s *Symptom) *Symptom {
-	faults := slices.DeleteFunc(slices.Clone(all), func(fault *Symptom) bool { return fault.impairs&s.Needs == 0 })
-	faultOn := func(node string) *Symptom {
-		return analysis.FindFirst(faults, func(fault *Symptom) bool { return slices.Contains(fault.impairedNodes, node) })
+func (all analyzedSymptoms) findResourceFault(s *AnalyzedSymptom) *AnalyzedSymptom {
+	faults := slices.DeleteFunc(slices.Clone(all), func(fault *AnalyzedSymptom) bool { return fault.impairs&s.Needs == 0 })
+	faultOn := func(node string) *AnalyzedSymptom {
+		return analysis.FindFirst(faults, func(fault *AnalyzedSymptom) bool { return slices.Contains(fault.impairedNodes, node) })
 	}
 	switch {
 	case len(faults) == 0, slices.ContainsFunc(s.Nodes, func(node string) bool { return faultOn(node) == nil }):
@@ -49,14 +48,14 @@ func (all Symptoms) findResourceFault(s *Symptom) *Symptom {
 	}
 }
 
-// witnesses returns the consequences of a root cause whose own errors support it: those of an impaired resource, and
+// witnesses returns the consequences of a problem whose own errors support it: those of an impaired resource, and
 // those that failed to write to a full disk, unless the root cause quotes an error itself.
-func (s *Symptom) witnesses() Symptoms {
-	witnesses := slices.Clone(s.effects)
-	if s.Breaks&EtcdStorage == 0 || s.hasOwnError() || s.LogLine != nil {
+func (p Problem) witnesses() analyzedSymptoms {
+	witnesses := slices.Clone(p.effects)
+	if p.Breaks&EtcdStorage == 0 || p.hasOwnError() || p.logLine != nil {
 		return witnesses
 	}
-	for _, consequence := range s.Consequences {
+	for _, consequence := range p.Consequences {
 		if consequence.errorCause() == analysis.DiskFull {
 			witnesses = append(witnesses, consequence)
 		}
@@ -68,14 +67,14 @@ func (s *Symptom) witnesses() Symptoms {
 var starvation = text.LazyRegexp(`(?i)timed out|timeout\b[^-=]|leader ?election|renew lease|out of memory|oom-kill|cannot assign requested`)
 
 // hasUnrelatedError reports whether the failing component's own error shows a cause other than a lack of resources.
-func (s *Symptom) hasUnrelatedError() bool {
+func (s *AnalyzedSymptom) hasUnrelatedError() bool {
 	if s.kill != nil {
 		return false
 	}
 	if s.hasOwnError() {
 		return !starvation().MatchString(s.Error)
 	}
-	if line := s.LogLine; line != nil && !line.Secondary {
+	if line := s.logLine; line != nil && !line.Secondary {
 		isError := line.Level != cluster.LogWarning || analysis.CauseInError(line.Line) != ""
 		return isError && !starvation().MatchString(line.Line) && !failedProbe.MatchString(line.Line)
 	}

@@ -4,7 +4,7 @@ import "github.com/vipctl/vipctl/internal/health/analysis"
 
 // checkForStartup replaces the fix of a symptom that a recent start explains. Every start logs errors, so only an
 // error that the start cannot overcome keeps the symptom unchanged.
-func (s *Symptom) checkForStartup() {
+func (s *AnalyzedSymptom) checkForStartup() {
 	if s.SeverityAtStartup == "" || HasFix(s.Cause) {
 		return
 	}

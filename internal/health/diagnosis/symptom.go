@@ -97,8 +97,8 @@ var (
 	OnlyReset   = []string{"reset"}
 )
 
-// Symptom is a fault that a snapshot shows. It starts as a copy of its type, which the rule can adjust. A symptom that no
-// other symptom explains is a root cause, and is shown to the user as a problem.
+// Symptom is a fault that a snapshot shows, as a rule reports it. It starts as a copy of its type, which the rule can
+// adjust. See AnalyzedSymptom and Problem for what the engine derives.
 type Symptom struct {
 	Type
 	// Nodes have the symptom. The list is empty for a cluster-wide symptom.
@@ -129,21 +129,12 @@ type Symptom struct {
 	Fallback []remedy.Step
 	// Past holds the periods of a symptom that has ended.
 	Past []Period
-	// LogLine is the log message that explains the symptom, or nil.
-	LogLine *evidence.Group
-	// Consequences are the direct and indirect consequences of a symptom that RootCauses returns.
-	Consequences Symptoms
-	// IsMissingFact marks the symptom of a check that cannot be evaluated.
-	IsMissingFact bool
 	// IsDeferred marks a warning that is shown as a note until other problems are fixed. Its check still warns.
 	IsDeferred bool
 
 	d      *Diagnosis
 	origin *Type
 	args   map[string][]string
-	cause  *Symptom // nil for a root cause
-	// recentStart describes the normal start that explains the symptom, or is "".
-	recentStart string
 	// isFixWithheld means that a wipe or a member removal was omitted because etcd may lack quorum.
 	isFixWithheld bool
 
@@ -151,22 +142,13 @@ type Symptom struct {
 	lastEvents []time.Time // the time of the last event on each node
 	quoted     *evidence.Group
 
-	// See differences.go.
-	difference string // the template of a sentence on what distinguishes the symptom's nodes, or ""
-	precaution string // the template of a step that precedes all others, or ""
-
 	// See kills.go.
 	kill   *Kill
 	memory string
 
-	// vipsByNode has the VIPs of the symptoms that were merged into this symptom.
-	vipsByNode map[string][]netip.Addr
-
 	// See resources.go.
 	impairs       Components
 	impairedNodes []string
-	effects       Symptoms // the symptoms whose resourceFault this is
-	resourceFault *Symptom
 }
 
 // Symptoms are the symptoms of one snapshot, in the order in which they were found.

@@ -29,12 +29,12 @@ func (s *Symptom) StartWaitAt(n *cluster.Node, start time.Time) {
 }
 
 // isWaiting reports whether the symptom may still resolve automatically.
-func (s *Symptom) isWaiting() bool {
+func (s *AnalyzedSymptom) isWaiting() bool {
 	return s.Wait.Elapsed < s.Wait.Limit && (s.recentStart != "" || !s.isExplained())
 }
 
 // waitSteps returns the step template that introduces the fix, or nil if the fix is due now.
-func (s *Symptom) waitSteps() []string {
+func (s *AnalyzedSymptom) waitSteps() []string {
 	if !s.isWaiting() {
 		return nil
 	}

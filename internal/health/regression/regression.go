@@ -29,7 +29,9 @@ type Comparison struct {
 
 // Problem is a symptom that the change has caused.
 type Problem struct {
-	*diagnosis.Symptom
+	*diagnosis.AnalyzedSymptom
+	// Harm overrides that of the symptom.
+	Harm diagnosis.Harm
 	// IsDueToSetting is true if a changed setting is known to cause the problem.
 	IsDueToSetting bool
 	// Repair restores only that setting, for when no exact undo exists. Most problems have none.
@@ -89,7 +91,10 @@ func (c Comparison) Problems() (problems []Problem) {
 	c.checkIssuers(compared)
 	c.checkEndpoints(compared)
 	for _, s := range compared.Symptoms {
-		p := Problem{Symptom: s, IsDueToSetting: true, changedNodes: s.Nodes, fix: slices.Concat(s.ExpandSteps(s.Fix...), s.Steps)}
+		p := Problem{
+			AnalyzedSymptom: &diagnosis.AnalyzedSymptom{Symptom: s}, Harm: s.Harm,
+			IsDueToSetting: true, changedNodes: s.Nodes, fix: slices.Concat(s.ExpandSteps(s.Fix...), s.Steps),
+		}
 		switch {
 		case c.isAdded(s.VIP):
 			p.changedNodes = nodesWithVIP(c.After, s.VIP)
@@ -127,10 +132,10 @@ func (c Comparison) findNewFailures() (problems []Problem) {
 	lost := LostVIPs(c.Before.Snapshot, c.After.Snapshot)
 	for _, s := range c.After.Symptoms() {
 		isClassifiedWarning := s.Severity == diagnosis.Warn && s.Harm != diagnosis.PossiblyIntended
-		if (s.Severity != diagnosis.Fail && !isClassifiedWarning) || c.existedBefore(s) {
+		if (s.Severity != diagnosis.Fail && !isClassifiedWarning) || c.existedBefore(s.Symptom) {
 			continue
 		}
-		p := Problem{Symptom: new(*s)}
+		p := Problem{AnalyzedSymptom: s, Harm: s.Harm}
 		switch {
 		case slices.Contains(lost, s.VIP): // checkLostVIPs reports the cause
 			p.Harm = diagnosis.Harmless
@@ -152,7 +157,7 @@ func (c Comparison) existedBefore(s *diagnosis.Symptom) bool {
 		if earlier.Severity != diagnosis.Fail && earlier.Severity != s.Severity {
 			continue
 		}
-		if c.isClusterWide(s) && isSameFault(earlier, s) {
+		if c.isClusterWide(s) && isSameFault(earlier.Symptom, s) {
 			return true
 		}
 		if earlier.Check == s.Check && earlier.VIP == s.VIP { // a crash loop cycles through the symptoms of its check

@@ -165,13 +165,13 @@ func TestCommonProblems(t *testing.T) {
 	var output string
 	for n, e := range examples() {
 		symptoms := rules.Diagnose(e.snapshot).Symptoms()
-		i := slices.IndexFunc(symptoms, func(s *diagnosis.Symptom) bool { return s.Check == e.check && s.Severity != diagnosis.Note })
+		i := slices.IndexFunc(symptoms, func(s *diagnosis.AnalyzedSymptom) bool { return s.Check == e.check && s.Severity != diagnosis.Note })
 		if i < 0 {
 			t.Errorf("example %d: %s does not fail", n, e.check)
 			continue
 		}
-		output += fmt.Sprintf("%s: %s\n  impact %s\n", e.check, symptoms[i].Describe(), symptoms[i].ImpactText())
-		for _, step := range symptoms[i].FixSteps() {
+		output += fmt.Sprintf("%s: %s\n  impact %s\n", e.check, symptoms[i].Describe(), symptoms[i].AsProblem().ImpactText())
+		for _, step := range symptoms[i].AsProblem().FixSteps() {
 			output += "  fix " + step.Text() + "\n"
 		}
 	}

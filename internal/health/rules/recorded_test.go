@@ -59,7 +59,7 @@ func triggeredSymptomTypes(t *testing.T) map[symptomTexts]bool {
 			t.Fatalf("%s: %v", file, err)
 		}
 		for _, symptom := range rules.Diagnose(snap).Symptoms() {
-			triggered[originalTexts(symptom)] = true
+			triggered[originalTexts(symptom.Symptom)] = true
 		}
 	}
 	return triggered

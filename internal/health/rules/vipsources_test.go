@@ -241,7 +241,7 @@ func TestEachVIPFindingHasFix(t *testing.T) {
 		if kind == vip.OwnerNotServing || kind == vip.NoMajority { // these findings do not come from an ownership source
 			continue
 		}
-		got := strings.Join(vips.SymptomOfFinding(d, &d.VIPs[0], vip.Finding{Kind: kind, Node: "cp-2"}).FixText(), "; ")
+		got := strings.Join(vips.SymptomOfFinding(d, &d.VIPs[0], vip.Finding{Kind: kind, Node: "cp-2"}).AsProblem().FixText(), "; ")
 		hasCommand := regexp.MustCompile(`(vipctl|talosctl|ip neigh|kubectl) `).MatchString(got)
 		if !hasCommand || strings.Contains(got, "{") {
 			t.Errorf("advice on %s = %q; want a command without placeholders", kind, got)
@@ -285,7 +285,7 @@ func TestEachVIPFindingHasFix(t *testing.T) {
 	} {
 		d := rules.Diagnose(tt.snapshot)
 		var all, commands []string
-		for _, step := range vips.SymptomOfFinding(d, &d.VIPs[0], d.VIPs[0].Findings[0]).FixSteps() {
+		for _, step := range vips.SymptomOfFinding(d, &d.VIPs[0], d.VIPs[0].Findings[0]).AsProblem().FixSteps() {
 			all = append(all, step.Text())
 			if step.IsCommand() {
 				commands = append(commands, step.Text())

@@ -71,7 +71,7 @@ func TestRemovedPinIsNoDowngrade(t *testing.T) {
 	}))
 	var fix []string
 	for _, s := range p.diagnosis.Symptoms() {
-		fix = append(fix, s.FixText()...)
+		fix = append(fix, s.AsProblem().FixText()...)
 	}
 	if all := strings.Join(fix, "\n"); strings.Contains(all, "rollback") || !strings.Contains(all, "-n 192.0.2.2 reboot") {
 		t.Errorf("fix = %s; want a reboot, and no rollback", all)

@@ -46,7 +46,7 @@ func (p *Policy) Warnings(action Action, name string) (warnings []string) {
 	if !analysis.IsUnreachable(n) {
 		warnings = slices.Concat(p.resetWarnings(action, name), p.quorumWarnings(action, name), p.nodeWarnings(action, n))
 	}
-	for _, s := range []*diagnosis.Symptom{etcd.UnstableLeader(p.diagnosis), p.firewallSymptom()} {
+	for _, s := range []*diagnosis.AnalyzedSymptom{etcd.UnstableLeader(p.diagnosis), p.firewallSymptom()} {
 		if s != nil {
 			warnings = append(warnings, s.SummaryText())
 		}

@@ -41,12 +41,12 @@ var configChecks = []string{etcd.ArgumentsID, kubernetes.KubeletID, nodes.Contro
 
 // identifiedBy returns the blocker with the faults of a symptom. A component that is down is a single fault, because a
 // crash loop cycles through several symptoms.
-func (b Blocker) identifiedBy(s *diagnosis.Symptom) Blocker {
+func (b Blocker) identifiedBy(s *diagnosis.AnalyzedSymptom) Blocker {
 	b.isWarning = s.IsWarning()
 	b.followsConfig = slices.Contains(configChecks, s.Check) || s.Is(&etcd.FirewallBlocksPeers)
 	b.concernsEtcd = s.Check == etcd.ArgumentsID || s.Check == etcd.PeersID
 	isDown := !b.isWarning && slices.Contains([]string{etcd.VotersID, etcd.LeaderID, kubernetes.APIServerID}, b.ID)
-	if isDown || s.IsMissingFact {
+	if isDown || s.IsMissingFact() {
 		return b
 	}
 	return b.withFaults(s.Faults()...)

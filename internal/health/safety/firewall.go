@@ -10,8 +10,8 @@ import (
 )
 
 // firewallSymptom returns the symptom of a Talos firewall that blocks etcd's peer port, or nil.
-func (p *Policy) firewallSymptom() *diagnosis.Symptom {
-	return analysis.FindFirst(p.diagnosis.Symptoms(), func(s *diagnosis.Symptom) bool { return s.Is(&etcd.FirewallBlocksPeers) })
+func (p *Policy) firewallSymptom() *diagnosis.AnalyzedSymptom {
+	return analysis.FindFirst(p.diagnosis.Symptoms(), func(s *diagnosis.AnalyzedSymptom) bool { return s.Is(&etcd.FirewallBlocksPeers) })
 }
 
 // checkFirewall blocks a drill or roll once a firewall has cost a member its connections to a peer. The action can move the etcd
@@ -21,7 +21,7 @@ func (p *Policy) checkFirewall(r Request) []Blocker {
 	if s == nil || r.Action == Reconfigure || !p.nodes.Any(p.etcd.Peers.Firewall.HasCutOffClient) {
 		return nil
 	}
-	return p.blockersOf(diagnosis.Symptoms{s})
+	return p.blockersOf([]diagnosis.Problem{s.AsProblem()})
 }
 
 // checkUnreadFirewalls blocks a boot if the node's rules could not be read, or if only unread rules may let the node reconnect.

@@ -36,7 +36,7 @@ func (p *Policy) checkElections(addrs []netip.Addr) []Blocker {
 		v := &p.diagnosis.VIPs[i]
 		for _, f := range v.Findings {
 			if f.Kind == vip.GhostKey && slices.Contains(addrs, v.Addr) {
-				fix := vips.SymptomOfFinding(p.diagnosis, v, f).FixText() // doctor does not read the election
+				fix := vips.SymptomOfFinding(p.diagnosis, v, f).AsProblem().FixText() // doctor does not read the election
 				blockers = append(blockers, certainBlocker(BlockerElection, "%s", f.Text).causedBy(f.Node).WithFix(strings.Join(fix, " ")))
 			}
 		}

@@ -441,8 +441,10 @@ func TestActionsOnAMemberWithoutANode(t *testing.T) {
 }
 
 func TestConsequenceRequiresARelatedCauseOnAllOfItsNodes(t *testing.T) {
-	consequence := &diagnosis.Symptom{Type: diagnosis.Type{Check: "effect"}}
-	causes := diagnosis.Symptoms{{Type: diagnosis.Type{Check: "cause"}, Nodes: []string{"cp-2"}, Consequences: diagnosis.Symptoms{consequence}}}
+	consequence := &diagnosis.AnalyzedSymptom{Symptom: &diagnosis.Symptom{Type: diagnosis.Type{Check: "effect"}}}
+	cause := &diagnosis.Symptom{Type: diagnosis.Type{Check: "cause"}, Nodes: []string{"cp-2"}}
+	causes := []diagnosis.Problem{cause.AsProblem()}
+	causes[0].Consequences = []*diagnosis.AnalyzedSymptom{consequence}
 	effect := Blocker{ID: "effect"}
 	for b, want := range map[Blocker]string{
 		effect.causedBy("cp-2"):         "cause",

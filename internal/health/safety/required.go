@@ -37,24 +37,24 @@ func (p *Policy) requiredCheckBlockers() []Blocker {
 }
 
 // activeCauses returns the root causes of the outcomes that affect the cluster now.
-func (p *Policy) activeCauses(outcomes ...diagnosis.Outcome) diagnosis.Symptoms {
-	return slices.DeleteFunc(p.diagnosis.RootCauses(outcomes), func(s *diagnosis.Symptom) bool {
+func (p *Policy) activeCauses(outcomes ...diagnosis.Outcome) []diagnosis.Problem {
+	return slices.DeleteFunc(p.diagnosis.RootCauses(outcomes), func(s diagnosis.Problem) bool {
 		isNearlyFull := s.Check == etcd.AlarmsID && len(p.snapshot.Alarms()) == 0
 		return s.Severity == diagnosis.Note || s.IsLatent || isNearlyFull
 	})
 }
 
-func (p *Policy) blockersOf(causes diagnosis.Symptoms) (blockers []Blocker) {
+func (p *Policy) blockersOf(causes []diagnosis.Problem) (blockers []Blocker) {
 	for _, s := range causes {
-		b := Blocker{ID: s.Check, Reason: s.Describe(), Certain: !s.IsMissingFact}.causedBy(s.Nodes...)
-		blockers = append(blockers, b.identifiedBy(s).WithFix(p.runDoctor()))
+		b := Blocker{ID: s.Check, Reason: s.Describe(), Certain: !s.IsMissingFact()}.causedBy(s.Nodes...)
+		blockers = append(blockers, b.identifiedBy(s.AnalyzedSymptom).WithFix(p.runDoctor()))
 	}
 	return blockers
 }
 
 // causeOnSameNodes returns the ID of the problem that explains a blocker on all of the blocker's nodes, or "" if there
 // is none.
-func causeOnSameNodes(b Blocker, causes diagnosis.Symptoms) string {
+func causeOnSameNodes(b Blocker, causes []diagnosis.Problem) string {
 	if len(b.Nodes()) == 0 {
 		return ""
 	}

@@ -112,7 +112,9 @@ func policyWithSymptom(edit func(*diagnosis.Symptom)) *Policy {
 	p := policyOf(3)
 	report := diagnosis.NewReport(p.diagnosis)
 	edit(report.Add(&diagnosis.Type{Check: "example", Severity: diagnosis.Fail}, "cp-2"))
-	p.diagnosis.Symptoms = func() diagnosis.Symptoms { return report.Symptoms }
+	p.diagnosis.Symptoms = func() []*diagnosis.AnalyzedSymptom {
+		return []*diagnosis.AnalyzedSymptom{{Symptom: report.Symptoms[0]}}
+	}
 	return p
 }
 

@@ -32,7 +32,7 @@ func (p *Policy) checkSymptoms(r Request, ofEtcd []Blocker) (current, recent []B
 			ID:      symptomBlockerID(symptom, action, node),
 			Reason:  symptom.BlockReasonText(),
 			Certain: isCertain && !mayBeDown,
-		}.causedBy(cmp.Or(symptom.Obstacle, symptom).Nodes...).identifiedBy(symptom)
+		}.causedBy(cmp.Or(symptom.Obstacle, symptom.Symptom).Nodes...).identifiedBy(symptom)
 		if b.ID == BlockerReturn { // the same symptom on other nodes does not keep this node from starting
 			b = b.causedBy(node)
 		}
@@ -49,7 +49,7 @@ func (p *Policy) checkSymptoms(r Request, ofEtcd []Blocker) (current, recent []B
 	return current, recent
 }
 
-func isBlockedBy(r Request, symptom *diagnosis.Symptom) bool {
+func isBlockedBy(r Request, symptom *diagnosis.AnalyzedSymptom) bool {
 	if symptom.MayBePlanned && r.Procedure == Roll {
 		return false
 	}
@@ -60,7 +60,7 @@ func isBlockedBy(r Request, symptom *diagnosis.Symptom) bool {
 }
 
 // symptomBlockerID returns the ID under which a symptom blocks the action on the node.
-func symptomBlockerID(symptom *diagnosis.Symptom, action Action, node string) string {
+func symptomBlockerID(symptom *diagnosis.AnalyzedSymptom, action Action, node string) string {
 	switch {
 	case !symptom.Prevents(Reboot.Name):
 		return action.Name
@@ -76,6 +76,6 @@ func symptomBlockerID(symptom *diagnosis.Symptom, action Action, node string) st
 }
 
 // isPastFailure reports whether a symptom blocks actions only because a failure may recur.
-func isPastFailure(s *diagnosis.Symptom) bool {
+func isPastFailure(s *diagnosis.AnalyzedSymptom) bool {
 	return s.Severity == diagnosis.Note || (s.IsLatent && len(s.Blocks) == 0)
 }

@@ -221,7 +221,7 @@ func imageWarnings(n *cluster.Node, reference string) (warnings []string) {
 
 // affectsUpgrade reports whether a symptom that blocks only upgrades applies to an upgrade of the node to an image. An
 // unknown image is assumed to have the next minor version. No such symptom blocks a downgrade, which can be the repair.
-func affectsUpgrade(s *diagnosis.Symptom, n *cluster.Node, image string) bool {
+func affectsUpgrade(s *diagnosis.AnalyzedSymptom, n *cluster.Node, image string) bool {
 	current, _ := analysis.ParseRelease(n.Version.Value.Tag)
 	target, isKnown := analysis.ParseRelease(ParseImage(image).Version)
 	if !isKnown {

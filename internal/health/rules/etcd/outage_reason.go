@@ -23,7 +23,7 @@ func DescribeEventAt(d *diagnosis.Diagnosis, owner string, at time.Time) string 
 		incidents = append(incidents, describeEpisode(d, &e))
 	}
 	for _, s := range d.Symptoms() {
-		incidents = append(incidents, incidentAt(d, *s, at))
+		incidents = append(incidents, incidentAt(d, *s.Symptom, at))
 	}
 	var last incident
 	for _, i := range incidents {

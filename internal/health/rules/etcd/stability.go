@@ -52,8 +52,8 @@ const showTimeline = "$ vipctl doctor --since 24h"
 var slowSyncMessage = text.LazyRegexp(logline.SlowDiskPattern)
 
 // UnstableLeader returns the warning about repeated unplanned elections, or nil if there is none.
-func UnstableLeader(d *diagnosis.Diagnosis) *diagnosis.Symptom {
-	return analysis.FindFirst(d.Symptoms(), func(s *diagnosis.Symptom) bool { return s.Is(&unstableLeader) && s.IsRecurring() })
+func UnstableLeader(d *diagnosis.Diagnosis) *diagnosis.AnalyzedSymptom {
+	return analysis.FindFirst(d.Symptoms(), func(s *diagnosis.AnalyzedSymptom) bool { return s.Is(&unstableLeader) && s.IsRecurring() })
 }
 
 // DescribeUncheckedElections returns the reason why the etcd logs may omit recent elections, or "" if they omit none.

@@ -114,7 +114,7 @@ func checkOwners(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		}
 		for _, finding := range v.Findings {
 			if finding.Kind != vip.NoOwner && !s.Is(&multipleOwners) {
-				s.Steps = append(s.Steps, SymptomOfFinding(d, v, finding).FixSteps()...)
+				s.Steps = append(s.Steps, SymptomOfFinding(d, v, finding).AsProblem().FixSteps()...)
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func reportMultipleOwners(d *diagnosis.Diagnosis, found *diagnosis.Report, v *an
 	switch wrong := wrongOwnerFinding(v); {
 	case wrong != nil:
 		s.With("wrong", wrong.Node).AddFix("{wrong} should not own the VIP.")
-		s.Steps = SymptomOfFinding(d, v, *wrong).FixSteps()
+		s.Steps = SymptomOfFinding(d, v, *wrong).AsProblem().FixSteps()
 	case len(d.Snapshot.VIP(v.Addr).Elections) > 0: // the election was read, but is inconclusive
 		s.AddFix("The node that acquired {vip} last should keep it. To see the moves:", "$ vipctl owner --history",
 			"A reboot of the other owner removes the address. First check that it is safe:", "$ vipctl can-i reboot")
