@@ -74,10 +74,18 @@ func (a *APIServers) LacksPod(n *cluster.Node) bool {
 	kubelet, phase := Service(n, "kubelet"), n.StaticPod.Value.Phase
 	isAbsent := n.StaticPod.Reason == cluster.Absent &&
 		!a.cluster.IsKubeletRestarting(n) &&
-		a.cluster.Count(IsAPIServerPodUnreported) < len(a.cluster.nodes)
+		(a.cluster.Count(IsAPIServerPodUnreported) < len(a.cluster.nodes) || lacksAPIServerLog(n))
 	isKubeletUp := kubelet.State == cluster.ServiceRunning && !IsUnhealthy(kubelet)
 	isOverdue := isKubeletUp && !a.cluster.Boots.IsStarting(n) && KubeAPILayerReached(n.APIServer) == HostReached
 	return phase == cluster.PodFailed || (isOverdue && (isAbsent || phase == cluster.PodPending))
+}
+
+// lacksAPIServerLog reports whether the node's logs were read, and no kube-apiserver container had one.
+func lacksAPIServerLog(n *cluster.Node) bool {
+	hasLog := func(name string) bool {
+		return slices.ContainsFunc(n.Digests, func(d cluster.LogDigest) bool { return d.Log == name })
+	}
+	return hasLog(cluster.KernelLog) && !hasLog("kube-apiserver")
 }
 
 // IsAPIServerPodUnreported reports whether Talos reports no kube-apiserver pod on a node that is Ready in Kubernetes. If that is

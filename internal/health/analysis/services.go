@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"cmp"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -95,6 +96,22 @@ func CauseInError(why string) FailureCause {
 		}
 	}
 	return ""
+}
+
+// timedOutAddress matches a connection that got no response. The host has no characters that are special in a template.
+var timedOutAddress = text.LazyRegexp(`(?:dial (?:tcp|udp) |udp \S+->)\[?([\w.:-]+)\]?:(\d+): (?:i/o timeout|connect: (?:connection timed out|no route))`)
+
+// TimedOutTarget returns the remote end of a connection that timed out, as in "port 2380 of 192.0.2.1". It returns "" if the
+// error message is about anything else.
+func TimedOutTarget(message string) string {
+	match := timedOutAddress().FindStringSubmatch(message)
+	if match == nil {
+		return ""
+	}
+	if addr, _ := netip.ParseAddr(match[1]); addr.IsLoopback() {
+		return ""
+	}
+	return "port " + match[2] + " of " + match[1]
 }
 
 // KilledStatus is the status that Talos reports for a process that received SIGKILL.

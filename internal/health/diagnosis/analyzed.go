@@ -13,6 +13,8 @@ type AnalyzedSymptom struct {
 
 	// logLine is the log message that explains the symptom, or nil.
 	logLine *evidence.Group
+	// events are the recent events of the nodes, if the cause is unknown. See events.go.
+	events []evidence.Group
 	// recentStart describes the normal start that explains the symptom, or is "".
 	recentStart string
 	// vipsByNode has the VIPs of the symptoms that were merged into this symptom.
@@ -44,5 +46,6 @@ func analyze(reported Symptoms) analyzedSymptoms {
 	}
 	all.attributeToResources()
 	all.compareWithWorkingNodes()
+	all.addEvents()
 	return all
 }

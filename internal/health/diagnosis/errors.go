@@ -30,7 +30,7 @@ var fixByCause = map[analysis.FailureCause][]string{
 		"Find the largest directories, and free some space or enlarge the disk. Do not delete /var/lib/etcd:",
 		"$ talosctl -n {addresses} usage --humanize --depth 2 /var",
 	},
-	analysis.OutOfMemory: {"Add memory to the node, or set memory limits on its largest pods:", ListProcesses},
+	analysis.OutOfMemory: {"Add memory to {the node|one node at a time}, or set memory limits on its largest pods:", ListProcesses},
 	analysis.NoVolume: {
 		"Find out why the volume is not ready:",
 		"$ talosctl -n {addresses} get volumestatus",
@@ -77,7 +77,7 @@ var fixByCause = map[analysis.FailureCause][]string{
 func (s *AnalyzedSymptom) errorCause() analysis.FailureCause {
 	cause := cmp.Or(s.Cause, analysis.CauseInError(s.Error))
 	if !HasFix(cause) && s.logLine != nil {
-		cause = analysis.CauseInError(s.logLine.Line)
+		cause = analysis.CauseInError(s.quotedText())
 	}
 	return cause
 }
@@ -95,7 +95,17 @@ func (s *AnalyzedSymptom) errorFix() []string {
 	if cause == analysis.BrokenImage {
 		return slices.Concat(fixByCause[cause], replaceImageSteps(s.FirstNode()))
 	}
+	if fix := timeoutFix(s.Error + s.quotedText()); cause == analysis.NetworkUnreachable && fix != nil {
+		return fix
+	}
 	return fixByCause[cause]
+}
+
+func (s *AnalyzedSymptom) quotedText() string {
+	if s.logLine == nil {
+		return ""
+	}
+	return s.logLine.Line
 }
 
 // HasFix reports whether a fix is known for a cause.

@@ -35,9 +35,11 @@ func (s *Symptom) selectLogLine() *evidence.Group {
 	return line
 }
 
-// QuotedLines returns the log messages of a problem: its own, and the errors of the components that it made fail.
-func (p Problem) QuotedLines() (lines []evidence.Group) {
-	if p.logLine != nil {
+// QuotedLines returns the log messages of a problem: the events of its nodes, its own message, and the errors of the
+// components that it made fail.
+func (p Problem) QuotedLines() []evidence.Group {
+	lines := slices.Clone(p.events)
+	if p.logLine != nil && (len(lines) == 0 || !p.logLine.Secondary) {
 		lines = append(lines, *p.logLine)
 	}
 	for _, witness := range p.witnesses() {

@@ -41,6 +41,9 @@ func (p Problem) EvidenceText() string {
 		sentences = append(sentences, `The service status is "`+p.Error+`".`)
 	}
 	sentences = append(sentences, p.memory, p.Expand(p.difference))
+	if event := p.firstEvent(); event != nil {
+		sentences = append(sentences, event.memory)
+	}
 	var effects []string
 	for _, effect := range p.effects {
 		effects = append(effects, effect.SummaryText())
@@ -103,6 +106,9 @@ func (p Problem) FixSteps() []remedy.Step {
 		templates = slices.Concat([]string{p.precaution}, templates)
 	}
 	steps := slices.Concat(p.ExpandSteps(slices.Concat(p.waitSteps(), templates)...), p.Steps, p.Fallback)
+	if event := p.firstEvent(); event != nil {
+		steps = slices.Concat(event.ExpandSteps(event.Fix...), steps)
+	}
 	for _, consequence := range p.Consequences {
 		steps = append(steps, consequence.Fallback...)
 	}

@@ -11,6 +11,8 @@
 //   - The nodes without the problem do not log it too. Fatal errors, disk errors, OOM kills and errors about the VIP are
 //     exempt.
 //
+// A problem without a known cause also shows up to two other messages of its nodes. See RecentEvents.
+//
 // A line makes a fault the cause of other failures only if it is at most a minute old, or was repeated.
 //
 // On its own, a message is notable if it is a fatal error, a disk error, a slow etcd disk sync or an OOM kill of a control

@@ -76,10 +76,14 @@ func (s *Source) rank(g Group) int {
 	}
 	// The other components report timeouts and refused connections because of the failure.
 	isConsequence := g.Secondary && len(s.logs) > 0
-	if slices.Contains(s.mentionedIn, g.Log) && !isConsequence && s.mention().MatchString(g.Line) {
+	if !isConsequence && s.isMentionedIn(g) {
 		return len(s.logs)
 	}
 	return -1
+}
+
+func (s *Source) isMentionedIn(g Group) bool {
+	return slices.Contains(s.mentionedIn, g.Log) && s.mention().MatchString(g.Line)
 }
 
 // PreventsStart reports whether a selected message shows that the component cannot start.

@@ -28,13 +28,6 @@ var (
 	}
 )
 
-// faultFixes omits OOM kills, whose log line brings its own fix.
-var faultFixes = map[evidence.Fault][]string{
-	evidence.SlowSync:     {"Check what else uses the disks and CPUs of {nodes}, such as backups, other VMs or the node's pods."},
-	evidence.DiskFault:    {"Check the disks of {nodes}, and their cables or storage network."},
-	evidence.NetworkFault: {"Check the NIC, cable and switch port of {nodes}."},
-}
-
 const showTimeline = "$ vipctl doctor --since 24h"
 
 // checkOf returns the check of a component or of its log.
@@ -96,7 +89,7 @@ func reportMessage(d *diagnosis.Diagnosis, found *diagnosis.Report, message evid
 			continue
 		}
 		s := found.AddRecurring(&logged, events, share.Nodes...).With("log", name).With("logs", "logged")
-		s.With("fault", cmp.Or(string(message.Fault()), "an error")).Fix = slices.Concat(faultFixes[message.Fault()], s.Fix)
+		s.With("fault", cmp.Or(string(message.Fault()), "an error")).Fix = slices.Concat(diagnosis.FaultFixes[message.Fault()], s.Fix)
 		s.Check, s.Variant = checkOf(message.Log), message.Line
 		s.Quote(message)
 		if isFault || message.IsOngoing(d.Snapshot.TakenAt) {

@@ -99,7 +99,7 @@ func podStatus(n *cluster.Node) cluster.Fact[cluster.APIServerPod] {
 }
 
 func checkAPIServers(d *diagnosis.Diagnosis, found *diagnosis.Report) {
-	if d.Nodes.APIServers.AreAllPodsUnreported() {
+	if d.Nodes.APIServers.AreAllPodsUnreported() && !d.Nodes.Any(d.Nodes.APIServers.LacksPod) {
 		found.Add(&podsUnreported)
 	}
 	for _, n := range d.Nodes.Each() {

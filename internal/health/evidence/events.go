@@ -1,0 +1,214 @@
+package evidence
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vipctl/vipctl/internal/health/analysis"
+	"github.com/vipctl/vipctl/internal/logs/logline"
+	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/pkg/cluster"
+)
+
+// layer is the part of a node that a message is about. A fault spreads from a lower layer to the higher layers.
+type layer int
+
+const (
+	memoryLayer layer = iota
+	diskLayer
+	linkLayer
+	kernelLayer
+	talosLayer
+	serviceLayer // any service but etcd and the kubelet
+	kubeletLayer
+	// noLayer is for the messages that cannot explain the failure of another component.
+	noLayer
+)
+
+const (
+	maxEvents = 2
+	// A message began around a failure if it was first logged from leadTime before the failure until lagTime after it.
+	leadTime, lagTime = 3 * time.Minute, 30 * time.Second
+	// bootTime is how long the kernel and Talos log errors about the devices and the network of a working machine.
+	bootTime = time.Minute
+)
+
+var (
+	anyKill = text.LazyRegexp(`(?i)out of memory|oom[-_](kill|reaper)|SIGKILL to cgroup`)
+	// harmfulKill omits the kills within the limit of a user's pod, and the other lines of the kernel's report.
+	harmfulKill = text.LazyRegexp(`^Out of memory|SIGKILL to cgroup|cgroup out of memory.*\((etcd|kubelet|containerd|kube-[acs]|machined|apid|init)`)
+	// clientError matches the messages in which Talos reports the failure itself, or a request that failed because of it.
+	clientError = text.LazyRegexp(`^\[talos\] (service\[|task |phase |\w+ sequence|error running phase)|etcdserver: |` +
+		`k8s\.(Node(Apply|Status)|Endpoint|ManifestApply|KubeletStaticPod)Controller|kubeaccess\.|cluster\.Kubernetes|network\.Operator`)
+)
+
+func (g Group) layer() layer {
+	switch {
+	case g.Log == "kubelet":
+		return kubeletLayer
+	case g.Log == "etcd", g.isFromKubernetes():
+		return noLayer
+	case g.Log != cluster.KernelLog:
+		return serviceLayer
+	case harmfulKill().MatchString(g.Line):
+		return memoryLayer
+	case logline.IsDiskError(g.Line):
+		return diskLayer
+	case networkFault().MatchString(g.Line):
+		return linkLayer
+	case runtimeCrash().MatchString(g.Line):
+		return talosLayer
+	case anyKill().MatchString(g.Line), clientError().MatchString(g.Line), logline.IsResetReason(g.Line):
+		return noLayer
+	case logline.IsFromTalos(g.Line), pullFailure().MatchString(g.Line):
+		return talosLayer
+	default:
+		return kernelLayer
+	}
+}
+
+// event is a message that may explain a failure.
+type event struct {
+	Group
+	// isClose is true if the message began around the failure. Otherwise it only still repeats.
+	isClose bool
+}
+
+// isStrong reports whether the event is worth showing next to a better one.
+func (e event) isStrong() bool { return e.isClose || e.layer() < kernelLayer }
+
+// RecentEvents returns the few messages of the nodes that can explain a failure of unknown cause, the likeliest first. Without
+// nodes, it considers all nodes. The source is that of the failing component, or nil.
+func (l *Logs) RecentEvents(source *Source, nodes []string) (events []Group) {
+	var groups []Group
+	isBackground, isClose := map[identity]bool{}, map[identity]bool{}
+	for _, n := range l.snapshot.Each() {
+		isFailing := len(nodes) == 0 || slices.Contains(nodes, n.Name)
+		onsets := l.failureOnsets(n)
+		for _, g := range l.groups {
+			if g.Nodes[0] != n.Name {
+				continue
+			}
+			beganAround := l.beganAround(n, g, onsets)
+			switch {
+			case !g.mayExplain(source, beganAround):
+			case !beganAround && !l.stillRepeats(n, g):
+			case isFailing:
+				groups = append(groups, g)
+				isClose[g.identity()] = isClose[g.identity()] || beganAround
+			case g.layer() > diskLayer:
+				isBackground[g.identity()] = true
+			}
+		}
+	}
+	var candidates []event
+	for _, g := range merge(groups) {
+		if !isBackground[g.identity()] {
+			candidates = append(candidates, event{Group: g, isClose: isClose[g.identity()]})
+		}
+	}
+	slices.SortStableFunc(candidates, compareEvents)
+	candidates = slices.CompactFunc(candidates, func(a, b event) bool { return a.layer() == b.layer() }) // one incident has many lines
+	for i, e := range candidates[:min(len(candidates), maxEvents)] {
+		isConsequence := i > 0 && (e.Secondary || e.layer() == kubeletLayer)
+		if i == 0 || (e.isStrong() && !isConsequence) {
+			events = append(events, e.Group)
+		}
+	}
+	return events
+}
+
+// compareEvents keeps the order of equal events, of which the first to occur is the likeliest cause.
+func compareEvents(a, b event) int {
+	return cmp.Or(
+		compareTrueFirst(a.isStrong(), b.isStrong()),
+		compareTrueFirst(!a.Secondary, !b.Secondary),
+		cmp.Compare(a.layer(), b.layer()),
+		compareTrueFirst(a.isCritical(), b.isCritical()),
+		cmp.Compare(severity(b.Level), severity(a.Level)),
+	)
+}
+
+// mayExplain reports whether the message comes from a layer on which the failing component depends.
+func (g Group) mayExplain(source *Source, beganAround bool) bool {
+	switch layer := g.layer(); {
+	case layer == noLayer:
+		return false
+	case g.Secondary: // Talos makes the requests that precede the start of a component
+		isNewTimeout := beganAround && analysis.TimedOutTarget(g.Line) != ""
+		return layer == talosLayer && (isNewTimeout || (source != nil && source.isMentionedIn(g)))
+	case layer == kubeletLayer:
+		isPod := source != nil && strings.HasPrefix(source.MainLog(), "kube-")
+		return isPod && g.Level != cluster.LogWarning && !clientError().MatchString(g.Line)
+	default:
+		return true
+	}
+}
+
+// failureOnsets returns the times on this machine's clock at which a component of the node may have begun to fail.
+func (l *Logs) failureOnsets(n *cluster.Node) (onsets []time.Time) {
+	add := func(at time.Time) {
+		if !at.IsZero() {
+			onsets = append(onsets, at)
+		}
+	}
+	for _, service := range analysis.FailingServices(n) {
+		if service.State != cluster.ServiceRunning {
+			add(localTime(n, service.Since))
+		}
+	}
+	if pod := n.StaticPod.Value; !pod.Ready {
+		add(localTime(n, pod.Ended.At))
+	}
+	for _, g := range l.groups { // the clients of a component notice its failure
+		isClient := g.Secondary || g.layer() == noLayer
+		if g.Nodes[0] == n.Name && isClient && l.stillRepeats(n, g) {
+			add(g.lastBurstStart())
+		}
+	}
+	return onsets
+}
+
+func (g Group) lastBurstStart() time.Time {
+	if len(g.burstLimits) == 0 {
+		return g.First
+	}
+	return g.burstLimits[len(g.burstLimits)-2]
+}
+
+// beganAround reports whether an unmerged group began close to one of the onsets. A hung component leaves no onset, so any
+// message that began recently counts then.
+func (l *Logs) beganAround(n *cluster.Node, g Group, onsets []time.Time) bool {
+	if g.layer() > linkLayer && g.First.Sub(n.BootTime.Value) < bootTime {
+		return false
+	}
+	if len(onsets) == 0 {
+		return l.snapshot.TakenAt.Sub(g.First) < ongoingWindow
+	}
+	skew := l.kernelClockSkew(n)
+	return slices.ContainsFunc(onsets, func(onset time.Time) bool {
+		return g.First.After(onset.Add(-leadTime-skew)) && g.First.Before(onset.Add(lagTime+skew))
+	})
+}
+
+// stillRepeats reports whether an unmerged group was logged more than once, and has not stopped.
+func (l *Logs) stillRepeats(n *cluster.Node, g Group) bool {
+	endedWithBoot := g.Last.Sub(n.BootTime.Value) < bootTime
+	return g.Last.Sub(g.First) > time.Second && l.snapshot.TakenAt.Sub(g.Last) < ongoingWindow && !endedWithBoot
+}
+
+// KilledBy returns what killed a process according to the message, if it reports an OOM kill.
+func (g Group) KilledBy() (by Killer, isKill bool) {
+	switch {
+	case g.layer() != memoryLayer:
+		return 0, false
+	case strings.Contains(g.Line, "SIGKILL"):
+		return OOMController, true
+	case strings.Contains(g.Line, "cgroup"):
+		return CgroupLimit, true
+	default:
+		return Kernel, true
+	}
+}
