@@ -14,8 +14,11 @@ import (
 // This file keeps kubectl commands from relying on a Kubernetes API that the same diagnosis reports as down.
 
 // WorkingServer returns the address and port of a kube-apiserver that works from this machine, or "" if there is none. It
-// prefers a VIP other than the excluded one to a node.
+// prefers a VIP other than the excluded one to a node. With two etcd clusters, only the operator can tell which one works.
 func (d *Diagnosis) WorkingServer(excluded netip.Addr) string {
+	if d.Nodes.Any(d.Etcd.MayHaveForeignData) {
+		return ""
+	}
 	for i, v := range d.Snapshot.VIPs {
 		if v.Addr != excluded && d.VIPs[i].API.State() == analysis.APIServing && !analysis.IsForeignServer(v.APIServer.Value) {
 			return d.APIServerAddress(v.Addr)
