@@ -37,6 +37,11 @@ func (s *Nodes) LacksData(n *cluster.Node) bool {
 	return hasWaited && !s.IsPullingImages(n) && !s.IsEtcdPullFailing(n)
 }
 
+// IsKnownToLackData is like LacksData, but infers nothing from the time that the node has waited.
+func (s *Nodes) IsKnownToLackData(n *cluster.Node) bool {
+	return IsEtcdDataReported(n) && s.LacksData(n)
+}
+
 // IsEtcdDataReported reports whether the snapshot states if the node has etcd data, so that no inference is needed.
 func IsEtcdDataReported(n *cluster.Node) bool {
 	return n.EtcdDatabase.Known() || n.EtcdMembership.Known() || HasJoinTimedOut(n)

@@ -98,14 +98,19 @@ func (s *Symptom) AddDataComparison() {
 // AddMemberRemoval adds the step that permanently removes an etcd member, unless the member may still be running.
 func (s *Symptom) AddMemberRemoval(m *analysis.Member, proof remedy.Proof) {
 	hasNode := m.State != analysis.Replaced && m.State != analysis.NeverStarted && m.Node != nil
-	if hasNode && !s.d.Etcd.Liveness.IsDown(m.Node) && m.Node.Reachable.Reason != cluster.Maintenance {
+	mayRun := hasNode && !s.d.Etcd.Liveness.IsDown(m.Node) && !analysis.IsInMaintenanceMode(m.Node)
+	if mayRun && !s.d.Etcd.IsKnownToLackData(m.Node) {
 		return
 	}
 	if s.d.Nodes.Any(s.d.Etcd.MayHaveForeignData) { // the request could reach the other cluster
 		s.AddDataComparison()
 		return
 	}
-	remove := s.With("memberID", m.ID).ExpandSteps("Remove the member from etcd:", "$ talosctl -n {other} etcd remove-member {memberID}")
+	s.With("memberID", m.ID).With("voter", s.values("{other}"))
+	if voter := analysis.FindFirst(s.d.Nodes.Each(), s.d.Etcd.HasHealthyMember); voter != nil { // only a member serves the request
+		s.With("voter", voter.At())
+	}
+	remove := s.ExpandSteps("Remove the member from etcd:", "$ talosctl -n {voter} etcd remove-member {memberID}")
 	steps := remedy.GuardDisruptiveSteps(proof, s.d.Etcd.Quorum.CurrentStatus(), remove...)
 	s.Steps, s.isFixWithheld = append(s.Steps, steps...), len(steps) == 0
 }

@@ -1,10 +1,13 @@
 package rules_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/snap"
+	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -22,4 +25,44 @@ func TestNoServerIsSuggestedWithTwoClusters(t *testing.T) {
 		expectText(t, snap.NodeName(i), snap.Healthy(3, snap.SeparateCluster(i), snap.VIPUnreachable), "vipctl etcd backup", "--server")
 	}
 	expectText(t, "one cluster", snap.Healthy(3, snap.VIPUnreachable), "--server", "")
+}
+
+// replacedBy gives the address of cp-3 to a node without etcd data, which booted the given time ago.
+func replacedBy(hostname string, ago time.Duration) snap.Change {
+	return func(s *cluster.Snapshot) {
+		snap.EtcdStopped(3)(s)
+		n := &s.Nodes[2]
+		n.Name, n.Hostname, n.BootTime, n.EtcdDatabase = hostname, cluster.Got(hostname), cluster.Got(snap.TestTime.Add(-ago)), cluster.Got(false)
+		n.Services.Value[0] = cluster.Service{ID: "etcd", State: cluster.ServicePreparing, Since: snap.TestTime.Add(-ago)}
+		n.Stage.Value.Stage = cluster.StageBooting
+	}
+}
+
+func TestOldMemberOfAReplacedNodeIsRemoved(t *testing.T) {
+	const removal = "etcd remove-member a3"
+	oldAddress := snap.WrongPeerAddress("192.0.2.33", 3)
+	for name, tt := range map[string]struct {
+		changes     []snap.Change
+		wantRemoval bool
+	}{
+		"same address":                         {[]snap.Change{replacedBy("cp-5", 5*time.Minute)}, true},
+		"same address, during the boot":        {[]snap.Change{replacedBy("cp-5", time.Minute)}, true},
+		"same name and address":                {[]snap.Change{replacedBy("cp-3", 5*time.Minute)}, true},
+		"same name":                            {[]snap.Change{replacedBy("cp-3", 5*time.Minute), oldAddress}, true},
+		"another name and address":             {[]snap.Change{replacedBy("cp-5", 5*time.Minute), oldAddress}, true},
+		"same name, while Talos removes it":    {[]snap.Change{replacedBy("cp-3", time.Minute)}, false},
+		"same address, without quorum":         {[]snap.Change{replacedBy("cp-5", 5*time.Minute), snap.PoweredOff(2)}, false},
+		"same address, with a second cluster":  {[]snap.Change{replacedBy("cp-5", 5*time.Minute), snap.SeparateCluster(2)}, false},
+		"a renamed node that has its own data": {[]snap.Change{replacedBy("cp-5", 5*time.Minute), snap.EditNode(3, func(n *cluster.Node) { n.EtcdDatabase.Value = true })}, false},
+	} {
+		s := snap.Healthy(3, tt.changes...)
+		if !tt.wantRemoval {
+			expectText(t, name, s, "", removal)
+			continue
+		}
+		expectText(t, name, s, removal, "")
+		if results := checks.Assess(s).Run(checks.All()); slices.ContainsFunc(results, func(r checks.Result) bool { return r.ID == "etcd-old-members" && r.Status == checks.Pass }) {
+			t.Errorf("%s: etcd-old-members passes", name)
+		}
+	}
 }

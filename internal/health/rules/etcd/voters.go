@@ -163,7 +163,7 @@ func diagnoseVoter(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis.
 		s.AddMemberRemoval(m, remedy.OnlyIf("the member's node will never return (a removed member cannot rejoin with its data)"))
 		// etcd rejects new members unless it reaches all voters (mayAddMember in v3.6.12 server/etcdserver/server.go).
 		if d.Etcd.HasWaitingNode() {
-			s.Severity, s.Breaks = diagnosis.Fail, diagnosis.Votes|diagnosis.LearnerSlot
+			s.Severity, s.Breaks, s.AlsoFails = diagnosis.Fail, diagnosis.Votes|diagnosis.LearnerSlot, StaleMembersID
 		}
 	case analysis.Leaving:
 		found.Add(&memberInTransition, m.Name()).With("stage", m.Detail)
@@ -208,6 +208,10 @@ func diagnoseRespondingMember(d *diagnosis.Diagnosis, found *diagnosis.Report, m
 func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
 	if analysis.IsWorker(n) {
 		found.Add(&memberOnWorker, n.Name)
+		return
+	}
+	if isBlockedByOldMember(d, n) {
+		reportOldMember(d, found, n)
 		return
 	}
 	cause, unmatchedSubnets := analysis.EtcdFailureCause(n), analysis.UnmatchedSubnets(n, n.EtcdConfig.Value.AdvertisedSubnets)
