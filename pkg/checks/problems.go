@@ -116,8 +116,25 @@ func (a *Assessment) Concerning(category Category) []Problem {
 		}
 	}
 	concerns := func(id string) bool { return slices.Contains(ids, id) }
-	return slices.DeleteFunc(a.Problems(a.Run(All())), func(p Problem) bool {
+	problems := slices.DeleteFunc(a.Problems(a.Run(All())), func(p Problem) bool {
 		isRelevant := concerns(p.ID) || slices.ContainsFunc(p.Explains, concerns)
 		return p.Severity == string(Note) || !isRelevant
 	})
+	if category == Etcd { // "vipctl etcd" prints these problems, so it cannot be their next step
+		renderer := remedy.For(a.Snapshot)
+		for _, p := range problems {
+			p.replaceCommand(renderer.Command("vipctl etcd"), renderer.Command("vipctl doctor"))
+		}
+	}
+	return problems
+}
+
+func (p Problem) replaceCommand(old, replacement string) {
+	for _, lines := range [][]string{p.Do, p.Commands} {
+		for i, line := range lines {
+			if line == old {
+				lines[i] = replacement
+			}
+		}
+	}
 }

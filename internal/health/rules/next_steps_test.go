@@ -1,6 +1,7 @@
 package rules_test
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -63,6 +64,21 @@ func TestOldMemberOfAReplacedNodeIsRemoved(t *testing.T) {
 		expectText(t, name, s, removal, "")
 		if results := checks.Assess(s).Run(checks.All()); slices.ContainsFunc(results, func(r checks.Result) bool { return r.ID == "etcd-old-members" && r.Status == checks.Pass }) {
 			t.Errorf("%s: etcd-old-members passes", name)
+		}
+	}
+}
+
+// "vipctl owner" may name itself, because it advises a second machine.
+func TestEtcdIsNotItsOwnNextStep(t *testing.T) {
+	files, err := filepath.Glob("../../../pkg/checks/testdata/*/*.json")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("snapshots: %d, %v; want some", len(files), err)
+	}
+	for _, file := range files {
+		for _, p := range checks.Assess(snap.Load(t, file)).Concerning(checks.Etcd) {
+			if slices.Contains(p.Commands, "vipctl etcd") {
+				t.Errorf("%s: %s: %q", file, p.What, p.Do)
+			}
 		}
 	}
 }

@@ -75,7 +75,7 @@ var (
 		Evidence:    "{voters}",
 		Warning:     "Do not reboot {members} now: etcd {would} lose quorum.",
 		BlockReason: "etcd {would} lose quorum ({voters})",
-		Fix:         []string{"Recover any member that is unavailable. Then get the next step:", "$ vipctl etcd"},
+		Fix:         []string{"Recover any member that is unavailable, or cannot reach the others. To compare the members, run:", "$ talosctl -n {cluster} etcd status"},
 	}
 	singleNode = diagnosis.Type{
 		Check: QuorumID, Severity: diagnosis.Note,
