@@ -82,3 +82,17 @@ func TestEtcdIsNotItsOwnNextStep(t *testing.T) {
 		}
 	}
 }
+
+func TestKubePrismMattersForTheVIPOnlyIfKubeletsUseIt(t *testing.T) {
+	const impact = "during a VIP failover"
+	for name, change := range map[string]func(*cluster.Node){
+		"disabled": func(n *cluster.Node) { n.KubePrism = cluster.Got(false) },
+		"without peers": func(n *cluster.Node) {
+			n.KubePrism, n.PrismServers = cluster.Got(true), cluster.Got([]string{"localhost"})
+		},
+	} {
+		onAll := snap.ForEachNode(func(i int) snap.Change { return snap.EditNode(i, change) })
+		expectText(t, name, snap.Healthy(3, onAll), impact, "")
+		expectText(t, name, snap.Healthy(3, onAll, snap.SetClusterEndpoint("https://192.0.2.1:6443")), "", impact)
+	}
+}

@@ -250,7 +250,10 @@ func checkKubeconfigServer(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 // ResolvedClusterEndpoint returns the cluster endpoint with the addresses that it resolves to on this
 // machine. It has no addresses if they are unknown.
 func ResolvedClusterEndpoint(d *diagnosis.Diagnosis) cluster.Endpoint {
-	name := d.Nodes.ClientEndpoints.ClusterEndpoint()
+	return resolveEndpoint(d, d.Nodes.ClientEndpoints.ClusterEndpoint())
+}
+
+func resolveEndpoint(d *diagnosis.Diagnosis, name string) cluster.Endpoint {
 	for _, resolved := range []*cluster.Endpoint{d.Snapshot.ClusterEndpoint, d.Snapshot.Kubeconfig} {
 		if resolved != nil && resolved.Name == name {
 			return *resolved

@@ -1,6 +1,7 @@
 package vips
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/diagnosis"
@@ -11,16 +12,12 @@ var (
 	kubePrismDisabled = diagnosis.Type{
 		Check: UsedID, Severity: diagnosis.Note,
 		Summary: "KubePrism is disabled on {nodes}",
-		Impact:  kubeletsLoseAPI,
 	}
 	kubePrismWithoutPeers = diagnosis.Type{
 		Check: UsedID, Severity: diagnosis.Note,
 		Summary: "KubePrism on {nodes} has no other kube-apiserver to use",
-		Impact:  kubeletsLoseAPI,
 	}
 )
-
-const kubeletsLoseAPI = "Kubelets cannot reach the Kubernetes API during a VIP failover."
 
 // checkKubePrism checks that the kubelets can reach the Kubernetes API while the VIP is down.
 func checkKubePrism(d *diagnosis.Diagnosis, found *diagnosis.Report) {
@@ -35,12 +32,22 @@ func checkKubePrism(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 		switch isEnabled, isKnown := n.KubePrism.Get(); {
 		case isEnabled:
 			if n.PrismServers.Known() && len(d.Snapshot.Nodes) > 1 && !d.Nodes.Any(isUpstream) {
-				found.Add(&kubePrismWithoutPeers, n.Name)
+				reportKubePrism(d, found, &kubePrismWithoutPeers, n)
 			}
+		case isKnown && isEnabledAnywhere:
+			s := found.Add(&kubePrismDisabled, n.Name)
+			s.Severity, s.Impact = diagnosis.Warn, "Kubelets cannot reach the Kubernetes API while the cluster endpoint is down."
+			s.AddFix("Set {prismSetting} to match the other nodes:", diagnosis.EditConfig)
 		case isKnown:
-			if s := found.Add(&kubePrismDisabled, n.Name); isEnabledAnywhere {
-				s.Severity, s.Fix = diagnosis.Warn, []string{"Set {prismSetting} to match the other nodes:", diagnosis.EditConfig}
-			}
+			reportKubePrism(d, found, &kubePrismDisabled, n)
 		}
+	}
+}
+
+// reportKubePrism adds a note, unless the node's cluster endpoint is known not to be a VIP.
+func reportKubePrism(d *diagnosis.Diagnosis, found *diagnosis.Report, t *diagnosis.Type, n *cluster.Node) {
+	endpoint := resolveEndpoint(d, cmp.Or(n.Endpoint.Value, d.Nodes.ClientEndpoints.ClusterEndpoint()))
+	if len(endpoint.Addresses) == 0 || !bypassesVIPs(d, endpoint) {
+		found.Add(t, n.Name).Impact = "Kubelets cannot reach the Kubernetes API during a VIP failover."
 	}
 }
