@@ -96,3 +96,12 @@ func TestKubePrismMattersForTheVIPOnlyIfKubeletsUseIt(t *testing.T) {
 		expectText(t, name, snap.Healthy(3, onAll, snap.SetClusterEndpoint("https://192.0.2.1:6443")), "", impact)
 	}
 }
+
+func TestOwnerWithoutFinalizerHasOnePrediction(t *testing.T) {
+	s := snap.Healthy(3, snap.SetCampaigningLinks(1), snap.AddAddressSpec(1, "192.0.2.50/32", "eth0", "operator"))
+	expectText(t, "doctor", s, "as long as after a crash", "")
+	permission, err := checks.Assess(s).CanI(checks.Reboot, "cp-1")
+	if err != nil || len(permission.VIPs) != 1 || permission.VIPs[0].Seconds == nil || *permission.VIPs[0].Seconds < 60 {
+		t.Errorf("can-i = %+v, %v; want a move that can take a minute", permission, err)
+	}
+}

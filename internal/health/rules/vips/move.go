@@ -191,7 +191,8 @@ func hasCrashingKubelet(d *diagnosis.Diagnosis, n *cluster.Node) bool {
 
 // MaxDowntime returns the longest time for which a VIP is down if its owner goes down.
 func MaxDowntime(d *diagnosis.Diagnosis, v *analysis.VIP, owner string) time.Duration {
-	if canResign, _ := CanResign(d, owner); canResign != diagnosis.Pass {
+	canResign, _ := CanResign(d, owner)
+	if canResign != diagnosis.Pass || LacksFinalizer(d, d.Nodes.Node(owner)) { // a shutdown then does not wait for the resignation
 		return d.Nodes.TimingOf(v.Addr).Crash(d.Etcd.Leadership(owner)).Upper
 	}
 	return d.Nodes.TimingOf(v.Addr).Handover().Upper
