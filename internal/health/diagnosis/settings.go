@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"fmt"
 	"net/netip"
+	"strconv"
 	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
@@ -78,7 +79,7 @@ func (d *Diagnosis) EtcdSubnetsSetting() string { return settings["etcdSubnetsSe
 func (d *Diagnosis) VIPExclusion() string {
 	var entries []string
 	for _, v := range d.VIPs {
-		entries = append(entries, "!"+netip.PrefixFrom(v.Addr, v.Addr.BitLen()).String())
+		entries = append(entries, strconv.Quote("!"+netip.PrefixFrom(v.Addr, v.Addr.BitLen()).String())) // otherwise YAML reads a tag
 	}
 	if len(entries) == 0 {
 		return ""

@@ -1,6 +1,7 @@
 package rules_test
 
 import (
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -104,4 +105,9 @@ func TestOwnerWithoutFinalizerHasOnePrediction(t *testing.T) {
 	if err != nil || len(permission.VIPs) != 1 || permission.VIPs[0].Seconds == nil || *permission.VIPs[0].Seconds < 60 {
 		t.Errorf("can-i = %+v, %v; want a move that can take a minute", permission, err)
 	}
+}
+
+func TestExcludedVIPIsQuotedForYAML(t *testing.T) {
+	s := snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) { n.Advertise.Value = []netip.Addr{snap.TestVIP} }))
+	expectText(t, "etcd on the VIP", s, `"!192.0.2.50/32"`, "")
 }
