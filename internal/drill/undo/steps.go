@@ -86,10 +86,11 @@ func (c changedNode) addedVIPs() []netip.Addr {
 func newUndo(group []changedNode, command remedy.Step) Undo {
 	c := group[0]
 	u := Undo{Nodes: namesOf(group), Settings: c.Names, IsVerified: c.isVerified, IsManual: c.Patches == nil && !c.isStaged}
-	u.Steps = []remedy.Step{remedy.Instruction(c.describe(text.List(u.Nodes))), command}
-	if slices.ContainsFunc(group, func(c changedNode) bool { return diagnosis.SendsRawConfig(c.node) }) {
-		u.Steps = slices.Insert(u.Steps, 0, diagnosis.AvoidBrokenTalosctl)
+	var nodes []*cluster.Node
+	for _, changed := range group {
+		nodes = append(nodes, changed.node)
 	}
+	u.Steps = diagnosis.WarnOfTalosctl(nodes, []remedy.Step{remedy.Instruction(c.describe(text.List(u.Nodes))), command})
 	return u
 }
 

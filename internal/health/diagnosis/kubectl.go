@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/quorum"
@@ -44,10 +43,7 @@ func (d *Diagnosis) withWorkingAPI(steps []remedy.Step) []remedy.Step {
 	}
 	isDown := func(n *cluster.Node) bool { return d.Nodes.APIServers.HasFailed(n) || d.Etcd.Liveness.IsDown(n) }
 	if d.Nodes.Count(isDown) == len(d.Snapshot.Nodes) {
-		if first > 0 && strings.HasSuffix(steps[first-1].Text(), ":") {
-			first--
-		}
-		return slices.Insert(steps, first, remedy.Instruction("Continue once a kube-apiserver is serving, because kubectl needs one."))
+		return insertBefore(steps, first, remedy.Instruction("Continue once a kube-apiserver is serving, because kubectl needs one."))
 	}
 	failed := d.failedKubeconfigVIP()
 	server := d.WorkingServer(failed)

@@ -112,7 +112,7 @@ func (p Problem) FixSteps() []remedy.Step {
 	for _, consequence := range p.Consequences {
 		steps = append(steps, consequence.Fallback...)
 	}
-	return p.d.withWorkingAPI(dropRepeatedSteps(steps))
+	return WarnOfTalosctl(p.d.Nodes.Each(), p.d.withWorkingAPI(dropRepeatedSteps(steps)))
 }
 
 // RecoverOtherMembers returns the step templates that replace a fix for which etcd has too few healthy members. The reason is
@@ -164,6 +164,14 @@ func dropRepeatedSteps(steps []remedy.Step) (kept []remedy.Step) {
 		}
 	}
 	return kept
+}
+
+// insertBefore inserts an instruction before a command, and before the sentence that introduces the command.
+func insertBefore(steps []remedy.Step, command int, instruction remedy.Step) []remedy.Step {
+	if command > 0 && strings.HasSuffix(steps[command-1].Text(), ":") {
+		command--
+	}
+	return slices.Insert(steps, command, instruction)
 }
 
 // joinSentences joins the sentences that are not empty, and ends each with a period.

@@ -73,9 +73,6 @@ func (d *Diagnosis) rollPatches(nodes []*cluster.Node, patchesFor func(*cluster.
 			rolls = append(rolls, roll{nodes: []string{n.Name}, args: args})
 		}
 	}
-	if slices.ContainsFunc(nodes, mayLoseDocuments) {
-		steps = append(steps, AvoidBrokenTalosctl)
-	}
 	flags := []string{"--no-reboot"}
 	if len(d.Etcd.Members) > 0 && len(d.Etcd.Members) < quorum.MinVoters { // the roll cannot know that these patches never stop etcd
 		flags = append(flags, "--accept", "quorum")
@@ -86,15 +83,12 @@ func (d *Diagnosis) rollPatches(nodes []*cluster.Node, patchesFor func(*cluster.
 		}
 		steps = append(steps, remedy.Command("vipctl roll").WithArgs(slices.Concat(r.nodes, flags, []string{"--", "talosctl"}, r.args)))
 	}
-	return steps
+	return WarnOfTalosctl(nodes, steps)
 }
 
 // AllowPeersSteps returns the steps that open etcd's peer port in the firewall of the nodes. That restarts nothing, and needs no
 // roll. Unless a firewall blocks by default, an existing rule drops the connections, and the chain lacks the name of that rule.
 func (d *Diagnosis) AllowPeersSteps(nodes []*cluster.Node) (steps []remedy.Step) {
-	if slices.ContainsFunc(nodes, SendsRawConfig) {
-		steps = append(steps, AvoidBrokenTalosctl)
-	}
 	steps = append(steps, remedy.Instruction("Allow the port for all etcd members in a NetworkRuleConfig, which restarts nothing:"))
 	for _, n := range nodes {
 		if rules := n.PeerFirewall.Value; rules[len(rules)-1].Verdict != cluster.FirewallDrop {
@@ -107,13 +101,25 @@ func (d *Diagnosis) AllowPeersSteps(nodes []*cluster.Node) (steps []remedy.Step)
 	return steps
 }
 
-// AvoidBrokenTalosctl accompanies a patch for a node for which SendsRawConfig is true.
-var AvoidBrokenTalosctl = remedy.Instruction("Do not use talosctl 1.12.0 to 1.12.4, which would delete the configuration's other documents.")
+var avoidBrokenTalosctl = remedy.Instruction("Do not use talosctl 1.12.0 to 1.12.4, which would delete the configuration's other documents.")
+
+// WarnOfTalosctl returns the steps with a warning, if one of them edits or patches the configuration of one of the nodes that some
+// talosctl releases would damage. The warning precedes the sentence that introduces that step.
+func WarnOfTalosctl(nodes []*cluster.Node, steps []remedy.Step) []remedy.Step {
+	i := slices.IndexFunc(steps, func(step remedy.Step) bool {
+		return slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return mayLoseDocuments(n) && step.MayEditConfigOf(n.At()) })
+	})
+	if i < 0 || slices.ContainsFunc(steps[:i], func(step remedy.Step) bool { return step.Text() == avoidBrokenTalosctl.Text() }) {
+		return steps
+	}
+	return insertBefore(steps, i, avoidBrokenTalosctl)
+}
 
 // mayLoseDocuments reports whether some talosctl releases read only the first document of the node's configuration, and then
 // apply that as the whole configuration (siderolabs/talos#12787).
 func mayLoseDocuments(n *cluster.Node) bool {
-	return len(n.ConfigLayout.Value.Kinds) > 0 && SendsRawConfig(n)
+	mayHaveDocuments := len(n.ConfigLayout.Value.Kinds) > 0 || !n.ConfigLayout.Known()
+	return mayHaveDocuments && SendsRawConfig(n)
 }
 
 // SendsRawConfig reports whether a node sends its configuration in the format of Talos 1.11 and older.

@@ -1,6 +1,7 @@
 package remedy
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -68,6 +69,19 @@ func (s Step) UsesKubeconfigServer() bool {
 	}
 	_, b := s.calls[0].classify()
 	return b.target == kubernetes && !slices.Contains(s.calls[0].args, "--server")
+}
+
+// MayEditConfigOf reports whether the step runs "talosctl edit" or "talosctl patch" on the address, or on a placeholder.
+func (s Step) MayEditConfigOf(address string) bool {
+	mayBeNode := func(node string) bool {
+		_, err := netip.ParseAddr(node)
+		return node == address || err != nil
+	}
+	return slices.ContainsFunc(s.calls, func(c call) bool {
+		name, _ := c.innermost().classify()
+		isEdit := name == "talosctl edit" || name == "talosctl patch"
+		return isEdit && slices.ContainsFunc(c.innermost().flagValues("--nodes"), mayBeNode)
+	})
 }
 
 // String returns Text.

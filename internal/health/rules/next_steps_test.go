@@ -111,3 +111,16 @@ func TestExcludedVIPIsQuotedForYAML(t *testing.T) {
 	s := snap.Healthy(3, snap.EditNode(2, func(n *cluster.Node) { n.Advertise.Value = []netip.Addr{snap.TestVIP} }))
 	expectText(t, "etcd on the VIP", s, `"!192.0.2.50/32"`, "")
 }
+
+func TestEditOfAnOlderNodeWarnsOfTalosctl(t *testing.T) {
+	const warning = "Do not use talosctl 1.12.0 to 1.12.4"
+	needsEdit := func(release string, layout cluster.Fact[cluster.ConfigLayout]) *cluster.Snapshot {
+		return snap.Healthy(3, snap.SetTalosRelease(2, release), snap.EtcdStopped(2), snap.EtcdError(2, "flag provided but not defined: -x"),
+			snap.EditNode(2, func(n *cluster.Node) { n.ConfigLayout = layout }))
+	}
+	withDocuments := cluster.Got(cluster.ConfigLayout{Kinds: []string{"NetworkRuleConfig"}})
+	expectText(t, "other documents", needsEdit("v1.11.5", withDocuments), warning, "")
+	expectText(t, "unknown documents", needsEdit("v1.11.5", snap.Missing[cluster.ConfigLayout](cluster.Unauthorized)), warning, "")
+	expectText(t, "one document", needsEdit("v1.11.5", cluster.Got(cluster.ConfigLayout{})), "edit machineconfig", warning)
+	expectText(t, "a newer release", needsEdit("v1.12.0", withDocuments), "edit machineconfig", warning)
+}
