@@ -2,10 +2,12 @@ package observer
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/rules"
+	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/runs"
@@ -28,6 +30,7 @@ func (o *Observer) collectProblemDetails(ctx context.Context, assessment *checks
 	}
 	readsLeases := len(d.Snapshot.LeaderLeases) > 0 || d.Snapshot.LeaderLeasesError != ""
 	readsKubernetes := o.explainMissingAgents(ctx, assessment.Snapshot) || readsLeases
+	readsKubernetes = o.locateUnreachableNodes(ctx, assessment.Snapshot) || readsKubernetes
 	if !collectFollowUp(ctx, assessment.Snapshot, o.Talos, o.Kube) && !readsHistory && !readsKubernetes && !hasDroppedPeers {
 		return assessment
 	}
@@ -46,6 +49,24 @@ func (o *Observer) explainMissingAgents(ctx context.Context, snap *cluster.Snaps
 		}
 	}
 	return queried
+}
+
+// locateUnreachableNodes reads the addresses that Kubernetes has for the nodes that accept no connection, if the command
+// diagnoses the cluster. It reports whether it found any.
+func (o *Observer) locateUnreachableNodes(ctx context.Context, snap *cluster.Snapshot) (isFound bool) {
+	ready := analysis.FindFirst(snap.Each(), func(n *cluster.Node) bool { return analysis.IsAPIServerReady(n.APIServer) })
+	if o.Facts != talos.Past || ready == nil { // an outage must cost no timeout
+		return false
+	}
+	ctx, cancel := stall.WithTimeout(ctx, o.Talosconfig.Timeout)
+	defer cancel()
+	for _, n := range snap.Each() {
+		if n.Reachable.Reason == cluster.NoConnection {
+			n.KubernetesAddresses = o.Kube.NodeAddresses(ctx, []netip.Addr{ready.Addr}, n.InKubernetes())
+			isFound = isFound || len(n.KubernetesAddresses) > 0
+		}
+	}
+	return isFound
 }
 
 // findConflictingServices checks whether a VIP that a foreign host claims is the address of a Kubernetes Service, which a load

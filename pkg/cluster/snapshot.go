@@ -337,6 +337,8 @@ type Node struct {
 	AgentTrouble string `json:"agentTrouble,omitempty"`
 	// AgentPodReason is why the agent's pod is not running, according to Kubernetes. It is "" if unknown.
 	AgentPodReason string `json:"agentPodReason,omitempty"`
+	// KubernetesAddresses are the internal addresses of the Node object. They are collected only for an unreachable node.
+	KubernetesAddresses []netip.Addr `json:"kubernetesAddresses,omitempty"`
 	// Tries holds the results of repeated connections to the node's ports. It is empty unless a connection to
 	// some node was slow or failed.
 	Tries []Tries `json:"tries,omitempty"`

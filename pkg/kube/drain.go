@@ -55,10 +55,3 @@ func allowsUnreadyEviction(b policy.PodDisruptionBudget) bool {
 	always := b.Spec.UnhealthyPodEvictionPolicy != nil && *b.Spec.UnhealthyPodEvictionPolicy == policy.AlwaysAllow
 	return always || (b.Status.DesiredHealthy > 0 && b.Status.CurrentHealthy >= b.Status.DesiredHealthy)
 }
-
-// Cordoned reports whether the node is cordoned. It returns false if the query fails.
-func (c *Client) Cordoned(ctx context.Context, at []netip.Addr, node string) bool {
-	nodes := &core.NodeList{}
-	err := c.listObjects(ctx, at, core.SchemeGroupVersion, "nodes", "metadata.name="+node, nodes)
-	return err == nil && len(nodes.Items) == 1 && nodes.Items[0].Spec.Unschedulable
-}

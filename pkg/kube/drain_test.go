@@ -57,7 +57,10 @@ func TestBlockingListsBudgetsThatPreventDrain(t *testing.T) {
 		}},
 		"/api/v1/nodes?cp-1": core.NodeList{
 			TypeMeta: meta.TypeMeta{Kind: "NodeList", APIVersion: "v1"},
-			Items:    []core.Node{{Spec: core.NodeSpec{Unschedulable: true}}},
+			Items: []core.Node{{
+				Spec:   core.NodeSpec{Unschedulable: true},
+				Status: core.NodeStatus{Addresses: []core.NodeAddress{{Type: core.NodeExternalIP, Address: "198.51.100.1"}, {Type: core.NodeInternalIP, Address: "192.0.2.1"}}},
+			}},
 		},
 		"/apis/policy/v1/poddisruptionbudgets?": policy.PodDisruptionBudgetList{
 			TypeMeta: meta.TypeMeta{Kind: "PodDisruptionBudgetList", APIVersion: "policy/v1"},
@@ -89,6 +92,9 @@ func TestBlockingListsBudgetsThatPreventDrain(t *testing.T) {
 	c := newTokenClient(t, at.Port())
 	if got, err := c.Blocking(t.Context(), []netip.Addr{at.Addr()}, "cp-1"); err != nil || !slices.Equal(got, []string{"a/db", "a/ready"}) {
 		t.Errorf("Blocking = %v, %v; want a/db and a/ready", got, err)
+	}
+	if got := c.NodeAddresses(t.Context(), []netip.Addr{at.Addr()}, "cp-1"); len(got) != 1 || got[0].String() != "192.0.2.1" {
+		t.Errorf("NodeAddresses = %v; want only the internal address", got)
 	}
 	for node, want := range map[string]bool{"cp-1": true, "cp-2": false} {
 		if got := c.Cordoned(t.Context(), []netip.Addr{at.Addr()}, node); got != want {

@@ -1,10 +1,10 @@
 package analysis
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -128,18 +128,22 @@ func MaxConnectSeconds(n *cluster.Node) (took float64) {
 	return took
 }
 
-// AlternateAddresses returns the additional addresses that cluster discovery lists for an unreachable node.
-func (p *NetworkPaths) AlternateAddresses(n *cluster.Node) (addrs []string) {
+// AlternateAddress returns another address of an unreachable node, and the source that lists it. The source is "" if none does.
+func (p *NetworkPaths) AlternateAddress(n *cluster.Node) (_ netip.Addr, source string) {
+	isAlternate := func(addr netip.Addr) bool {
+		return addr.Is4() == n.Addr.Is4() && !p.cluster.ClientEndpoints.IsClusterAddress(addr)
+	}
 	for _, observer := range p.cluster.nodes {
 		for _, peer := range observer.Discovery.Value {
-			for _, addr := range peer.Addresses {
-				if matchesDiscoveryEntry(n, peer) && addr.Is4() == n.Addr.Is4() && !p.cluster.ClientEndpoints.IsClusterAddress(addr) {
-					addrs = text.AppendUnique(addrs, addr.String())
-				}
+			if i := slices.IndexFunc(peer.Addresses, isAlternate); i >= 0 && matchesDiscoveryEntry(n, peer) {
+				return peer.Addresses[i], "Discovery"
 			}
 		}
 	}
-	return addrs
+	if i := slices.IndexFunc(n.KubernetesAddresses, isAlternate); i >= 0 {
+		return n.KubernetesAddresses[i], "Kubernetes"
+	}
+	return netip.Addr{}, ""
 }
 
 // RejectsClientCertificate reports whether a node that was queried through another node rejects the talosconfig's client certificate.

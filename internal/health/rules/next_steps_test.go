@@ -69,6 +69,14 @@ func TestOldMemberOfAReplacedNodeIsRemoved(t *testing.T) {
 	}
 }
 
+func TestNewAddressComesFromKubernetes(t *testing.T) {
+	listedAt := func(addr string) snap.Change {
+		return snap.EditNode(2, func(n *cluster.Node) { n.KubernetesAddresses = []netip.Addr{netip.MustParseAddr(addr)} })
+	}
+	expectText(t, "new address", snap.Healthy(3, snap.PoweredOff(2), listedAt("192.0.2.12")), "talosctl -n 192.0.2.12 version", "")
+	expectText(t, "same address", snap.Healthy(3, snap.PoweredOff(2), listedAt("192.0.2.2")), "", " version")
+}
+
 // "vipctl owner" may name itself, because it advises a second machine.
 func TestEtcdIsNotItsOwnNextStep(t *testing.T) {
 	files, err := filepath.Glob("../../../pkg/checks/testdata/*/*.json")

@@ -280,10 +280,10 @@ func mayBeVIP(d *diagnosis.Diagnosis, n *cluster.Node) bool {
 
 // adviseOnOfflineNode adds the steps for a node that may have a new address, be retired, or keep other nodes out of etcd.
 func adviseOnOfflineNode(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
-	if addresses := d.Nodes.Paths.AlternateAddresses(n); len(addresses) > 0 {
-		s.With("alternate", addresses[0])
+	if alternate, source := d.Nodes.Paths.AlternateAddress(n); source != "" {
+		s.With("alternate", alternate).With("source", source)
 		s.Fix = append([]string{
-			"Discovery also lists {node} at {alternate}. If the node responds there, its address has changed, as without a DHCP reservation:",
+			"{source} also lists {node} at {alternate}. If the node responds there, its address has changed, as without a DHCP reservation:",
 			"$ talosctl -n {alternate} version",
 		}, s.Fix...)
 	}
