@@ -65,7 +65,8 @@ func New(cfg Config, opts CollectOptions) (*Observer, error) {
 
 // Renderer renders commands for the observed cluster.
 func (o *Observer) Renderer() remedy.Renderer {
-	return remedy.For(&cluster.Snapshot{Selection: o.Kube.WithContext(o.selection), Context: o.Talosconfig.Context, Forwarded: o.Talosconfig.Forwarded})
+	cfg := o.Talosconfig
+	return remedy.For(&cluster.Snapshot{Selection: o.Kube.WithContext(o.selection), Context: cfg.Context, Forwarded: cfg.Forwarded, Roles: cfg.Roles()})
 }
 
 // Etcd returns a client for the VIP elections in etcd. It uses the same proxy as the Kubernetes client.

@@ -60,6 +60,8 @@ type Snapshot struct {
 	LeaderLeases []LeaderLease `json:"leaderLeases,omitempty"`
 	// LeaderLeasesError is why a Lease could not be read from a ready kube-apiserver. A Lease that does not exist is no error.
 	LeaderLeasesError string `json:"leaderLeasesError,omitempty"`
+	// Roles lists the Talos roles of the talosconfig's client certificate. It is empty if they are unknown.
+	Roles []string `json:"roles,omitempty"`
 	// CredentialsExpire is the expiry time of the talosconfig's client certificate. It is zero if there is no
 	// certificate or the certificate is short-lived.
 	CredentialsExpire time.Time `json:"credentialsExpire,omitzero"`

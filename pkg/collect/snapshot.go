@@ -13,6 +13,7 @@ func (c *collector) snapshot() *cluster.Snapshot {
 	snap := &cluster.Snapshot{
 		APIVersion: cluster.APIVersion, Kind: cluster.Kind, TakenAt: time.Now(),
 		Context: c.cfg.Context, Forwarded: c.cfg.Forwarded, TalosProxy: c.cfg.HasProxyURL(),
+		Roles:             c.cfg.Roles(),
 		CredentialsExpire: c.cfg.LastsUntil(),
 		EtcdLaterAfter:    c.opts.Again.Seconds(), Endpoints: []cluster.Endpoint{}, Nodes: []cluster.Node{}, VIPs: []cluster.VIP{},
 	}

@@ -105,7 +105,7 @@ func (n *NodeClient) call(ctx context.Context, action string, do func(context.Co
 	failed.Unsure = isNoResponse(failed.Err)
 	switch {
 	case status.Code(err) == codes.PermissionDenied:
-		failed.advice = "the os:operator or os:admin role is required. Create a talosconfig with the role and pass it with --talosconfig"
+		failed.advice = "the os:operator or os:admin role is required. Ask a user with the os:admin role to create a talosconfig"
 		failed.command = "talosctl -n NODE config new FILE --roles os:operator"
 	case status.Code(err) == codes.FailedPrecondition && strings.Contains(err.Error(), "container mode"):
 		failed.advice = "Talos nodes in containers cannot be rebooted. Run drills on physical or virtual machines, or use vipctl lab"

@@ -151,10 +151,10 @@ func (e *Env) CheckRole(drills []chaos.Drill) error {
 	switch roles := strings.Join(e.Observer.Talosconfig.Roles(), ", "); {
 	case !isAdmin && !observer.HasRole(e.Observer.Talosconfig, "os:operator"):
 		return usererr.WithCommandHint(usererr.Refusef("disrupting a node requires the os:operator or os:admin role (current roles: %s)", roles),
-			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:operator")
+			"ask a user with the os:admin role to create a talosconfig", "talosctl -n NODE config new FILE --roles os:operator")
 	case !isAdmin && slices.ContainsFunc(drills, movesLeader):
 		return usererr.WithCommandHint(usererr.Refusef("transferring etcd leadership requires the os:admin role (current roles: %s)", roles),
-			"create a talosconfig for --talosconfig with", "talosctl -n NODE config new FILE --roles os:admin")
+			"ask a user with the os:admin role to create a talosconfig", "talosctl -n NODE config new FILE --roles os:admin")
 	}
 	return nil
 }

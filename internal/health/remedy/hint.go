@@ -21,8 +21,10 @@ func (r Renderer) Hint(err error) error {
 		return err
 	}
 	step := Command("%s", words[0]).WithArgs(words[1:])
+	name, _ := step.calls[0].classify()
+	needsOtherCredentials := name == "talosctl config new" // the selected ones have just been denied
 	switch resolved := r.resolve(step); {
-	case resolved.Text() == step.Text():
+	case resolved.Text() == step.Text(), needsOtherCredentials && resolved.IsCommand():
 		return err
 	case resolved.IsCommand():
 		return usererr.WithCommandHint(err, advice, resolved.Text())

@@ -15,6 +15,8 @@ type Renderer struct {
 	Context string
 	// IsOmni is true if the nodes are reachable only through Omni.
 	IsOmni bool
+	// Roles are those of the talosconfig, or empty if they are unknown.
+	Roles []string
 }
 
 // For returns the Renderer for the cluster of a snapshot, which may be nil.
@@ -22,7 +24,7 @@ func For(s *cluster.Snapshot) Renderer {
 	if s == nil {
 		return Renderer{}
 	}
-	return Renderer{Selection: s.Selection, Context: s.Context, IsOmni: s.Forwarded && !s.Selection.HasClientCertificate}
+	return Renderer{Selection: s.Selection, Context: s.Context, IsOmni: s.Forwarded && !s.Selection.HasClientCertificate, Roles: rolesOf(s)}
 }
 
 // Steps returns the lines of the steps, and the distinct lines that are commands. Neither list is nil.
@@ -41,6 +43,9 @@ func (r Renderer) Steps(steps ...Step) (lines, commands []string) {
 	}
 	if lacksKubeContext {
 		lines = append(lines, "Replace "+unknownKubeContext+" with the kubeconfig context of this cluster.")
+	}
+	if sentence := r.describeMissingRole(steps); sentence != "" {
+		lines = append(lines, sentence)
 	}
 	return lines, commands
 }
@@ -67,7 +72,7 @@ func (r Renderer) Line(step Step) string { return r.resolve(step).Text() }
 func (r Renderer) resolve(step Step) Step {
 	step.calls = slices.Clone(step.calls)
 	for i, c := range step.calls {
-		if name, b := c.innermost().classify(); r.IsOmni && b.isDeniedByOmni {
+		if name, b := c.innermost().classify(); r.IsOmni && b.role == admin {
 			return referToOmni(name, c)
 		}
 		step.calls[i] = r.withSelection(c)

@@ -29,9 +29,7 @@ const (
 type behavior struct {
 	target target
 	effect effect
-	// isDeniedByOmni marks a call that requires os:admin. Omni grants only os:operator
-	// (internal/backend/grpc/router/talos_backend.go in siderolabs/omni).
-	isDeniedByOmni bool
+	role   role
 }
 
 // behaviors is keyed by the start of a command. The entry of a program covers its other subcommands, which count as changes.
@@ -43,21 +41,26 @@ var behaviors = map[string]behavior{
 	"kubectl logs":     {target: kubernetes, effect: reads},
 
 	"talosctl":                         {target: talosNodes},
-	"talosctl apply-config":            {target: talosNodes, isDeniedByOmni: true},
-	"talosctl bootstrap":               {target: talosNodes, isDeniedByOmni: true},
+	"talosctl apply-config":            {target: talosNodes, role: admin},
+	"talosctl bootstrap":               {target: talosNodes, role: admin},
 	"talosctl config":                  {target: talosContext},
 	"talosctl config info":             {target: talosContext, effect: reads},
-	"talosctl config new":              {target: talosNodes, isDeniedByOmni: true},
-	"talosctl edit":                    {target: talosNodes, isDeniedByOmni: true},
-	"talosctl etcd forfeit-leadership": {target: talosNodes, isDeniedByOmni: true},
-	"talosctl etcd remove-member":      {target: talosNodes, isDeniedByOmni: true},
+	"talosctl config new":              {target: talosNodes, role: admin},
+	"talosctl edit":                    {target: talosNodes, role: admin},
+	"talosctl etcd forfeit-leadership": {target: talosNodes, role: admin},
+	"talosctl etcd remove-member":      {target: talosNodes, role: admin},
+	"talosctl etcd alarm disarm":       {target: talosNodes, role: operator},
+	"talosctl etcd defrag":             {target: talosNodes, role: operator},
 	"talosctl gen":                     {target: noCluster},
-	"talosctl get machineconfig":       {target: talosNodes, effect: reads, isDeniedByOmni: true},
-	"talosctl image remove":            {target: talosNodes, isDeniedByOmni: true},
-	"talosctl kubeconfig":              {target: kubeconfigFile, isDeniedByOmni: true},
-	"talosctl patch":                   {target: talosNodes, isDeniedByOmni: true},
-	"talosctl reset":                   {target: talosNodes, isDeniedByOmni: true},
-	"talosctl rollback":                {target: talosNodes, isDeniedByOmni: true},
+	"talosctl get machineconfig":       {target: talosNodes, effect: reads, role: admin},
+	"talosctl image remove":            {target: talosNodes, role: admin},
+	"talosctl kubeconfig":              {target: kubeconfigFile, role: admin},
+	"talosctl patch":                   {target: talosNodes, role: admin},
+	"talosctl reboot":                  {target: talosNodes, role: operator},
+	"talosctl reset":                   {target: talosNodes, role: admin},
+	"talosctl rollback":                {target: talosNodes, role: admin},
+	"talosctl service kubelet restart": {target: talosNodes, role: operator},
+	"talosctl shutdown":                {target: talosNodes, role: operator},
 
 	"vipctl":                {target: wholeCluster},
 	"vipctl agent":          {target: noCluster},
@@ -66,6 +69,8 @@ var behaviors = map[string]behavior{
 	"vipctl doctor explain": {target: noCluster},
 	"vipctl etcd":           {target: wholeCluster, effect: reads},
 	"vipctl etcd verify":    {target: noCluster},
+	"vipctl failover":       {target: wholeCluster, role: operator},
+	"vipctl failover-test":  {target: wholeCluster, role: operator},
 	"vipctl lab":            {target: noCluster},
 	"vipctl lint":           {target: noCluster},
 	"vipctl monitor":        {target: wholeCluster, effect: reads},
@@ -75,6 +80,7 @@ var behaviors = map[string]behavior{
 	"vipctl power status":   {target: powerController, effect: reads},
 	"vipctl power test":     {target: wholeCluster, effect: reads},
 	"vipctl recover":        {target: unfinishedRun},
+	"vipctl roll":           {target: wholeCluster, role: operator},
 	"vipctl runs":           {target: noCluster},
 	"vipctl selftest":       {target: noCluster},
 }

@@ -309,7 +309,7 @@ func checkFastFailoverAccess(f *factory.Factory) error {
 		return usererr.WithHint(
 			usererr.Refusef("--fast-failover requires the os:admin role to revoke etcd leases, but context %s has %s",
 				cfg.Context, strings.Join(cfg.Roles(), ", ")),
-			`create an admin talosconfig with "talosctl -n NODE config new FILE --roles os:admin" and pass it with --talosconfig`)
+			"pass a talosconfig that has the os:admin role with --talosconfig")
 	}
 	return nil
 }
