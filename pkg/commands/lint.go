@@ -51,7 +51,8 @@ instead of files. The "document" style requires Talos 1.12 or later. The
 "legacy" style works with every version, and is selected by an older --talos.
 
 The exit code is 3 if an error is found, and 2 if a file is not valid YAML.
-See docs/lint.md for a description of each rule.`,
+For a description of each rule, see
+https://github.com/vipctl/vipctl/blob/main/docs/lint.md`,
 		Example: `  vipctl lint controlplane.yaml worker.yaml
   vipctl lint clusterconfig/ ~/.talos/config
   vipctl lint controlplane.yaml --config-patch @patch.yaml

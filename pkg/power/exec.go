@@ -49,7 +49,7 @@ func (c execSession) readState(ctx context.Context) (State, error) {
 	}
 	words := strings.Fields(strings.ToLower(out))
 	if len(words) == 0 || (words[len(words)-1] != "on" && words[len(words)-1] != "off") {
-		return State{}, &rejectedError{`the output of statusCommand does not end with "on" or "off"` + detail, "see docs/power.md for the expected output"}
+		return State{}, &rejectedError{`the output of statusCommand does not end with "on" or "off"` + detail, "for the expected output, see " + guide}
 	}
 	return State{On: words[len(words)-1] == "on", CanOn: true, CanOff: true}, nil
 }

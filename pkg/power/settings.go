@@ -12,6 +12,8 @@ import (
 	"strings"
 )
 
+const guide = "https://github.com/vipctl/vipctl/blob/main/docs/power.md"
+
 // Settings describes how to reach a power controller, excluding the password. Each driver accepts only the
 // keys listed in its entry in the drivers table.
 type Settings struct {
@@ -111,7 +113,7 @@ func (s Settings) Check(password bool) error {
 		if !slices.Contains(d.required, key) && !slices.Contains(d.optional, key) {
 			return &SettingsError{
 				fmt.Sprintf("has %s set, which the %s driver does not support", key, d.name),
-				"see docs/power.md for an example of each driver",
+				"for an example of each driver, see " + guide,
 			}
 		}
 	}

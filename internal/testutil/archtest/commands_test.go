@@ -40,3 +40,23 @@ func TestSuggestedCommandsHaveRequiredFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// The user of a binary has no docs directory.
+func TestMessagesLinkToGuidesByURL(t *testing.T) {
+	localGuide := regexp.MustCompile(`(?m)^[^/\n]*\bdocs/[a-z-]+\.md`) // neither in a comment nor in a URL
+	for _, dir := range []string{"cmd", "internal", "pkg"} {
+		err := fs.WalkDir(os.DirFS(root), dir, func(name string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+				return err
+			}
+			data, err := os.ReadFile(path.Join(root, name))
+			if line := localGuide.Find(data); line != nil {
+				t.Errorf("%s: %s", name, line)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -21,8 +21,8 @@ func newAgentCommand(f *factory.Factory) *cobra.Command {
 		Long: `agent moves the VIP to the next node when the VIP owner crashes, without waiting
 for that node's etcd lease to expire. A failover then takes seconds instead of
 up to a minute. A failover is slower if the VIP owner is also the etcd leader,
-because etcd must elect a new leader first. See docs/measurements.md for
-measured times.
+because etcd must elect a new leader first. For measured times, see
+https://github.com/vipctl/vipctl/blob/main/docs/measurements.md
 
 Run the agent on every control plane node. Only the agent on the etcd leader
 moves the VIP. The agent authenticates with the node's etcd client certificate,
@@ -35,7 +35,8 @@ a dead node's kube-apiserver, so that clients behind KubePrism reconnect.
 
 $VIPCTL_AGENT_STOP_DELAY, such as 10s, keeps the agent running after SIGTERM.
 
-To install the agent, see docs/failover.md.`,
+To install the agent, see
+https://github.com/vipctl/vipctl/blob/main/docs/failover.md`,
 		Example: `  vipctl agent
   vipctl agent --listen :9634`,
 		Args: cobrautil.NoArgs,

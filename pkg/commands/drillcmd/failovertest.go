@@ -66,7 +66,8 @@ Ctrl-C exits immediately.
 The shutdown and hard modes use the node's power controller in the config file.
 If vipctl crashes, a background process powers the node back on. Without a
 controller, the hard mode tells you when to cut and restore the power, which
-requires a terminal and no --yes. See docs/safety.md for the other safeguards.`,
+requires a terminal and no --yes. For the other safeguards, see
+https://github.com/vipctl/vipctl/blob/main/docs/safety.md`,
 		Example: `  # Try it in a local lab, without a cluster
   vipctl lab run --lease-ttl 5s -- vipctl failover-test -m graceful,hard --yes
 

@@ -96,7 +96,7 @@ func printNoControllers(f *factory.Factory) {
 	} else {
 		f.Streams.Errorf("No power controllers are configured in %s.", path)
 	}
-	f.Streams.Errorf("hint: see docs/power.md, or select a different file with --config")
+	f.Streams.Errorf("hint: select a different file with --config, or see https://github.com/vipctl/vipctl/blob/main/docs/power.md")
 }
 
 // printPowerStates queries the power controllers in parallel and prints their states. The exit code is 1 if

@@ -56,7 +56,8 @@ before it runs, and refuses a call that is unsafe or would take down another
 control plane node.
 
 Ctrl-C stops after the current node. A second Ctrl-C exits immediately.
-See docs/roll.md for more examples.`,
+For more examples, see
+https://github.com/vipctl/vipctl/blob/main/docs/roll.md`,
 		Example: `  # Preview, then reboot all control plane nodes
   vipctl roll --all --dry-run
   vipctl roll --all
