@@ -66,6 +66,8 @@ func (s *AnalyzedSymptom) firstEvent() *Symptom {
 	first := NewReport(s.d).Add(&Type{Check: s.Check}, event.Nodes...)
 	by, isKill := event.KilledBy()
 	switch {
+	case event.Log != cluster.KernelLog:
+		first.With("log", event.Log).Fix = append(timeoutFix(event.Line), "Read the {log} log:", "$ talosctl -n {address} logs {log}")
 	case !isKill:
 		first.Fix = slices.Concat(FaultFixes[event.Fault()], timeoutFix(event.Line))
 	case by == evidence.CgroupLimit:

@@ -2,6 +2,7 @@ package evidence
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -29,16 +30,27 @@ const (
 
 const (
 	maxEvents = 2
+	// strongWeight is the weight that an event needs to be shown next to a better one.
+	strongWeight = 4
+	newPeriod    = time.Hour
 	// A message began around a failure if it was first logged from leadTime before the failure until lagTime after it.
 	leadTime, lagTime = 3 * time.Minute, 30 * time.Second
 	// bootTime is how long the kernel and Talos log errors about the devices and the network of a working machine.
 	bootTime = time.Minute
 )
 
+// nodeProcesses matches the start of the names of the processes that the control plane needs.
+const nodeProcesses = `(etcd|kubelet|containerd|runc|kube-(apiserver|controller|scheduler)|machined|apid|trustd|init)`
+
 var (
-	anyKill = text.LazyRegexp(`(?i)out of memory|oom[-_](kill|reaper)|SIGKILL to cgroup`)
+	anyKill = text.LazyRegexp(`cgroup out of memory|oom[-_](kill|reaper)`)
 	// harmfulKill omits the kills within the limit of a user's pod, and the other lines of the kernel's report.
-	harmfulKill = text.LazyRegexp(`^Out of memory|SIGKILL to cgroup|cgroup out of memory.*\((etcd|kubelet|containerd|kube-[acs]|machined|apid|init)`)
+	harmfulKill = text.LazyRegexp(`^Out of memory|SIGKILL to cgroup|cgroup out of memory.*\(` + nodeProcesses)
+	// aboutProcess matches the kernel's messages about one process, such as a segmentation fault.
+	aboutProcess     = text.LazyRegexp(`^(traps: )?\S+\[\d+\]`)
+	aboutNodeProcess = text.LazyRegexp(`^(traps: )?` + nodeProcesses)
+	// chatter matches what the kernel logs about the firmware, optical drives and the pods of a working node.
+	chatter = text.LazyRegexp(`^(ACPI (BIOS )?(Error|Warning)|perf: |audit|overlayfs: .*in-use|cni\d|veth|lxc)|\bsr\d\b`)
 	// clientError matches the messages in which Talos reports the failure itself, or a request that failed because of it.
 	clientError = text.LazyRegexp(`^\[talos\] (service\[|task |phase |\w+ sequence|error running phase)|etcdserver: |` +
 		`k8s\.(Node(Apply|Status)|Endpoint|ManifestApply|KubeletStaticPod)Controller|kubeaccess\.|cluster\.Kubernetes|network\.Operator`)
@@ -60,7 +72,7 @@ func (g Group) layer() layer {
 		return linkLayer
 	case runtimeCrash().MatchString(g.Line):
 		return talosLayer
-	case anyKill().MatchString(g.Line), clientError().MatchString(g.Line), logline.IsResetReason(g.Line):
+	case clientError().MatchString(g.Line), isUnrelatedToControlPlane(g.Line):
 		return noLayer
 	case logline.IsFromTalos(g.Line), pullFailure().MatchString(g.Line):
 		return talosLayer
@@ -69,15 +81,35 @@ func (g Group) layer() layer {
 	}
 }
 
+func isUnrelatedToControlPlane(kernelMessage string) bool {
+	if aboutProcess().MatchString(kernelMessage) {
+		return !aboutNodeProcess().MatchString(kernelMessage)
+	}
+	return anyKill().MatchString(kernelMessage) || chatter().MatchString(kernelMessage) || logline.IsResetReason(kernelMessage)
+}
+
 // event is a message that may explain a failure.
 type event struct {
 	Group
 	// isClose is true if the message began around the failure. Otherwise it only still repeats.
 	isClose bool
+	// isNew is true if the message began within newPeriod.
+	isNew bool
 }
 
-// isStrong reports whether the event is worth showing next to a better one.
-func (e event) isStrong() bool { return e.isClose || e.layer() < kernelLayer }
+// weight counts the signs that the event is related to the failure. A node logs single warnings at any time, and some
+// errors for as long as it runs.
+func (e event) weight() (weight int) {
+	if e.layer() < kernelLayer {
+		return math.MaxInt
+	}
+	for _, isSign := range []bool{e.isClose, e.isClose || e.isNew, e.isRepetition(), e.Level != cluster.LogWarning} {
+		if isSign {
+			weight++
+		}
+	}
+	return weight
+}
 
 // RecentEvents returns the few messages of the nodes that can explain a failure of unknown cause, the likeliest first. Without
 // nodes, it considers all nodes. The source is that of the failing component, or nil.
@@ -106,14 +138,14 @@ func (l *Logs) RecentEvents(source *Source, nodes []string) (events []Group) {
 	var candidates []event
 	for _, g := range merge(groups) {
 		if !isBackground[g.identity()] {
-			candidates = append(candidates, event{Group: g, isClose: isClose[g.identity()]})
+			candidates = append(candidates, event{Group: g, isClose: isClose[g.identity()], isNew: l.snapshot.TakenAt.Sub(g.First) < newPeriod})
 		}
 	}
 	slices.SortStableFunc(candidates, compareEvents)
-	candidates = slices.CompactFunc(candidates, func(a, b event) bool { return a.layer() == b.layer() }) // one incident has many lines
-	for i, e := range candidates[:min(len(candidates), maxEvents)] {
-		isConsequence := i > 0 && (e.Secondary || e.layer() == kubeletLayer)
-		if i == 0 || (e.isStrong() && !isConsequence) {
+	for i, e := range candidates {
+		isSameIncident := slices.ContainsFunc(events, func(shown Group) bool { return shown.layer() == e.layer() })
+		isConsequence := e.Secondary || e.layer() == kubeletLayer
+		if i == 0 || (len(events) < maxEvents && e.weight() >= strongWeight && !isSameIncident && !isConsequence) {
 			events = append(events, e.Group)
 		}
 	}
@@ -123,9 +155,12 @@ func (l *Logs) RecentEvents(source *Source, nodes []string) (events []Group) {
 // compareEvents keeps the order of equal events, of which the first to occur is the likeliest cause.
 func compareEvents(a, b event) int {
 	return cmp.Or(
-		compareTrueFirst(a.isStrong(), b.isStrong()),
+		cmp.Compare(b.weight(), a.weight()),
+		compareTrueFirst(a.isClose, b.isClose),
 		compareTrueFirst(!a.Secondary, !b.Secondary),
 		cmp.Compare(a.layer(), b.layer()),
+		cmp.Compare(len(b.Nodes), len(a.Nodes)),
+		compareTrueFirst(a.isRepetition(), b.isRepetition()),
 		compareTrueFirst(a.isCritical(), b.isCritical()),
 		cmp.Compare(severity(b.Level), severity(a.Level)),
 	)
@@ -193,10 +228,13 @@ func (l *Logs) beganAround(n *cluster.Node, g Group, onsets []time.Time) bool {
 	})
 }
 
+// isRepetition reports whether the group is more than the lines of one incident.
+func (g Group) isRepetition() bool { return g.Last.Sub(g.First) > 5*time.Second }
+
 // stillRepeats reports whether an unmerged group was logged more than once, and has not stopped.
 func (l *Logs) stillRepeats(n *cluster.Node, g Group) bool {
 	endedWithBoot := g.Last.Sub(n.BootTime.Value) < bootTime
-	return g.Last.Sub(g.First) > time.Second && l.snapshot.TakenAt.Sub(g.Last) < ongoingWindow && !endedWithBoot
+	return g.isRepetition() && l.snapshot.TakenAt.Sub(g.Last) < ongoingWindow && !endedWithBoot
 }
 
 // KilledBy returns what killed a process according to the message, if it reports an OOM kill.

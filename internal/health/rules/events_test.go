@@ -46,6 +46,8 @@ func TestProblemOfUnknownCauseShowsRecentEvents(t *testing.T) {
 		lockup    = "watchdog: BUG: soft lockup - CPU#1 stuck for 26s! [kworker/1:2:211]"
 		usb       = "usb 1-1: device descriptor read/64, error -71"
 		linkDown  = "e1000e 0000:00:1f.6 eno1: NIC Link is Down"
+		tcpMemory = "TCP: out of memory -- consider tuning tcp_mem"
+		segfault  = "[88213]: segfault at 10 error 4"
 		podKill   = "Memory cgroup out of memory: Killed process 4406 (java) total-vm:9913040kB"
 		shimKill  = "Memory cgroup out of memory: Killed process 4406 (containerd) total-vm:9913040kB"
 		talosKill = "[talos] Sending SIGKILL to cgroup"
@@ -78,8 +80,15 @@ func TestProblemOfUnknownCauseShowsRecentEvents(t *testing.T) {
 		{
 			name:    "a lost link comes first",
 			changes: []snap.Change{kernelLog(2, logged("emerg", lockup, before), logged("info", linkDown, before))},
-			want:    []string{linkDown, lockup}, wantFix: "NIC",
+			want:    []string{linkDown}, wantFix: "NIC",
 		},
+		{
+			name:    "a repeated message hides a single one",
+			changes: []snap.Change{kernelLog(2, logged("err", usb, before), logged("info", tcpMemory, before, onset, time.Minute))},
+			want:    []string{tcpMemory},
+		},
+		{name: "a crash of a user's process", changes: []snap.Change{kernelLog(2, logged("info", "php-fpm"+segfault, before))}},
+		{name: "a crash of a service", changes: []snap.Change{kernelLog(2, logged("info", "etcd"+segfault, before))}, want: []string{"etcd" + segfault}},
 		{name: "a kill within the limit of a user's pod", changes: []snap.Change{kernelLog(2, logged("err", podKill, repeatedly...))}},
 		{
 			name: "a kill within the limit of a service", changes: []snap.Change{kernelLog(2, logged("err", shimKill, before))},

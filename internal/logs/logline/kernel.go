@@ -8,6 +8,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/logs/logparse"
 	"github.com/vipctl/vipctl/internal/logs/redact"
+	"github.com/vipctl/vipctl/internal/util/text"
 )
 
 const (
@@ -87,6 +88,10 @@ func isContinuationLine(facility, message string) bool {
 // IsFromTalos reports whether Talos wrote a message of the kernel log.
 func IsFromTalos(message string) bool { return strings.HasPrefix(message, talosPrefix) }
 
+// kernelWarning matches the words with which the kernel reports a lost device, an exhausted resource or a dropped packet, at any level.
+var kernelWarning = text.LazyRegexp(`(?i) down|\b(bad|full|out of|limit .*reached|too many|exceeded|exhausted|overflow|rejected|denied|dropp(ed|ing)|flooding|` +
+	`lost|timed out|timeout,|stall(ed|s)?|blocked for|throttled|unstable|corrupt\w*|read-only|duplicate|cannot|can't|unable to)\b`)
+
 // kernelSeverity returns the severity of a kernel message. Drivers report failures at any level, and the kernel
 // prints stack traces and register dumps as warnings.
 func kernelSeverity(level, message string) logparse.Severity {
@@ -97,7 +102,7 @@ func kernelSeverity(level, message string) logparse.Severity {
 		return logparse.Failure
 	case level == "warning:" && IsDiskError(message):
 		return logparse.Failure
-	case level == "warning:" && isProse(message), IsResetReason(message), strings.Contains(strings.ToLower(message), " down"):
+	case level == "warning:" && isProse(message), IsResetReason(message), kernelWarning().MatchString(message):
 		return logparse.Warning
 	default:
 		return logparse.Info
