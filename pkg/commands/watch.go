@@ -41,11 +41,13 @@ func watchOwner(ctx context.Context, f *factory.Factory) error {
 			}
 		}
 		write := newEventWriter(f, format, first)
-		err = ownerwatch.New(o, func(e report.OwnershipEvent) error {
+		watch := ownerwatch.New(o, func(e report.OwnershipEvent) error {
 			// A full pipe must not block Ctrl-C.
 			_, err := factory.RunInterruptibly(reading.Done(), func() (any, error) { return nil, write(e) })
 			return err
-		}).Run(reading, first)
+		})
+		watch.MergesMoves = f.IsTableOutput()
+		err = watch.Run(reading, first)
 	}
 	switch {
 	case ctx.Err() != nil:

@@ -53,24 +53,21 @@ func TestWatch(t *testing.T) {
 			{
 				name: "the owner releases the VIP",
 				do:   func() { nodes[0].ReleaseVIP(factorytest.TheVIP) },
+				wait: 2 * time.Second,
 				want: `^10.5.0.50 - Down`,
 			},
 			{
 				name: "another node acquires the VIP",
 				do:   func() { nodes[1].AcquireVIP(factorytest.TheVIP) },
-				want: `^10.5.0.50 cp-2 .*cp-1.* 0\.1s`,
+				want: `^10.5.0.50 cp-2 .*cp-1.* 2\.1s`,
 			},
 			{name: "an unrelated address is ignored", do: func() { nodes[1].AddAddress("10.5.0.77/32") }, want: ""},
-			{
-				name: "a second node acquires the VIP",
-				do:   func() { nodes[2].AcquireVIP(factorytest.TheVIP) },
-				want: `^10.5.0.50 cp-2,cp-3 Disputed`,
-			},
+			{name: "a second node acquires the VIP", do: func() { nodes[2].AcquireVIP(factorytest.TheVIP) }, want: ""},
 			{
 				name: "two nodes own the VIP for two seconds",
 				do:   func() {},
 				wait: 2 * time.Second,
-				want: `^10.5.0.50 cp-2,cp-3 Split`,
+				want: `^10.5.0.50 multi Split.* cp-2 and cp-3 `,
 			},
 			{
 				name: "the second owner releases the VIP",
@@ -134,6 +131,65 @@ func TestWatch(t *testing.T) {
 			t.Errorf("Ctrl-C: exit code %d, stderr %q; want 130 and only the warning about the proxy", code, h.Err)
 		}
 	})
+}
+
+func TestWatchPrintsOneAlignedRowForEachChange(t *testing.T) {
+	type step func(nodes []*talostest.Node)
+	acquire := func(i int) step { return func(nodes []*talostest.Node) { nodes[i].AcquireVIP(factorytest.TheVIP) } }
+	release := func(i int) step { return func(nodes []*talostest.Node) { nodes[i].ReleaseVIP(factorytest.TheVIP) } }
+	hang := func(i int) step { return func(nodes []*talostest.Node) { nodes[i].SetResponseHook(talostest.Hang) } }
+	for _, tt := range []struct {
+		name   string
+		before step
+		steps  []step // 0.3s apart
+		want   []string
+	}{
+		{name: "the release comes first", steps: []step{release(0), acquire(1)}, want: []string{"^Owned", `^Failed over from cp-1 after 0\.3s$`}},
+		{name: "the acquisition comes first", steps: []step{acquire(1), release(0)}, want: []string{"^Owned", "^Failed over from cp-1$"}},
+		{
+			name: "another node is down", before: hang(2), steps: []step{release(0), acquire(1)},
+			want: []string{"^Owned", "^cp-3 is unreachable", `^Failed over from cp-1 after 0\.3s$`},
+		},
+		{
+			name: "an agent moves the VIP before the crash is detected", steps: []step{hang(0), acquire(1)},
+			want: []string{"^Owned", "^cp-1 is unreachable", `^Failed over from cp-1 after 0\.\ds$`},
+		},
+		{name: "the owner returns", steps: []step{release(0), acquire(0)}, want: []string{"^Owned", "^Down", "^cp-1 owns"}},
+		{name: "a brief second owner", steps: []step{acquire(1), release(1)}, want: []string{"^Owned", "^Disputed: cp-1 and cp-2", "^cp-1 owns"}},
+		{name: "a split brain at the start", before: acquire(1), want: []string{"^Split brain: cp-1 and cp-2"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := newHarness(t)
+				nodes := h.SetUpCluster()
+				if tt.before != nil {
+					tt.before(nodes)
+				}
+				end := startWatch(t, h)
+				for h.Out.String() == "" {
+					time.Sleep(100 * time.Millisecond)
+				}
+				if tt.before != nil {
+					time.Sleep(10 * time.Second)
+				}
+				for _, do := range tt.steps {
+					do(nodes)
+					time.Sleep(300 * time.Millisecond)
+				}
+				time.Sleep(10 * time.Second)
+				end()
+				lines := strings.Split(strings.TrimSpace(h.Out.String()), "\n")
+				if len(lines) != 1+len(tt.want) {
+					t.Fatalf("want %d rows:\n%s", len(tt.want), h.Out)
+				}
+				for i, want := range tt.want {
+					if event := lines[1+i][strings.Index(lines[0], "EVENT"):]; !regexp.MustCompile(want).MatchString(event) {
+						t.Errorf("the EVENT column of row %d does not match %s:\n%s", i+1, want, h.Out)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestWatchInJSON(t *testing.T) {

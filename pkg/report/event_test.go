@@ -106,3 +106,17 @@ func TestInitialEvents(t *testing.T) {
 		}
 	}
 }
+
+func TestEventTableRepeatsItsHeaderForALongerName(t *testing.T) {
+	var screen bytes.Buffer
+	table := NewEventTable(Style{}, &Ownership{}, false)
+	for _, owner := range []string{"cp-1", "control-plane-4"} {
+		if err := table.Write(&screen, NewSighted(sampleTime, "10.5.0.50", vip.Verdict{Ownership: vip.Owned, Owners: []string{owner}})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	lines := strings.Split(strings.TrimSpace(screen.String()), "\n")
+	if len(lines) != 4 || strings.Index(lines[2], "EVENT") != strings.Index(lines[3], "Failed over") {
+		t.Errorf("want each row below a header that fits:\n%s", &screen)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,17 +46,17 @@ func NewEventTable(style Style, first *Ownership, wide bool) *EventTable {
 	return t
 }
 
-// Write prints the row of an event in one write. The first call also prints the header.
+// Write prints the row of an event in one write. It prints the header first, and again if a new node or VIP widens a column.
 func (t *EventTable) Write(w io.Writer, e OwnershipEvent) error {
-	at, header := e.At.Local().Format(t.timeFormat), ""
-	if !t.hasHeader {
-		header = t.renderRow(padRight("TIME", len(at)), "VIP", "OWNER", "EVENT")
-		t.hasHeader = true
-	}
 	message := cmp.Or(t.trackOwner(&e), e.message())
 	owner := ownerCell(e.Owners)
 	if current := t.tenures[e.VIP]; current.owner != "" && current.endedAt.IsZero() {
 		owner = current.owner // a probe result carries no owner
+	}
+	at, header := e.At.Local().Format(t.timeFormat), ""
+	if !t.hasHeader || len(e.VIP) > t.vipWidth || len(owner) > t.ownerWidth {
+		t.hasHeader, t.vipWidth, t.ownerWidth = true, max(t.vipWidth, len(e.VIP)), max(t.ownerWidth, len(owner))
+		header = t.renderRow(padRight("TIME", len(at)), "VIP", "OWNER", "EVENT")
 	}
 	_, err := io.WriteString(w, header+t.renderRow(at, cmp.Or(e.VIP, "-"), owner, message))
 	return err
@@ -88,10 +89,26 @@ func (t *EventTable) trackOwner(e *OwnershipEvent) string {
 	if last.owner == "" || last.owner == e.Owner {
 		return ""
 	}
-	if last.endedAt.IsZero() {
-		return "Failed over from " + last.owner
+	if unowned := e.timeWithoutOwner(last.endedAt); unowned >= time.Millisecond {
+		return fmt.Sprintf("Failed over from %s after %s", last.owner, text.Estimate(unowned))
 	}
-	return fmt.Sprintf("Failed over from %s after %s", last.owner, text.Estimate(e.At.Sub(last.endedAt)))
+	return "Failed over from " + last.owner
+}
+
+// timeWithoutOwner returns for how long the VIP had no owner before the change that completes a move. lostAt is when the
+// previous owner lost the VIP, or zero if no earlier event has shown that.
+func (e *OwnershipEvent) timeWithoutOwner(lostAt time.Time) time.Duration {
+	previousChange := e.At
+	if e.SinceSeconds != nil {
+		previousChange = e.At.Add(-toDuration(*e.SinceSeconds))
+	}
+	if slices.Contains(e.PreviousOwners, e.Owner) { // the new owner has had the VIP since the previous change
+		return previousChange.Sub(cmp.Or(lostAt, previousChange))
+	}
+	if len(e.PreviousOwners) == 0 {
+		lostAt = cmp.Or(lostAt, previousChange)
+	}
+	return e.At.Sub(cmp.Or(lostAt, e.At))
 }
 
 // Line renders the event on its own, with a full timestamp and without a trailing newline.
@@ -122,6 +139,13 @@ func (e *OwnershipEvent) message() string {
 	case EventLeft:
 		return fmt.Sprintf("%s (%s) left the control plane", e.Node, e.Address)
 	}
+	if len(e.Owners) > 1 {
+		label := "Disputed"
+		if e.Verdict == string(vip.SplitBrain) {
+			label = "Split brain"
+		}
+		return label + ": " + text.List(e.Owners) + " own the VIP"
+	}
 	if e.Ownership != nil && len(e.Ownership.VIPs) == 1 {
 		return describeVIPStatus(e.Ownership.VIPs[0])
 	}
@@ -130,11 +154,19 @@ func (e *OwnershipEvent) message() string {
 		return fmt.Sprintf("%s owns the VIP", e.Owner)
 	case vip.Unowned:
 		return statusUnowned
-	case vip.SplitBrain:
-		return statusSplitBrain
 	default:
 		return upperFirst(e.Verdict) + ": " + e.Reason
 	}
 }
 
-func ownerCell(names []string) string { return cmp.Or(strings.Join(names, ","), "-") }
+// ownerCell returns the text of the OWNER column, which has room for one name. The message names several owners.
+func ownerCell(names []string) string {
+	switch len(names) {
+	case 0:
+		return "-"
+	case 1:
+		return names[0]
+	default:
+		return "multi"
+	}
+}

@@ -9,7 +9,7 @@ import (
 
 // Tracker tracks the verdict on one VIP while all nodes are watched. The zero value is ready to use.
 type Tracker struct {
-	// Verdict is the current verdict.
+	// Verdict is the current verdict. A split brain that is set before the first call to Next needs no confirmation.
 	Verdict Verdict
 	// Since is when the current verdict began. It is zero for the first verdict.
 	Since time.Time
@@ -38,6 +38,8 @@ func (t *Tracker) Next(at time.Time, witnesses []Witness) *Change {
 		earlier := Verdict{}
 		if at.Sub(t.twoOwnersSince()) >= ResampleAfter {
 			earlier = now
+		} else if t.Verdict.Ownership == SplitBrain && t.Since.IsZero() { // the initial verdict
+			earlier = t.Verdict
 		}
 		now = Confirm(earlier, now)
 	}

@@ -35,7 +35,10 @@ const (
 type Watch struct {
 	// Probe returns why a VIP is not serving, or "" if it is. It is nil if the VIPs cannot be probed from this machine.
 	Probe func(context.Context, netip.Addr) string
+	// MergesMoves omits the brief state between two owners, which is of interest to programs but not to people.
+	MergesMoves bool
 
+	moves         moveFilter
 	observer      *observer.Observer
 	loop          *eventloop.Loop
 	nodes         map[string]*watchedNode // by name
@@ -74,6 +77,9 @@ func (w *Watch) Run(ctx context.Context, initial *checks.Assessment) error {
 	w.nextDiscovery = time.Now().Add(DiscoveryInterval)
 	for _, v := range initial.VIPs {
 		w.addVIP(ctx, initial.Snapshot, v.Addr)
+		if v.Verdict == vip.SplitBrain { // already confirmed
+			w.vips[v.Addr].Verdict = vip.Verdict{Ownership: v.Verdict, Owners: slices.Sorted(slices.Values(v.Owners))}
+		}
 	}
 	w.syncNodes(ctx, initial.Snapshot, time.Now()) // discard the events, which would repeat the initial state
 	if err := w.emit(report.NewInitialEvents(report.NewOwnership(initial))); err != nil {
@@ -104,6 +110,9 @@ func (w *Watch) Handle(ctx context.Context, input any) error {
 }
 
 func (w *Watch) emit(events []report.OwnershipEvent) error {
+	if w.MergesMoves {
+		events = w.moves.apply(events, time.Now())
+	}
 	for _, e := range events {
 		e.Context = w.contextName
 		if err := w.write(e); err != nil {
@@ -113,9 +122,9 @@ func (w *Watch) emit(events []report.OwnershipEvent) error {
 	return nil
 }
 
-// NextTick implements eventloop.Handler. It returns the earliest time at which a verdict must be evaluated again.
+// NextTick implements eventloop.Handler. It returns the earliest time at which a verdict or a withheld event is due.
 func (w *Watch) NextTick() time.Time {
-	var earliest time.Time
+	earliest := w.moves.due()
 	for _, t := range w.vips {
 		if due := t.Due(); !due.IsZero() && (earliest.IsZero() || due.Before(earliest)) {
 			earliest = due
