@@ -154,7 +154,7 @@ func TestTimelineReadsVIPMoves(t *testing.T) {
 			if strings.HasPrefix(args, "--save") {
 				stdout, stderr, _ = vipctl(t, "doctor --since 1h --from "+path)
 			}
-			if want := "moved from cp-2 to cp-1 (downtime 3s)"; !strings.Contains(stdout, want) {
+			if want := "moved from cp-2 to cp-1 (no owner for 3s)"; !strings.Contains(stdout, want) {
 				t.Errorf("doctor %s: want %q\n%s%s", args, want, stdout, stderr)
 			}
 		})

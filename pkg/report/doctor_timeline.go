@@ -67,8 +67,8 @@ func formatTimelineEntry(e checks.TimelineEntry, allNodes []string) string {
 // formatCountAndDuration describes how often and how long an entry occurred. It returns "" for a single moment.
 func formatCountAndDuration(e checks.TimelineEntry) string {
 	if e.Move != nil {
-		if downtime := formatMoveDowntime(*e.Move); downtime != "" {
-			return "downtime " + downtime
+		if unowned := formatMoveDowntime(*e.Move); unowned != "" {
+			return "no owner for " + unowned
 		}
 		return ""
 	}
