@@ -55,9 +55,9 @@ requires the os:admin role and changes nothing.
 unreachable or recovers. Add -o wide for full timestamps. Press Ctrl-C to stop
 (exit code 130).
 
---history lists past owner changes and their downtime from the node logs, oldest
-first. Logs from earlier boots require the os:admin role and Talos 1.12 or
-later. An owner that no log confirms is marked with a question mark.`,
+--history lists past owner changes and the time without an owner from the node
+logs, oldest first. Logs from earlier boots require the os:admin role and Talos
+1.12 or later. An owner that no log confirms is marked with a question mark.`,
 		Example: `  vipctl owner
   vipctl owner -o wide
   vipctl owner -o name

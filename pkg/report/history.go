@@ -137,14 +137,18 @@ func (v *VIPHistory) overviewGrid(logsBegin *time.Time) Grid {
 }
 
 func (v *VIPHistory) moveGrid() Grid {
-	g := newGrid("TIME", "FROM", "TO", "DOWNTIME", "REASON")
+	g := newGrid("TIME", "FROM", "TO", "NO OWNER", "REASON")
 	for _, m := range v.Moves {
 		downtime := cmp.Or(formatMoveDowntime(m), "unknown")
 		g.addRow(formatLocalTime(&m.At), formatMoveNode(m.From, m.PerhapsFrom), formatMoveNode(m.To, m.PerhapsTo), downtime, m.Reason)
 	}
 	if n, from := v.findRecurringMoveTime(); n > 0 {
-		g.Footer = []string{fmt.Sprintf("%d of %d VIP owner changes happened shortly after %s. Check for a scheduled job, such as a backup.",
-			n, len(v.Moves), from)}
+		g.addFooter(fmt.Sprintf("%d of %d VIP owner changes happened shortly after %s. Check for a scheduled job, such as a backup.",
+			n, len(v.Moves), from))
+	}
+	if len(v.Moves) > 0 {
+		g.addFooter("NO OWNER is only the time without a VIP owner. Clients can lose the Kubernetes API for longer, " +
+			"as when the owner's kube-apiserver is down.")
 	}
 	return g.withoutColumnIfEmpty("REASON")
 }
@@ -192,7 +196,7 @@ func formatMoveDowntime(m vip.Move) string {
 	case m.GoneSeconds != nil || (m.OverlapSeconds != nil && *m.OverlapSeconds < vip.Handover.Seconds()):
 		return text.AtMost(vip.Handover).String()
 	case m.OverlapSeconds != nil:
-		return "none"
+		return "0s"
 	default:
 		return ""
 	}

@@ -3,6 +3,7 @@ package report
 import (
 	"bytes"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -168,4 +169,18 @@ func TestHistoryScreens(t *testing.T) {
 		out.WriteString("$ vipctl " + s.command + "\n" + render(t, s.style, s.format, s.doc) + "\n")
 	}
 	golden.Compare(t, "testdata/history.txt", out.String())
+}
+
+// The logs show only which node had the address. Its kube-apiserver may have been down for much longer.
+func TestMovesClaimOnlyTheTimeWithoutAnOwner(t *testing.T) {
+	move := vip.Move{At: sampleTime, From: "cp-1", To: "cp-2", GoneSeconds: new(0.2)}
+	history := &OwnershipHistory{VIPs: []VIPHistory{{Moves: []vip.Move{move}}}}
+	for name, got := range map[string]string{
+		"owner --history": render(t, Style{}, Table, history), "owner --history -o wide": render(t, Style{}, Wide, history),
+		"doctor --since": formatCountAndDuration(checks.TimelineEntry{Move: &move}),
+	} {
+		if got = strings.ToLower(got); strings.Contains(got, "downtime") || !strings.Contains(got, "no owner") {
+			t.Errorf("%s presents the time without an owner as downtime:\n%s", name, got)
+		}
+	}
 }
