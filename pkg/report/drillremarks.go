@@ -45,6 +45,9 @@ func (r *DrillReport) conclusionLines() []string {
 		return slices.Concat(r.remarks(Drill.explanationLines), r.remarks(Drill.briefOutageLines))
 	}
 	answer := r.conclude().briefAnswer
+	if answer != "" && slices.ContainsFunc(r.Drills, Drill.wouldBenefitFromAgents) {
+		answer += " " + leaseExplanation
+	}
 	for _, explanation := range r.remarksOn([]Drill{mostSevere(r.Drills)}, Drill.explanationLines) {
 		answer = strings.TrimSpace(answer + " " + explanation)
 	}
@@ -342,7 +345,7 @@ func (d Drill) leaseLines() []string {
 	return []string{leaseExplanation}
 }
 
-const leaseExplanation = "After a crash or power cut, Talos moves the VIP only when the failed node's etcd lease expires."
+const leaseExplanation = "After a crash or power cut, Talos waits for the failed node's etcd lease to expire."
 
 func (d Drill) hasMoved() bool { return d.NewOwner != "" && d.NewOwner != d.OldOwner }
 

@@ -283,3 +283,18 @@ func TestReportNamesARejectedCertificate(t *testing.T) {
 		}
 	}
 }
+
+func TestCrashIsExplainedOnce(t *testing.T) {
+	crash, overLimit, imprecise := passedDrill("hard", 62.5), passedDrill("hard", 62.5), passedDrill("hard", 62.5)
+	overLimit.Result, overLimit.Objective, overLimit.ObjectiveSeconds = chaos.ResultObjectiveMissed, "missed", 5
+	imprecise.Downtime.Seconds, imprecise.Downtime.UpperSeconds = nil, new(70.0)
+	for _, d := range []Drill{crash, overLimit, imprecise} {
+		for _, r := range []*DrillReport{runOf(d), runOf(passedDrill("graceful", 0.4), d, d)} {
+			for _, format := range []string{Table, Wide, Markdown, HTML} {
+				if got := renderText(t, format, r); strings.Count(got, "failed node's etcd lease") != 1 {
+					t.Errorf("%s does not give the reason once:\n%s", format, got)
+				}
+			}
+		}
+	}
+}
