@@ -9,7 +9,7 @@ import (
 
 // Unless the VIP is the cluster endpoint or in the SANs, Talos adds it to a node's certificate only after the node has acquired it.
 const (
-	rejectedCertificateCause  = "kubectl would have rejected the owner's certificate"
+	rejectedCertificateCause  = "For part of the downtime, kubectl would have rejected the owner's certificate."
 	rejectedCertificateAdvice = "To avoid rejected certificates, add the address that clients use to the kube-apiserver's certSANs on every node."
 )
 
@@ -20,10 +20,23 @@ func hasRejectedCertificate(o chaos.Outcome) bool {
 	return o.FaultAt > 0 && slices.ContainsFunc(o.Probes, func(p chaos.Probe) bool { return slices.ContainsFunc(p.Samples, isRejected) })
 }
 
-// certificateAdvice returns the fix for a rejected certificate, or "" if no drill had one.
-func (r *DrillReport) certificateAdvice() string {
-	if !slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.HasRejectedCertificate }) {
+// certificateCauses returns the lines on the rejected certificates of a drill, without their fixes.
+func (d Drill) certificateCauses() []string {
+	if !d.HasRejectedCertificate {
+		return nil
+	}
+	return []string{rejectedCertificateCause}
+}
+
+// certificateAdvice returns the fixes for the rejected certificates of the drills, or "" if there were none.
+func certificateAdvice(drills ...Drill) string {
+	if !slices.ContainsFunc(drills, func(d Drill) bool { return d.HasRejectedCertificate }) {
 		return ""
 	}
 	return rejectedCertificateAdvice
+}
+
+// certificateLines returns the causes and their fixes in one line.
+func (d Drill) certificateLines() []string {
+	return joinSentences(append(d.certificateCauses(), certificateAdvice(d))...)
 }

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -14,7 +13,8 @@ import (
 type conclusion struct {
 	// failure completes the headline if the downtime alone does not explain the result.
 	failure string
-	// answer and advice are for the HTML and Markdown reports, whose readers may never have used vipctl.
+	// answer and advice are for the HTML and Markdown reports, whose readers may never have used vipctl. advice omits
+	// the fix for a certificate, which applies to any finding.
 	answer, advice string
 	// briefAnswer is for the terminal. It is empty if a failure message or an explanation already gives the answer.
 	briefAnswer string
@@ -29,7 +29,6 @@ func (r *DrillReport) conclude() conclusion {
 	}
 	renderer := remedy.Renderer{Context: r.Context}
 	investigate := "To investigate, run: " + renderer.Command("vipctl doctor --since 1h")
-	investigate = strings.TrimSpace(r.certificateAdvice() + " " + investigate)
 	switch r.finding() {
 	case findingNormal:
 		return r.concludeNormal()
@@ -74,16 +73,18 @@ const seeAgentHelp = `see "vipctl agent --help".`
 
 func (r *DrillReport) concludeNormal() conclusion {
 	c := conclusion{answer: "Yes. This downtime is normal for Talos.", briefAnswer: "This is normal."}
-	c.advice = cmp.Or(r.certificateAdvice(), "No fix is needed.")
+	if certificateAdvice(r.Drills...) == "" {
+		c.advice = "No fix is needed."
+	}
 	if slices.ContainsFunc(r.Drills, Drill.exceedsPredictionWithinMargin) {
 		const reason = " The excess over the expected downtime is within the margin of error."
 		c.answer, c.briefAnswer = c.answer+reason, c.briefAnswer+reason
 	}
 	if slices.ContainsFunc(r.Drills, Drill.wouldBenefitFromAgents) {
-		c.briefAdvice = c.advice + " To cut crash downtime to about 1s, " + seeAgentHelp
-		c.advice += " If the downtime after a crash is too long for you, install the vipctl agent, which cuts it to about 1s: " + seeAgentHelp
+		c.briefAdvice = paragraph(c.advice, "To cut crash downtime to about 1s, "+seeAgentHelp)
+		c.advice = paragraph(c.advice, "If the downtime after a crash is too long for you, install the vipctl agent, which cuts it to about 1s: "+seeAgentHelp)
 	} else if !slices.ContainsFunc(r.Drills, Drill.isCrash) {
-		c.advice += " A crash was not tested, and can cause a longer downtime."
+		c.advice = paragraph(c.advice, "A crash was not tested, and can cause a longer downtime.")
 	}
 	return c
 }
@@ -98,8 +99,8 @@ func (r *DrillReport) concludeLimitTooStrict() conclusion {
 	}
 	if slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.hasMissedObjective() && d.wouldBenefitFromAgents() }) {
 		c.advice = "Raise the limit, or install the vipctl agent, which cuts the downtime after a crash to about 1s: " + seeAgentHelp
-	} else if fix := r.certificateAdvice(); fix != "" {
-		c.advice = fix + " Otherwise, raise the limit."
+	} else if certificateAdvice(r.Drills...) != "" {
+		c.advice = "If fixing the certificate is not enough, raise the limit."
 	}
 	return c
 }
@@ -130,6 +131,8 @@ func (r *DrillReport) explainPass() string {
 }
 
 // joinSentences returns one line with the sentences that are not empty, or no lines if all are empty.
-func joinSentences(sentences ...string) []string {
-	return optionalLine("", strings.Join(slices.DeleteFunc(sentences, isEmpty), " "))
+func joinSentences(sentences ...string) []string { return optionalLine("", paragraph(sentences...)) }
+
+func paragraph(sentences ...string) string {
+	return strings.Join(slices.DeleteFunc(sentences, isEmpty), " ")
 }

@@ -21,14 +21,21 @@ const maxClosingLines = 3
 // need all the lines.
 func (r *DrillReport) closingLines() []string {
 	lines := slices.Concat(r.remarks(Drill.actionLines), r.errorLines(), r.remarks(Drill.otherFailureLines))
-	caveats := r.caveatLines()
+	advice, certificates, probes := r.briefAdvice(), r.remarks(Drill.certificateLines), describeProbes(r.Drills)
+	switch last := len(certificates) - 1; { // advice follows the known causes, unless it is urgent
+	case probes != nil && r.finding() == findingImprecise:
+		probes[0], advice = paragraph(probes[0], advice), ""
+	case certificates != nil && r.finding() < findingInconclusive:
+		certificates[last], advice = paragraph(certificates[last], advice), ""
+	}
+	caveats := r.caveatLines(certificates, probes)
 	if resume := r.nextStepLines(); resume != nil {
 		return slices.Concat(lines[:min(len(lines), maxClosingLines-1)], caveats, resume)
 	}
 	if len(lines) >= maxClosingLines {
 		return slices.Concat(lines[:maxClosingLines], caveats)
 	}
-	lines = slices.Concat(lines, r.dryRunLines(), r.conclusionLines(), r.rollLines())
+	lines = slices.Concat(lines, r.dryRunLines(), r.conclusionLines(advice), r.rollLines())
 	if r.RunID == "" || r.DryRun {
 		return slices.Concat(lines[:min(len(lines), maxClosingLines)], caveats)
 	}
@@ -37,7 +44,7 @@ func (r *DrillReport) closingLines() []string {
 }
 
 // conclusionLines tells the operator whether the downtime is normal, and what to do.
-func (r *DrillReport) conclusionLines() []string {
+func (r *DrillReport) conclusionLines(advice string) []string {
 	if r.finding() == findingNotTested {
 		return nil
 	}
@@ -52,9 +59,9 @@ func (r *DrillReport) conclusionLines() []string {
 		answer = strings.TrimSpace(answer + " " + explanation)
 	}
 	if r.finding() >= findingIncomplete { // a failure message has taken one of the lines
-		return joinSentences(answer, r.briefAdvice())
+		return joinSentences(answer, advice)
 	}
-	return append(joinSentences(answer, r.explainPass()), joinSentences(r.briefAdvice())...)
+	return append(joinSentences(answer, r.explainPass()), joinSentences(advice)...)
 }
 
 // briefAdvice returns the advice for the terminal, or "" if a hint already names the next step.
@@ -66,13 +73,14 @@ func (r *DrillReport) briefAdvice() string {
 	return cmp.Or(c.briefAdvice, c.advice)
 }
 
-// caveatLines returns what the downtimes in the result table would hide.
-func (r *DrillReport) caveatLines() []string {
-	lines := slices.Concat(r.keyRemarks(Drill.outageLines), r.remarks(func(d Drill) []string { return d.Caveats }))
+// caveatLines returns what the downtimes in the result table would hide. The lines on certificates and probes are parameters,
+// because only the terminal has their fixes in the same line.
+func (r *DrillReport) caveatLines(certificates, probes []string) []string {
+	lines := slices.Concat(certificates, r.keyRemarks(Drill.outageLines), r.remarks(func(d Drill) []string { return d.Caveats }))
 	if r.Roll == nil { // see rollLines
 		lines = append(lines, describeOtherVIPs(r.Drills)...)
 	}
-	return slices.Concat(r.Roll.skippedLines(), lines, describeUnobserved(r.Drills), describeStalls(r.Drills))
+	return slices.Concat(r.Roll.skippedLines(), lines, probes, describeStalls(r.Drills))
 }
 
 // wideClosingLines returns all remarks.
@@ -213,17 +221,13 @@ func (d Drill) notes() []string {
 		explanation = []string{d.Cause} // has the details of the agent's move
 	}
 	one := []Drill{d}
-	return slices.Concat(d.hintLines(), explanation, d.leaseLines(), d.outageLines(), d.briefOutageLines(),
-		d.Caveats, describeUnobserved(one), describeOtherVIPs(one))
+	return slices.Concat(d.hintLines(), explanation, d.leaseLines(), d.certificateLines(), d.outageLines(), d.briefOutageLines(),
+		d.Caveats, describeProbes(one), describeOtherVIPs(one))
 }
 
 // outageLines returns what the downtime of a drill hides about its outages.
 func (d Drill) outageLines() []string {
-	sentence := d.describeDowntimeBeyondFailover()
-	lines := optionalLine("", sentence)
-	if d.HasRejectedCertificate && !strings.Contains(sentence, rejectedCertificateCause) {
-		lines = append(lines, "For part of the downtime, "+rejectedCertificateCause+".")
-	}
+	lines := optionalLine("", d.describeDowntimeBeyondFailover())
 	if !d.hasFurtherOutages() {
 		return lines
 	}
@@ -245,7 +249,7 @@ func (d Drill) briefOutageLines() []string {
 func (d Drill) describeOtherOutages() []string {
 	spans := d.downtime().outages()
 	longest := spans.Longest()
-	hasFailoverSentence := d.describeDowntimeBeyondFailover() != ""
+	hasFailoverSentence := d.describeDowntimeBeyondFailover() != "" || d.hasHiddenFailover()
 	return describeSpans("The Kubernetes API was also down", slices.DeleteFunc(spans, func(s outage.Span) bool {
 		return s == longest || (hasFailoverSentence && d.includesFailover(s))
 	}))
@@ -259,18 +263,15 @@ func (d Drill) describeDowntimeBeyondFailover() string {
 	}
 	longest, hasOnlyBounds := downtime.outages().Longest(), downtime.Seconds == nil
 	failed := fmt.Sprintf("to the Kubernetes API failed for %s at %s.", text.Estimate(longest.Length()), formatOffset(longest.From.Seconds()))
-	if d.NewOwner == d.OldOwner || !d.Outage.isMeasured() {
+	if !d.hasMeasuredFailover() {
 		if hasOnlyBounds && downtime.UpperSeconds != nil && longest.Length() > 0 {
 			return "Requests " + failed
 		}
 		return ""
 	}
 	failover := "The failover took " + d.Outage.String()
-	isLonger := longest.Length().Seconds() > *d.Outage.UpperSeconds+d.ResolutionSeconds
 	switch {
-	case !isLonger && hasOnlyBounds:
-		return failover + ", but the probes may have missed a longer outage."
-	case !isLonger:
+	case !d.outlastsFailover():
 		return ""
 	case hasOnlyBounds:
 		return failover + ", and requests " + failed
@@ -278,16 +279,15 @@ func (d Drill) describeDowntimeBeyondFailover() string {
 		return failover + ", and the longest outage began separately at " + formatOffset(longest.From.Seconds()) + "."
 	default:
 		rest := text.Estimate(toDuration(*downtime.Seconds - *d.Outage.Seconds))
-		return fmt.Sprintf("%s, and %s for the other %s.", failover, d.causeAfterFailover(), rest)
+		return fmt.Sprintf("%s, and requests to kube-apiserver failed for the other %s.", failover, rest)
 	}
 }
 
-// causeAfterFailover states why clients could not use the Kubernetes API although the VIP was reachable.
-func (d Drill) causeAfterFailover() string {
-	if d.HasRejectedCertificate {
-		return rejectedCertificateCause
-	}
-	return "requests to kube-apiserver failed"
+func (d Drill) hasMeasuredFailover() bool { return d.NewOwner != d.OldOwner && d.Outage.isMeasured() }
+
+// outlastsFailover reports whether the longest outage was longer than a measured failover.
+func (d Drill) outlastsFailover() bool {
+	return d.downtime().outages().Longest().Length().Seconds() > *d.Outage.UpperSeconds+d.ResolutionSeconds
 }
 
 // includesFailover reports whether the VIP moved during an outage, give or take a second.
@@ -303,18 +303,6 @@ func (d Drill) includesFailover(s outage.Span) bool {
 		return isDuring(0)
 	}
 	return isDuring(d.Phases[i].AtSeconds)
-}
-
-// describeUnobserved reports the times in which the VIP was not observed for a second or more, unless Doubt does.
-func describeUnobserved(drills []Drill) []string {
-	var spans outage.Spans
-	for _, d := range drills {
-		if d.Downtime != nil && !strings.Contains(d.Doubt, "not observed") {
-			spans = append(spans, toSpans(d.Downtime.Unobserved)...)
-		}
-	}
-	spans = slices.DeleteFunc(spans, func(s outage.Span) bool { return s.Length() < outage.Apart })
-	return describeSpans("The machine that ran vipctl paused its probes or was offline", spans)
 }
 
 func (d Drill) explanationLines() []string { return optionalLine("", d.explainDowntime()) }
@@ -387,21 +375,32 @@ func describeStalls(drills []Drill) []string {
 	outlastsDowntime := func(d Drill) bool {
 		return observed(d.idleWatchStall()).Seconds() > d.downtime().worstSeconds()+d.ResolutionSeconds
 	}
+	stalls := formatByMode(drills, func(rounds []Drill) string {
+		rounds = slices.DeleteFunc(rounds, func(d Drill) bool { return !outlastsDowntime(d) })
+		if len(rounds) == 0 {
+			return ""
+		}
+		return formatLongestStall(rounds, Drill.idleWatchStall)
+	})
+	if stalls == "" {
+		return nil
+	}
+	return []string{"Idle watches (kubectl get -w) stalled for " + stalls + "."}
+}
+
+// formatByMode lists a figure for the rounds of each mode, except the figures that are empty.
+func formatByMode(drills []Drill, figureOf func(rounds []Drill) string) string {
 	modes := modesOf(drills)
 	var figures []string
 	for _, mode := range modes {
-		rounds := slices.DeleteFunc(withMode(drills, mode), func(d Drill) bool { return !outlastsDowntime(d) })
-		if len(rounds) == 0 {
+		figure := figureOf(withMode(drills, mode))
+		if figure == "" {
 			continue
 		}
-		figure := formatLongestStall(rounds, Drill.idleWatchStall)
 		if len(modes) > 1 {
 			figure += " in " + mode + " mode"
 		}
 		figures = append(figures, figure)
 	}
-	if len(figures) == 0 {
-		return nil
-	}
-	return []string{"Idle watches (kubectl get -w) stalled for " + text.List(figures) + "."}
+	return text.List(figures)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -294,6 +295,76 @@ func TestCrashIsExplainedOnce(t *testing.T) {
 				if got := renderText(t, format, r); strings.Count(got, "failed node's etcd lease") != 1 {
 					t.Errorf("%s does not give the reason once:\n%s", format, got)
 				}
+			}
+		}
+	}
+}
+
+// impreciseDrill returns a graceful drill on a busy machine.
+func impreciseDrill(upper float64) Drill {
+	d := passedDrill("graceful", 0.1)
+	d.Downtime = &Downtime{UpperSeconds: &upper, Unobserved: []Period{{FromAtSeconds: 20, ToAtSeconds: 20 + upper}}}
+	return d
+}
+
+func TestEveryResultNamesARejectedCertificateAndItsFix(t *testing.T) {
+	rejected := passedDrill("graceful", 0.7)
+	rejected.HasRejectedCertificate = true
+	withResult := func(result chaos.Result) Drill {
+		d := passedDrill("graceful", 0.9)
+		d.Result, d.Error, d.Hint = result, "an error", "a hint"
+		return d
+	}
+	overLimit, roll := passedDrill("graceful", 0.9), runOf(rejected)
+	overLimit.Result, overLimit.Objective, overLimit.ObjectiveSeconds = chaos.ResultObjectiveMissed, "missed", 0.5
+	roll.Roll = &Roll{Done: []string{"cp-1"}}
+	for name, r := range map[string]*DrillReport{
+		"one drill":      runOf(rejected),
+		"not the worst":  runOf(rejected, passedDrill("graceful", 0.9)),
+		"imprecise":      runOf(impreciseDrill(11), rejected),
+		"slow":           runOf(rejected, passedDrill("graceful", 30)),
+		"over the limit": runOf(rejected, overLimit),
+		"refused":        runOf(rejected, withResult(chaos.ResultRefused)),
+		"not recovered":  runOf(rejected, withResult(chaos.ResultNotRecovered)),
+		"with a crash":   runOf(rejected, passedDrill("hard", 62.5)),
+		"a roll":         roll,
+	} {
+		for _, format := range textFormats {
+			got := renderText(t, format, r)
+			if strings.Count(got, "would have rejected") != 1 || strings.Count(got, "certSANs") != 1 || strings.Contains(got, "No fix") {
+				t.Errorf("%s, %s: want the cause and its fix once:\n%s", name, format, got)
+			}
+		}
+	}
+}
+
+func TestOneLineDescribesPausedProbes(t *testing.T) {
+	rejected := impreciseDrill(4)
+	rejected.HasRejectedCertificate = true
+	for _, r := range []*DrillReport{runOf(rejected), runOf(impreciseDrill(11), rejected, impreciseDrill(3))} {
+		got := renderText(t, Table, r)
+		lines := regexp.MustCompile(`.*(probes|idle machine).*`).FindAllString(got, -1)
+		if len(lines) != 1 || !strings.Contains(lines[0], "idle machine") || strings.Index(got, "certSANs") > strings.Index(got, lines[0]) {
+			t.Errorf("want the fix for the certificate, and then one line about the probes:\n%s", got)
+		}
+	}
+}
+
+func TestFailedRequestsBeforeTheFaultAreNotPausedProbes(t *testing.T) {
+	o := sampleOutcome()
+	o.Probes = []chaos.Probe{{Name: "tcp"}, {Name: chaos.HTTPS}}
+	const interval = 20 * time.Millisecond
+	for at := time.Duration(0); at < 30*time.Second; at += interval {
+		o.Probes[0].Samples = append(o.Probes[0].Samples, outage.Sample{Sent: at, Done: at + time.Millisecond, Result: outage.OK})
+		o.Probes[1].Samples = append(o.Probes[1].Samples, outage.Sample{Sent: at, Done: at + time.Millisecond, Result: outage.BadStatus})
+	}
+	chaos.Measure(o.Probes, o.Target, outage.Config{Fault: o.FaultAt, End: 30 * time.Second, Interval: interval, Timeout: 10 * interval})
+	for _, o.Result = range []chaos.Result{chaos.ResultInconclusive, chaos.ResultInterrupted} {
+		r := runOf()
+		r.Add(o)
+		for _, format := range textFormats {
+			if got := renderText(t, format, r); strings.Contains(got, "paused its probes") {
+				t.Errorf("%s, %s blames the probing machine:\n%s", o.Result, format, got)
 			}
 		}
 	}

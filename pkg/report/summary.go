@@ -32,7 +32,7 @@ func (r *DrillReport) summarize() summary {
 	if slices.ContainsFunc(r.Drills, Drill.wouldBenefitFromAgents) {
 		evidence = append(evidence, leaseExplanation)
 	}
-	evidence = append(evidence, r.caveatLines()...)
+	evidence = append(evidence, r.caveatLines(r.remarks(Drill.certificateCauses), describeProbes(r.Drills))...)
 	hints := r.keyRemarks(func(d Drill) []string { return optionalLine("For the operator: ", d.Hint) })
 	hints = append(hints, optionalLine("For the operator: ", r.Hint)...)
 	c := r.conclude()
@@ -41,14 +41,14 @@ func (r *DrillReport) summarize() summary {
 		if r.Roll != nil { // the caveats of a roll omit its other VIPs
 			evidence = append(evidence, describeOtherVIPs(r.Drills)...)
 		}
-		lines := slices.Concat(r.dryRunLines(), problems, evidence, r.nextStepLines())
+		lines := slices.Concat(r.dryRunLines(), problems, evidence, joinSentences(certificateAdvice(r.Drills...)), r.nextStepLines())
 		s.Sections = []section{{Lines: lines, Footnotes: hints}}
 		return s
 	}
 	s.Table.Footer = joinSentences("The expected downtime follows from how Talos moves the VIP.", explainMargin(s.Table), r.explainPass())
 	s.Sections = []section{
 		{Title: "Is this normal?", Lead: c.answer, Lines: evidence, Footnotes: explainStalls(r.Drills)},
-		{Title: "What should we do?", Lead: c.advice, Footnotes: hints},
+		{Title: "What should we do?", Lead: paragraph(certificateAdvice(r.Drills...), c.advice), Footnotes: hints},
 	}
 	return s
 }
@@ -82,7 +82,7 @@ func (r *DrillReport) detailLines(d Drill) []string {
 	for _, key := range r.keyDrills() {
 		shown = slices.Concat(shown, key.failureMessages(), key.explanationLines(), key.hintLines(), key.outageLines())
 	}
-	shown = slices.Concat(shown, d.leaseLines(), d.Caveats, r.caveatLines())
+	shown = slices.Concat(shown, d.leaseLines(), d.certificateLines(), d.Caveats, r.caveatLines(nil, describeProbes(r.Drills)))
 	return slices.DeleteFunc(d.failureAndNoteLines(), func(line string) bool { return slices.Contains(shown, line) })
 }
 
