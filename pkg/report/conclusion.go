@@ -13,13 +13,12 @@ import (
 type conclusion struct {
 	// failure completes the headline if the downtime alone does not explain the result.
 	failure string
-	// answer and advice are for the HTML and Markdown reports, whose readers may never have used vipctl. advice omits
-	// the fix for a certificate, which applies to any finding.
-	answer, advice string
+	// answer is for the HTML and Markdown reports, whose readers may never have used vipctl.
+	answer string
+	// advice omits the fix for a certificate, which applies to any finding.
+	advice string
 	// briefAnswer is for the terminal. It is empty if a failure message or an explanation already gives the answer.
 	briefAnswer string
-	// briefAdvice replaces advice in the terminal, if it is set.
-	briefAdvice string
 }
 
 // conclude returns the zero value for a roll, and if no node was disrupted.
@@ -69,7 +68,11 @@ func (r *DrillReport) conclude() conclusion {
 	}
 }
 
-const seeAgentHelp = `see "vipctl agent --help".`
+const (
+	agentGuide = repository + "/blob/main/docs/failover.md"
+	// agentAdvice must end its line, because punctuation would become part of the link.
+	agentAdvice = "The vipctl agent cuts the downtime after a crash to about 1s, but is untested on real machines: " + agentGuide
+)
 
 func (r *DrillReport) concludeNormal() conclusion {
 	c := conclusion{answer: "Yes. This downtime is normal for Talos.", briefAnswer: "This is normal."}
@@ -81,8 +84,7 @@ func (r *DrillReport) concludeNormal() conclusion {
 		c.answer, c.briefAnswer = c.answer+reason, c.briefAnswer+reason
 	}
 	if slices.ContainsFunc(r.Drills, Drill.wouldBenefitFromAgents) {
-		c.briefAdvice = paragraph(c.advice, "To cut crash downtime to about 1s, "+seeAgentHelp)
-		c.advice = paragraph(c.advice, "If the downtime after a crash is too long for you, install the vipctl agent, which cuts it to about 1s: "+seeAgentHelp)
+		c.advice = paragraph(c.advice, agentAdvice)
 	} else if !slices.ContainsFunc(r.Drills, Drill.isCrash) {
 		c.advice = paragraph(c.advice, "A crash was not tested, and can cause a longer downtime.")
 	}
@@ -98,7 +100,7 @@ func (r *DrillReport) concludeLimitTooStrict() conclusion {
 		advice:      "Raise the limit, because Talos is not expected to meet it reliably.",
 	}
 	if slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.hasMissedObjective() && d.wouldBenefitFromAgents() }) {
-		c.advice = "Raise the limit, or install the vipctl agent, which cuts the downtime after a crash to about 1s: " + seeAgentHelp
+		c.advice = "Raise the limit, or enable fast failover. " + agentAdvice
 	} else if certificateAdvice(r.Drills...) != "" {
 		c.advice = "If fixing the certificate is not enough, raise the limit."
 	}

@@ -69,8 +69,7 @@ func (r *DrillReport) briefAdvice() string {
 	if r.Hint != "" || r.remarks(Drill.hintLines) != nil {
 		return ""
 	}
-	c := r.conclude()
-	return cmp.Or(c.briefAdvice, c.advice)
+	return r.conclude().advice
 }
 
 // caveatLines returns what the downtimes in the result table would hide. The lines on certificates and probes are parameters,

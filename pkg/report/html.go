@@ -25,6 +25,7 @@ var pageFuncs = template.FuncMap{
 	"details":        (*DrillReport).detailLines,
 	"provenance":     (*DrillReport).provenance,
 	"command":        commandOf,
+	"linkGuide":      linkGuide,
 	"cluster":        Drill.clusterGrid,
 	"clients":        Drill.clientGrid,
 	"heading":        (*DrillReport).drillHeading,
@@ -49,6 +50,12 @@ func commandOf(line string) string {
 		return command
 	}
 	return ""
+}
+
+// linkGuide escapes plain text, and turns the address of the agent's guide into a link.
+func linkGuide(plain string) template.HTML {
+	const link = `<a href="` + agentGuide + `">` + agentGuide + `</a>`
+	return template.HTML(strings.ReplaceAll(template.HTMLEscapeString(plain), agentGuide, link))
 }
 
 func encodeHTML(doc any) ([]byte, error) {

@@ -235,7 +235,11 @@ func TestAnswersFollowTheEvidence(t *testing.T) {
 		for _, r := range []*DrillReport{runOf(tt.drill), runOf(handover, tt.drill, handover)} {
 			for _, format := range []string{Table, Markdown, HTML} {
 				got := renderText(t, format, r)
-				for phrase, want := range map[string]bool{" is normal": tt.isNormal, "No fix is needed": tt.needsNoFix, "agent --help": tt.suggestsAgents} {
+				for phrase, want := range map[string]bool{
+					" is normal": tt.isNormal, "No fix is needed": tt.needsNoFix, "agent --help": false,
+					"untested on real machines": tt.suggestsAgents, "/docs/failover.md": tt.suggestsAgents,
+					`<a href="https://`: tt.suggestsAgents && format == HTML,
+				} {
 					if strings.Contains(got, phrase) != want {
 						t.Errorf("%s, %d drills: %s contains %q: %t; want %t", tt.name, len(r.Drills), format, phrase, !want, want)
 					}
