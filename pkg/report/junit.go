@@ -97,15 +97,12 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 	}
 	suite.SetTimestamp(r.StartedAt)
 	downtime := 0.0
-	for _, d := range r.Drills {
+	for i, d := range r.Drills {
 		output := slices.Concat([]string{d.describeFailover()}, d.failureAndNoteLines(), describeStalls([]Drill{d}))
-		t := junit.Testcase{Name: fmt.Sprintf("%s, round %d", d.Mode, d.Round), Classname: class, SystemOut: &junit.Output{Data: text.PrintableLines(output)}}
-		if r.Roll != nil {
-			t.Name = d.Target
-		}
+		t := junit.Testcase{Name: r.testcaseName(i), Classname: class, SystemOut: &junit.Output{Data: text.PrintableLines(output)}}
 		t.Time = fmt.Sprintf("%.3f", d.downtime().worstSeconds())
 		downtime += d.downtime().worstSeconds()
-		found := &junit.Result{Message: strings.Join(d.failureAndNoteLines(), "; "), Type: string(d.Result)}
+		found := &junit.Result{Message: d.junitMessage(), Type: string(d.Result)}
 		switch {
 		case d.Result == chaos.ResultPass && d.FaultAt == nil:
 			t.Skipped = &junit.Result{Message: "dry run"}
@@ -134,6 +131,30 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 		suite.AddTestcase(junit.Testcase{Name: "the run completes", Classname: class, Error: &junit.Result{Message: r.Error, Data: text.Printable(r.Hint)}})
 	}
 	return []junit.Testsuite{suite}
+}
+
+// testcaseName returns a unique name for the drill with index i. Drill.Round is not unique, because it restarts for each
+// entry of --mode.
+func (r *DrillReport) testcaseName(i int) string {
+	d, soFar := r.Drills[i], r.Drills[:i+1]
+	if r.Roll == nil {
+		return fmt.Sprintf("%s, round %d", d.Mode, len(withMode(soFar, d.Mode)))
+	}
+	steps := slices.DeleteFunc(slices.Clone(soFar), func(step Drill) bool { return step.Target != d.Target })
+	if len(steps) == 1 {
+		return d.Target
+	}
+	return fmt.Sprintf("%s, round %d", d.Target, len(steps))
+}
+
+// junitMessage explains why a drill did not pass. A CI system shows the message without the result table, and often only
+// its beginning.
+func (d Drill) junitMessage() string {
+	lines := d.failureAndNoteLines()
+	if d.hasMissedObjective() || d.Objective == "unknown" {
+		lines = slices.Insert(lines, 0, fmt.Sprintf("downtime %s, limit %s", d.formatDowntime(), formatSeconds(d.ObjectiveSeconds)))
+	}
+	return strings.Join(lines, "; ")
 }
 
 func isEmpty(s string) bool { return s == "" }
