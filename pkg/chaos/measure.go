@@ -128,7 +128,8 @@ func (p *Probe) measureVIP(disconnected outage.Spans, cfg outage.Config) {
 func excludeRequestsInFlight(samples []outage.Sample, outages []outage.Window) {
 	for i, s := range samples {
 		isShortOutage := func(w outage.Window) bool { return w.Lost < minOutageProbes && w.Start <= s.Sent && s.Sent <= w.End }
-		if s.Result != outage.OK && s.Result != outage.BadCertificate && slices.ContainsFunc(outages, isShortOutage) {
+		isRejected := s.Result == outage.BadCertificate || s.Result == outage.UntimelyCertificate
+		if s.Result != outage.OK && !isRejected && slices.ContainsFunc(outages, isShortOutage) {
 			samples[i].Suspect = true
 		}
 	}

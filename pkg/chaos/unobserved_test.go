@@ -158,15 +158,17 @@ func TestOtherVIPMustRecover(t *testing.T) {
 // The move of a VIP excuses one or two failed requests, but does not explain a rejected certificate.
 func TestBrieflyRejectedCertificateIsDowntime(t *testing.T) {
 	const interval, rejection = 20 * time.Millisecond, 200 * time.Millisecond
-	synctest.Test(t, func(t *testing.T) {
-		w := &fakeEnv{}
-		d := w.drill()
-		d.Interval = interval
-		editProbers(d, func([]Prober) []Prober {
-			return []Prober{w.newProber("tcp", "", interval, outage.OK, 0, 0), w.newProber(HTTPS, "", interval, outage.BadCertificate, 0, rejection)}
+	for _, result := range []outage.Result{outage.BadCertificate, outage.UntimelyCertificate} {
+		synctest.Test(t, func(t *testing.T) {
+			w := &fakeEnv{}
+			d := w.drill()
+			d.Interval = interval
+			editProbers(d, func([]Prober) []Prober {
+				return []Prober{w.newProber("tcp", "", interval, outage.OK, 0, 0), w.newProber(HTTPS, "", interval, result, 0, rejection)}
+			})
+			if downtime := d.Run(t.Context()).Record().Downtime(); downtime.Lower == 0 || downtime.Upper < rejection {
+				t.Errorf("%s: downtime = %+v; want a proven outage whose bounds include %s", result, downtime, rejection)
+			}
 		})
-		if downtime := d.Run(t.Context()).Record().Downtime(); downtime.Lower == 0 || downtime.Upper < rejection {
-			t.Errorf("downtime = %+v; want a proven outage whose bounds include %s", downtime, rejection)
-		}
-	})
+	}
 }

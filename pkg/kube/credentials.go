@@ -109,23 +109,25 @@ func (c *Config) token() string {
 // certificate of a specified kubeconfig is exempt, because a server cannot reuse it.
 func (c *Config) requiresVerifiedServer() bool { return c.isDiscovered || c.usesToken() }
 
-// verifyServer returns an error unless the context's CA verifies the server as a kube-apiserver.
+// verifyServer returns an error unless the context's CA verifies the server as a kube-apiserver. It accepts a certificate
+// that is not valid yet, because Talos issues one during a failover, by the node's clock.
 func (c *Config) verifyServer(server tls.ConnectionState) error {
-	return c.verifyName(server, serviceName)
+	at := time.Now()
+	if len(server.PeerCertificates) > 0 && at.Before(server.PeerCertificates[0].NotBefore) {
+		at = server.PeerCertificates[0].NotBefore
+	}
+	return c.verifyName(server, serviceName, at)
 }
 
-// verifyName returns an error unless the context's CA verifies the server for a DNS name or an IP address.
-func (c *Config) verifyName(server tls.ConnectionState, name string) error {
+// verifyName returns an error unless the context's CA verifies the server for a DNS name or an IP address at a given time.
+func (c *Config) verifyName(server tls.ConnectionState, name string, at time.Time) error {
 	if c.roots == nil || len(server.PeerCertificates) == 0 {
 		return errors.New("cannot verify the server")
 	}
 	leaf := server.PeerCertificates[0]
-	options := x509.VerifyOptions{Roots: c.roots, Intermediates: x509.NewCertPool(), DNSName: name}
+	options := x509.VerifyOptions{Roots: c.roots, Intermediates: x509.NewCertPool(), DNSName: name, CurrentTime: at}
 	for _, intermediate := range server.PeerCertificates[1:] {
 		options.Intermediates.AddCert(intermediate)
-	}
-	if time.Now().Before(leaf.NotBefore) { // Talos issues a certificate during a failover, by the node's clock
-		options.CurrentTime = leaf.NotBefore
 	}
 	_, err := leaf.Verify(options)
 	return err

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/vipctl/vipctl/internal/util/stall"
 )
@@ -21,7 +22,7 @@ func (c *Client) VerifyAsKubectl(ctx context.Context, vip netip.Addr) func(tls.C
 	if name == "" {
 		return nil
 	}
-	return func(server tls.ConnectionState) error { return cfg.verifyName(server, name) }
+	return func(server tls.ConnectionState) error { return cfg.verifyName(server, name, time.Now()) }
 }
 
 // verifiedName returns the name that a client of the VIP verifies, or "" if the kubeconfig does not show that name. A

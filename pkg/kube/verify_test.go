@@ -3,9 +3,11 @@ package kube
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
 	"net/netip"
 	"testing"
+	"time"
 
 	"k8s.io/client-go/rest"
 )
@@ -47,6 +49,23 @@ func TestVerifyAsKubectl(t *testing.T) {
 		}
 		if got != tt.want {
 			t.Errorf("%s: a certificate without the VIP is %s; want %s", name, got, tt.want)
+		}
+	}
+}
+
+func TestKubectlRejectsACertificateOutsideItsValidity(t *testing.T) {
+	ca, vip := issue(t, nil, x509.Certificate{}), netip.MustParseAddr("192.0.2.50")
+	cfg := &Config{Server: "https://192.0.2.50:6443", full: &rest.Config{}, roots: x509.NewCertPool()}
+	cfg.roots.AddCert(ca.Leaf)
+	verify := newClient(t, cfg).VerifyAsKubectl(t.Context(), vip)
+	for name, template := range map[string]x509.Certificate{
+		"not valid yet": {NotBefore: time.Now().Add(time.Minute)},
+		"expired":       {NotAfter: time.Now().Add(-time.Minute)},
+	} {
+		template.IPAddresses = []net.IP{vip.AsSlice()}
+		err := verify(tls.ConnectionState{PeerCertificates: []*x509.Certificate{issue(t, ca, template).Leaf}})
+		if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); !ok || invalid.Reason != x509.Expired {
+			t.Errorf("%s: error = %v; want one about the validity period", name, err)
 		}
 	}
 }

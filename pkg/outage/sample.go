@@ -26,6 +26,8 @@ const (
 	Failed      Result = "failed"      // any other error
 	// BadCertificate means that a node of the cluster responded with a certificate that kubectl would reject.
 	BadCertificate Result = "badCertificate"
+	// UntimelyCertificate is like BadCertificate, for a certificate that has expired or is not valid yet by this host's clock.
+	UntimelyCertificate Result = "untimelyCertificate"
 )
 
 // Sample records one probe. A Suspect sample is unreliable and is ignored, for example because the prober

@@ -6,7 +6,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/hex"
+	"errors"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -53,7 +55,7 @@ type HTTPS struct {
 	Authenticated bool
 	// Proxy opens the connections; nil means that they are direct.
 	Proxy Dialer
-	// Verifier turns the response of a node into outage.BadCertificate if clients would reject it. It may be nil.
+	// Verifier turns the response of a node into a failure if clients would reject its certificate. It may be nil.
 	Verifier *Verifier
 }
 
@@ -66,16 +68,24 @@ type Verifier struct {
 	hasAccepted atomic.Bool
 }
 
-// check reports whether the client accepts the server, and otherwise whether that is a loss for the client.
-func (v *Verifier) check(server tls.ConnectionState) (isAccepted, isLost bool) {
+// check reports whether the client accepts the server. If a rejection is a loss for the client, check also returns its result.
+func (v *Verifier) check(server tls.ConnectionState) (isAccepted bool, rejection outage.Result) {
 	if v == nil {
-		return false, false
+		return false, ""
 	}
-	if v.Verify(server) != nil {
-		return false, v.hasAccepted.Load()
+	err := v.Verify(server)
+	invalid, isInvalid := errors.AsType[x509.CertificateInvalidError](err)
+	switch {
+	case err == nil:
+		v.hasAccepted.Store(true)
+		return true, ""
+	case !v.hasAccepted.Load():
+		return false, ""
+	case isInvalid && invalid.Reason == x509.Expired: // includes a certificate that is not valid yet
+		return false, outage.UntimelyCertificate
+	default:
+		return false, outage.BadCertificate
 	}
-	v.hasAccepted.Store(true)
-	return true, false
 }
 
 // Probe performs one handshake and one request. It returns the name of the node that presented the
@@ -91,9 +101,9 @@ func (p HTTPS) Probe(ctx context.Context) (outage.Result, string) {
 		p.Hosts.Store(conn.certificate, p.Node)
 	}
 	result := conn.checkReadyz(p.Token, p.Authenticated)
-	isAccepted, isLost := p.Verifier.check(conn.ConnectionState())
-	if result == outage.OK && isLost {
-		result = outage.BadCertificate
+	isAccepted, rejection := p.Verifier.check(conn.ConnectionState())
+	if result == outage.OK || rejection == outage.UntimelyCertificate { // checkReadyz reports an expiry only as a bad status
+		result = cmp.Or(rejection, result)
 	}
 	if p.Hosts == nil {
 		if p.TLS != nil && p.TLS.VerifyConnection != nil && !conn.isVerified {

@@ -196,6 +196,14 @@ func TestHTTPSFailsForACertificateThatClientsNoLongerAccept(t *testing.T) {
 	checkProbe(t, reissued, time.Minute, outage.OK, "")
 }
 
+func TestHTTPSReportsACertificateOutsideItsValidity(t *testing.T) {
+	verifier := &Verifier{Verify: func(tls.ConnectionState) error { return x509.CertificateInvalidError{Reason: x509.Expired} }}
+	verifier.hasAccepted.Store(true)
+	for _, cert := range []tls.Certificate{newCertificate(t), newCertificateUntil(t, time.Now().Add(-time.Minute))} {
+		checkProbe(t, HTTPS{Addr: startAPIServer(t, cert, status(http.StatusOK)), Verifier: verifier}, time.Minute, outage.UntimelyCertificate, "")
+	}
+}
+
 func TestHTTPSRequestsReadyzOnNewConnection(t *testing.T) {
 	type seen struct{ path, from, version string }
 	requests := make(chan seen, 2)

@@ -76,7 +76,7 @@ const (
 
 func (r *DrillReport) concludeNormal() conclusion {
 	c := conclusion{answer: "Yes. This downtime is normal for Talos.", briefAnswer: "This is normal."}
-	if certificateAdvice(r.Drills...) == "" {
+	if r.certificateAdvice() == "" {
 		c.advice = "No fix is needed."
 	}
 	if slices.ContainsFunc(r.Drills, Drill.exceedsPredictionWithinMargin) {
@@ -101,7 +101,7 @@ func (r *DrillReport) concludeLimitTooStrict() conclusion {
 	}
 	if slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.hasMissedObjective() && d.wouldBenefitFromAgents() }) {
 		c.advice = "Raise the limit, or enable fast failover. " + agentAdvice
-	} else if certificateAdvice(r.Drills...) != "" {
+	} else if r.certificateAdvice() != "" {
 		c.advice = "If fixing the certificate is not enough, raise the limit."
 	}
 	return c

@@ -79,8 +79,9 @@ func (r *DrillReport) Add(o chaos.Outcome) {
 		Result: o.Result, Doubt: o.Doubt(), Hint: o.Hint(), Cause: o.Cause(), Length: o.Length(),
 		ResolutionSeconds: o.Resolution.Seconds(), ObjectiveSeconds: o.Objective.Seconds(),
 		Predicted: checks.NewPrediction(o.Predicted), Phases: []Phase{}, Probes: []Probe{},
-		HasRejectedCertificate: hasRejectedCertificate(o),
+		CertificateErrors: findCertificateErrors(o),
 	}
+	d.HasRejectedCertificate = len(d.CertificateErrors) > 0
 	if o.Err != nil {
 		d.Error = o.Err.Error()
 	}
@@ -190,6 +191,9 @@ type Drill struct {
 	Cause string `json:"cause,omitempty"`
 	// HasRejectedCertificate is true if part of the downtime is due to a certificate that kubectl would reject.
 	HasRejectedCertificate bool `json:"hasRejectedCertificate,omitempty"`
+	// CertificateErrors lists why: "untimelyCertificate" if it had expired or was not valid yet, and "badCertificate" for any
+	// other error. Earlier releases omit it.
+	CertificateErrors []outage.Result `json:"certificateErrors,omitempty"`
 	// MovedByAgent is the log entry of the vipctl agent that moved the VIP. It is omitted if no such entry
 	// was found.
 	MovedByAgent *AgentMove  `json:"movedByAgent,omitempty"`

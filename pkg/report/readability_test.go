@@ -373,3 +373,21 @@ func TestFailedRequestsBeforeTheFaultAreNotPausedProbes(t *testing.T) {
 		}
 	}
 }
+
+func TestFixForACertificateFollowsItsError(t *testing.T) {
+	for _, results := range [][]outage.Result{{outage.BadCertificate}, {outage.UntimelyCertificate}, {outage.BadCertificate, outage.UntimelyCertificate}} {
+		o, r := sampleOutcome(), runOf()
+		for _, result := range results {
+			o.Probes[0].Samples = append(o.Probes[0].Samples, outage.Sample{Sent: o.AckAt, Done: o.AckAt, Result: result})
+		}
+		r.Add(o)
+		for _, format := range textFormats {
+			got := renderText(t, format, r)
+			for fix, result := range map[string]outage.Result{"certSANs": outage.BadCertificate, "clocks": outage.UntimelyCertificate} {
+				if strings.Contains(got, fix) != slices.Contains(results, result) {
+					t.Errorf("%s, %s: wrong advice on %s:\n%s", results, format, fix, got)
+				}
+			}
+		}
+	}
+}

@@ -41,14 +41,14 @@ func (r *DrillReport) summarize() summary {
 		if r.Roll != nil { // the caveats of a roll omit its other VIPs
 			evidence = append(evidence, describeOtherVIPs(r.Drills)...)
 		}
-		lines := slices.Concat(r.dryRunLines(), problems, evidence, joinSentences(certificateAdvice(r.Drills...)), r.nextStepLines())
+		lines := slices.Concat(r.dryRunLines(), problems, evidence, joinSentences(r.certificateAdvice()), r.nextStepLines())
 		s.Sections = []section{{Lines: lines, Footnotes: hints}}
 		return s
 	}
 	s.Table.Footer = joinSentences("The expected downtime follows from how Talos moves the VIP.", explainMargin(s.Table), r.explainPass())
 	s.Sections = []section{
 		{Title: "Is this normal?", Lead: c.answer, Lines: evidence, Footnotes: explainStalls(r.Drills)},
-		{Title: "What should we do?", Lead: paragraph(certificateAdvice(r.Drills...), c.advice), Footnotes: hints},
+		{Title: "What should we do?", Lead: paragraph(r.certificateAdvice(), c.advice), Footnotes: hints},
 	}
 	return s
 }
