@@ -83,11 +83,20 @@ func CompleteWord(words ...string) cobra.CompletionFunc {
 // CompleteList returns a completion function for a comma-separated list flag. Words that are already in the
 // list are omitted. A word may be followed by a tab and a description.
 func CompleteList(words func(*cobra.Command) []string) cobra.CompletionFunc {
+	return completeList(words, false)
+}
+
+// CompleteSequence is like CompleteList, for a list in which words can be repeated.
+func CompleteSequence(words func(*cobra.Command) []string) cobra.CompletionFunc {
+	return completeList(words, true)
+}
+
+func completeList(words func(*cobra.Command) []string, allowsRepeats bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, typed string) (offers []cobra.Completion, _ cobra.ShellCompDirective) {
 		before := typed[:strings.LastIndexByte(typed, ',')+1] // "a,b," of "a,b,c"
 		for _, w := range words(cmd) {
 			name, _, _ := strings.Cut(w, "\t")
-			if !slices.Contains(strings.Split(before, ","), name) {
+			if allowsRepeats || !slices.Contains(strings.Split(before, ","), name) {
 				offers = append(offers, before+w)
 			}
 		}
