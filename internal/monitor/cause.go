@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -20,7 +21,7 @@ const (
 	Silent       Cause = "silent"       // the owner is still unreachable, after a crash, power loss or network partition
 	SessionLost  Cause = "sessionLost"  // the owner lost its etcd session
 	Released     Cause = "released"     // the running owner released the VIP after an etcd or kubelet restart or a configuration change
-	NotServing   Cause = "notServing"   // the owner's kube-apiserver also failed on the node's own address
+	NotServing   Cause = "notServing"   // the old or a new owner's kube-apiserver also failed on the node's own address
 	ForeignHost  Cause = "foreignHost"  // a host other than a control plane node responded on the VIP
 	StaleARP     Cause = "staleARP"     // the owner had the VIP, but packets were still sent to another MAC address
 	Revoked      Cause = "revoked"      // the running owner's lease was revoked, by vipctl failover or to announce the VIP again
@@ -71,6 +72,8 @@ type Owner struct {
 	// describes the problem.
 	Found       Cause
 	FoundReason string
+	// FailedSuccessors lists the nodes that acquired the VIP during the outage, but whose kube-apiserver did not serve.
+	FailedSuccessors []string
 }
 
 // LostVIPWhileUnreachable reports whether the VIP moved away from an unreachable node that had not released it.
@@ -97,7 +100,19 @@ func (g Downtime) APIServerFailed(own []outage.Sample) bool {
 
 // DetermineCause returns the cause of an outage and a description of the cause. The moved argument is true if
 // the VIP moved to another node.
-func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one case for each cause
+func DetermineCause(g Downtime, moved bool, o Owner) (Cause, string) {
+	cause, reason := determineCauseOnOwner(g, moved, o)
+	if len(o.FailedSuccessors) == 0 || o.AllNodesDown { // after a power failure, every kube-apiserver has to start
+		return cause, reason
+	}
+	if cause == Released || cause == Revoked { // the move alone would have caused no downtime
+		cause = NotServing
+	}
+	return cause, reason + ", and then kube-apiserver on " + text.List(o.FailedSuccessors) + " was not serving requests"
+}
+
+// determineCauseOnOwner is DetermineCause for the node that owned the VIP when the outage began.
+func determineCauseOnOwner(g Downtime, moved bool, o Owner) (Cause, string) { //nolint:gocyclo // one case for each cause
 	// A monitor with fast failover revokes the lease or restarts the kubelet of an owner that is not serving.
 	movedByOtherMonitor := o.Reachable && (o.Replaced || o.Restarted == "kubelet")
 	keptVIP := !moved && !o.ReleasedVIP

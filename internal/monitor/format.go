@@ -140,8 +140,12 @@ func (e Event) Message() string {
 		message := fmt.Sprintf("The Kubernetes API has been unreachable at %s since %s", e.VIP, e.StartedAt.Local().Format("15:04:05 MST"))
 		return e.withReasons(message) + `. Run "` + doctor + `" to diagnose the problem.`
 	case e.OwnerFailed() && e.Moved() && e.Reason != "":
+		failed := e.OldOwner
+		if e.Cause == NotServing { // possibly on a later owner, which the reason names
+			failed = "kube-apiserver"
+		}
 		return fmt.Sprintf(`Fast failover moved %s to %s after %s: %s. The Kubernetes API is available. Run "%s" to check %s.`,
-			e.VIP, e.NewOwner, e.Length(), e.Reason, doctor, e.OldOwner)
+			e.VIP, e.NewOwner, e.Length(), e.Reason, doctor, failed)
 	default:
 		return e.Sentence()
 	}

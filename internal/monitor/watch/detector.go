@@ -269,14 +269,9 @@ func (od *outageDetector) recordDownIfConfirmed(v *watchedVIP) {
 		}
 	case !isConfirmed:
 		return
-	case od.isNodeUnreachable(v.suspect.owner):
-		since, e.Cause, e.Reason = downtime.Start, monitor.Silent, "the owner, "+v.suspect.owner+", is unreachable"
 	default:
 		since = downtime.Start
-		// Other causes can be determined only after the outage.
-		if o := od.explainer.ownerStateDuringOutage(v.suspect, downtime); o.Found != "" || o.NotServing {
-			e.Cause, e.Reason = monitor.DetermineCause(downtime, false, o)
-		}
+		e.Cause, e.Reason = od.explainer.explainOngoingOutage(v, downtime)
 	}
 	v.suspect.down, e.StartedAt, e.NotRevoked = true, new(od.toWallTime(since)), v.suspect.notRevoked
 	od.record(e)

@@ -10,7 +10,9 @@ import (
 
 	"github.com/vipctl/vipctl/internal/failover"
 	"github.com/vipctl/vipctl/internal/failover/agentlog"
+	"github.com/vipctl/vipctl/internal/failover/watchdog"
 	"github.com/vipctl/vipctl/internal/monitor"
+	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/outage"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -71,19 +73,30 @@ func (ex *explainer) addOutage(v *watchedVIP, d *suspectedOutage, downtime monit
 			continue
 		}
 		x.RevokedAfterSeconds = new(max(0, at-downtime.Start).Seconds())
-		x.observed.RevokedAsNotServing, x.observed.ConfirmedDown = r.Fault == failover.NotServing, r.Fault == failover.Unreachable
-		if owner == "" { // the owner was unreachable when this monitor started
-			x.OldOwner, x.observed.Name = r.Host, r.Host
-		}
-		if r.Fault == failover.StaleNeighbors {
-			x.observed.StaleNeighbors = r.Reason
-		}
+		x.applyRevocation(r, at)
 	}
 	if x.RevokedAfterSeconds == nil && d.down {
 		x.NotRevoked = d.notRevoked
 	}
 	ex.unexplained = append(ex.unexplained, x)
 	return x
+}
+
+// applyRevocation records what fast failover found on the node whose lease it revoked. That node is not the previous owner
+// if the VIP moved more than once.
+func (x *explanation) applyRevocation(r watchdog.Action, at time.Duration) {
+	if x.OldOwner == "" { // the owner was unreachable when this monitor started
+		x.OldOwner, x.observed.Name = r.Host, r.Host
+	}
+	isOldOwner := r.Host == x.OldOwner || (x.before != nil && r.Host == x.before.Hostname.Value)
+	switch {
+	case r.Fault == failover.StaleNeighbors:
+		x.observed.StaleNeighbors = r.Reason
+	case isOldOwner:
+		x.observed.RevokedAsNotServing, x.observed.ConfirmedDown = r.Fault == failover.NotServing, r.Fault == failover.Unreachable
+	case r.Fault == failover.NotServing && at >= x.downtime.Start && r.Host != x.NewOwner: // not in an adjacent outage
+		x.observed.FailedSuccessors = text.AppendUnique(x.observed.FailedSuccessors, r.Host)
+	}
 }
 
 func (ex *explainer) setDowntime(x *explanation, w outage.Window) {
@@ -264,15 +277,31 @@ func (ex *explainer) needsAgentLogs() bool {
 	return slices.ContainsFunc(ex.unexplained, func(x *explanation) bool { return !x.reported && x.Moved() })
 }
 
+// explainOngoingOutage returns why a VIP is down now. Both results are empty if the cause can be determined only after the outage.
+func (ex *explainer) explainOngoingOutage(v *watchedVIP, downtime monitor.Downtime) (monitor.Cause, string) {
+	o := ex.ownerStateDuringOutage(v.suspect, downtime)
+	switch {
+	case slices.Contains(o.FailedSuccessors, v.owner):
+		return monitor.NotServing, "kube-apiserver on " + v.owner + ", the new owner, is not serving requests"
+	case ex.isNodeUnreachable(o.Name):
+		return monitor.Silent, "the owner, " + o.Name + ", is unreachable"
+	case o.Found != "" || o.NotServing:
+		return monitor.DetermineCause(downtime, false, o)
+	default:
+		return "", ""
+	}
+}
+
 // ownerStateDuringOutage returns the observations of the VIP owner during the outage.
 func (ex *explainer) ownerStateDuringOutage(d *suspectedOutage, downtime monitor.Downtime) monitor.Owner {
 	o := monitor.Owner{
-		Name:           d.owner,
-		ReleasedVIP:    downtime.From != "" && downtime.From == d.owner && !d.beganBeforeStartup(),
-		Reachable:      true,
-		ReachedByPeers: d.reachedByPeers,
-		NodesReachable: downtime.Lower > 0,
-		NotServing:     ex.planner.path != nil && downtime.APIServerFailed(ex.planner.path.served[d.owner]),
+		Name:             d.owner,
+		ReleasedVIP:      downtime.From != "" && downtime.From == d.owner && !d.beganBeforeStartup(),
+		Reachable:        true,
+		ReachedByPeers:   d.reachedByPeers,
+		NodesReachable:   downtime.Lower > 0,
+		NotServing:       ex.planner.path != nil && downtime.APIServerFailed(ex.planner.path.served[d.owner]),
+		FailedSuccessors: ex.findFailedSuccessors(d, downtime),
 	}
 	if n := ex.nodes[d.owner]; n != nil {
 		began := ex.wall.Add(downtime.Start - ex.now) // up to one probe interval after the actual start
@@ -284,6 +313,28 @@ func (ex *explainer) ownerStateDuringOutage(d *suspectedOutage, downtime monitor
 		}
 	}
 	return o
+}
+
+// findFailedSuccessors returns the nodes whose kube-apiserver failed on its own address while the node prolonged an outage
+// as the new owner.
+func (ex *explainer) findFailedSuccessors(d *suspectedOutage, downtime monitor.Downtime) (names []string) {
+	if ex.planner.path == nil {
+		return nil
+	}
+	tenure := downtime
+	for _, c := range slices.Backward(d.changes) {
+		if !c.Acquired || c.At > tenure.End {
+			continue
+		}
+		tenure.Start = max(c.At, downtime.Start)
+		wasProbed := tenure.End-tenure.Start >= monitor.FastRequestInterval
+		if c.Node != d.owner && wasProbed && tenure.APIServerFailed(ex.planner.path.served[c.Node]) {
+			names = text.AppendUnique(names, c.Node)
+		}
+		tenure.End = tenure.Start
+	}
+	slices.Reverse(names)
+	return names
 }
 
 // finding is a cause of an outage that a poll found.

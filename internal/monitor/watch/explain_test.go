@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/failover"
+	"github.com/vipctl/vipctl/internal/failover/watchdog"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -171,6 +173,65 @@ func TestCauseAfterLatePoll(t *testing.T) {
 			got := w.causesOfFirstOutage(tt.changes)
 			if !slices.Equal(got, tt.want) {
 				t.Errorf("causes = %v; want %v:\n%s", got, tt.want, strings.Join(w.messages, "\n"))
+			}
+		})
+	}
+}
+
+func TestReasonNamesTheNodeThatDidNotServe(t *testing.T) {
+	stopServing := func(name string) change { return func(w *simulation) { w.unready[name] = true } }
+	moveTo := func(name string) change { return func(w *simulation) { w.owner = name } }
+	revokeAndMoveTo := func(next string) change {
+		return func(w *simulation) {
+			w.send(watchdog.Action{Decision: failover.Decision{Lease: "1", Host: w.owner, Fault: failover.NotServing}, VIP: theVIP, At: start.Add(w.now)})
+			w.owner = next
+		}
+	}
+	for _, tt := range []struct {
+		name    string
+		changes schedule
+		cause   monitor.Cause
+		blamed  []string
+	}{
+		{
+			name:    "fast failover moves the VIP on",
+			changes: schedule{20: stopServing("cp-3"), 30: moveTo("cp-3"), 32: revokeAndMoveTo("cp-2")},
+			cause:   monitor.NotServing, blamed: []string{"cp-3"},
+		},
+		{
+			name:    "the new owner recovers",
+			changes: schedule{20: stopServing("cp-3"), 30: moveTo("cp-3"), 48: func(w *simulation) { w.unready["cp-3"] = false }},
+			cause:   monitor.NotServing, blamed: []string{"cp-3"},
+		},
+		{
+			name:    "two owners do not serve",
+			changes: schedule{20: stopServing("cp-3"), 30: stopServing("cp-1"), 31: revokeAndMoveTo("cp-3"), 32: revokeAndMoveTo("cp-2")},
+			cause:   monitor.NotServing, blamed: []string{"cp-1", "cp-3"},
+		},
+		{
+			name:    "after a crash",
+			changes: schedule{20: stopServing("cp-3"), 30: crashFirstOwner, 31: moveTo("cp-3"), 40: revokeAndMoveTo("cp-2")},
+			cause:   monitor.Silent, blamed: []string{"cp-3"},
+		},
+		{name: "a standby does not serve", changes: schedule{20: stopServing("cp-3"), 30: crashFirstOwner, 40: moveTo("cp-2")}, cause: monitor.Silent},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := newSimulation()
+			if causes := w.causesOfFirstOutage(tt.changes); !slices.Equal(causes, []monitor.Cause{tt.cause}) {
+				t.Errorf("causes = %s; want %s", causes, tt.cause)
+			}
+			for _, e := range w.events {
+				if e.Type == monitor.Watching || e.IsUnexplained() {
+					continue
+				}
+				for _, name := range w.nodes() {
+					if strings.Contains(e.Reason, "kube-apiserver on "+name) != slices.Contains(tt.blamed, name) {
+						t.Errorf("%s; want it to blame kube-apiserver on %s", e.Sentence(), tt.blamed)
+					}
+				}
+				if e.Cause == monitor.NotServing && strings.Contains(e.Message(), "check cp-1") {
+					t.Errorf("%s; want no pointer to the first owner", e.Message())
+				}
 			}
 		})
 	}

@@ -18,7 +18,7 @@ func (ex *explainer) previousOwnerState(x *explanation) monitor.Owner {
 	}
 	bootedSince := now != nil && now.BootTime.Value.After(*x.StartedAt)
 	if now == nil || (x.before == nil && !bootedSince && !isUnreachable(*now)) {
-		return monitor.Owner{Found: o.Found, FoundReason: o.FoundReason}
+		return monitor.Owner{Found: o.Found, FoundReason: o.FoundReason, FailedSuccessors: o.FailedSuccessors}
 	}
 	o.Reachable, o.Stage = now.Reachable.Known(), now.Stage.Value.Stage
 	o.Booted = bootedSince
