@@ -82,6 +82,7 @@ func (r Record) addTotals(earlier Record) Record {
 		r.Outages = slices.Clone(slices.Compact(filterEvents(r.Outages, func(o Event) bool { return o.Seconds == nil || o == longest })))
 	}
 	r.Losses = slices.Clone(r.Losses[:min(1, len(r.Losses))])
+	r.SplitBrains = nil
 	return r
 }
 

@@ -11,7 +11,7 @@ import (
 type Event struct {
 	// ID is shared by all events about the same outage. The last such event supersedes the earlier ones.
 	ID   string `json:"id,omitempty"`
-	Type Type   `json:"type" jsonschema:"enum=watching,enum=down,enum=outage,enum=cause,enum=gap,enum=losses"`
+	Type Type   `json:"type" jsonschema:"enum=watching,enum=down,enum=outage,enum=cause,enum=gap,enum=losses,enum=splitBrain"`
 	// At is when the event was recorded.
 	At time.Time `json:"at"`
 	// Context is the talosconfig context.
@@ -60,12 +60,13 @@ type Type string
 
 // The types of Event.
 const (
-	Watching    Type = "watching" // monitoring of a VIP has started, and NewOwner is its owner
-	Down        Type = "down"     // the VIP has been down for several seconds and has not recovered yet
-	Outage      Type = "outage"   // the VIP was down or moved, and has recovered
-	CauseUpdate Type = "cause"    // an update to an earlier outage with more information about its cause
-	Gap         Type = "gap"      // no data, because no monitor was running or the monitor may have lost its own network
-	Losses      Type = "losses"   // some connections to the VIP failed while others succeeded
+	Watching    Type = "watching"   // monitoring of a VIP has started, and NewOwner is its owner
+	Down        Type = "down"       // the VIP has been down for several seconds and has not recovered yet
+	Outage      Type = "outage"     // the VIP was down or moved, and has recovered
+	CauseUpdate Type = "cause"      // an update to an earlier outage with more information about its cause
+	Gap         Type = "gap"        // no data, because no monitor was running or the monitor may have lost its own network
+	Losses      Type = "losses"     // some connections to the VIP failed while others succeeded
+	SplitBrain  Type = "splitBrain" // several nodes have the VIP. A second event with Seconds marks the end
 )
 
 // AllNodesUnreachable is the reason of a Down event that does not prove an outage, because the monitor itself
@@ -84,6 +85,8 @@ func (e Event) Valid() bool { //nolint:gocyclo // one case for each type
 		return e.VIP != ""
 	case Gap:
 		return e.StartedAt != nil && (e.Seconds == nil || known(e.Seconds))
+	case SplitBrain:
+		return e.StartedAt != nil && e.VIP != "" && (e.Seconds == nil || known(e.Seconds))
 	case Down:
 		return e.StartedAt != nil && e.VIP != "" && e.Seconds == nil
 	case Losses:

@@ -59,6 +59,8 @@ func (e Event) summary(start string) string {
 			return e.VIP + " is down"
 		}
 		return e.VIP + " has been down" + since
+	case SplitBrain:
+		return e.splitBrainSummary(at)
 	case CauseUpdate:
 		return fmt.Sprintf("Updated cause of the %s outage%s", e.VIP, at)
 	default:
@@ -78,6 +80,13 @@ func (e Event) gapSummary(at string) string {
 		return subject + " was interrupted" + at
 	}
 	return fmt.Sprintf("%s was interrupted%s for %s", subject, at, text.ApproximateDuration(secondsToDuration(*e.Seconds)))
+}
+
+func (e Event) splitBrainSummary(at string) string {
+	if e.Seconds == nil {
+		return "A split brain of " + e.VIP + " was detected" + at
+	}
+	return fmt.Sprintf("The split brain of %s%s lasted %s", e.VIP, at, text.ApproximateDuration(secondsToDuration(*e.Seconds)))
 }
 
 // describeMove names the new owner and what moved the VIP. It is empty if the VIP did not move.
@@ -139,6 +148,8 @@ func (e Event) Message() string {
 	case e.Type == Down:
 		message := fmt.Sprintf("The Kubernetes API has been unreachable at %s since %s", e.VIP, e.StartedAt.Local().Format("15:04:05 MST"))
 		return e.withReasons(message) + `. Run "` + doctor + `" to diagnose the problem.`
+	case e.Type == SplitBrain && e.Seconds == nil:
+		return e.Sentence() + `. Clients can lose their connections. Run "` + doctor + `" to diagnose the problem.`
 	case e.OwnerFailed() && e.Moved() && e.Reason != "":
 		failed := e.OldOwner
 		if e.Cause == NotServing { // possibly on a later owner, which the reason names

@@ -30,6 +30,8 @@ func TestEventText(t *testing.T) {
 		{"long gap for all VIPs", func(e *Event) { e.Type, e.VIP, e.Seconds = Gap, "", new(3.2*3600) }},
 		{"ongoing gap", func(e *Event) { e.Type, e.Seconds = Gap, nil }},
 		{"losses", func(e *Event) { e.Type, e.Lost, e.Connections = Losses, 16, 60 }},
+		{"split brain", func(e *Event) { e.Type, e.Seconds = SplitBrain, nil }},
+		{"end of a split brain", func(e *Event) { e.Type = SplitBrain }},
 		{"outage", func(*Event) {}},
 		{"outage without a move", func(e *Event) { e.NewOwner, e.LowerSeconds, e.UpperSeconds = "cp-1", new(0.0), new(0.11) }},
 		{"outage with equal bounds", func(e *Event) { e.LowerSeconds, e.UpperSeconds = e.Seconds, e.Seconds }},

@@ -18,6 +18,8 @@ type Record struct {
 	Outages []Event
 	// Losses lists the periods with sporadic connection failures, oldest first.
 	Losses []Event
+	// SplitBrains lists the periods in which several nodes had the VIP. They are not downtime unless probes failed.
+	SplitBrains []Event
 	// Watched is the monitored part of the period, and Gone is the downtime within that part.
 	Watched, Gone time.Duration
 
@@ -57,7 +59,8 @@ func BuildRecords(events []Event, from, to time.Time) []Record {
 		gaps := h.addGaps(contextGaps[key.context], to)
 		r := Record{
 			Context: key.context, VIP: key.vip, From: h.from, To: to, Outages: copyEvents(h.outages), Losses: copyEvents(h.losses),
-			timeline: outage.Record{Down: spansOf(h.outages, to).Without(gaps), Unobserved: gaps}, unprobed: h.unprobed,
+			SplitBrains: copyEvents(h.splitBrains),
+			timeline:    outage.Record{Down: spansOf(h.outages, to).Without(gaps), Unobserved: gaps}, unprobed: h.unprobed,
 		}
 		if part := r.Between(from, to); part.To.After(part.From) {
 			records = append(records, part)
@@ -72,9 +75,9 @@ type scope struct{ context, vip string }
 
 // history holds the events of one scope.
 type history struct {
-	from                  time.Time
-	outages, losses, gaps []*Event
-	unprobed              bool
+	from                               time.Time
+	outages, losses, splitBrains, gaps []*Event
+	unprobed                           bool
 }
 
 // add adds an event to the history. An event that is not the latest with its ID is ignored, unless it is a Watching
@@ -91,6 +94,8 @@ func (h *history) add(e *Event, isLatest bool) {
 		h.gaps = append(h.gaps, e)
 	case e.Type == Losses:
 		h.losses = append(h.losses, e)
+	case e.Type == SplitBrain:
+		h.splitBrains = append(h.splitBrains, e)
 	default:
 		h.outages = append(h.outages, e)
 	}
@@ -128,17 +133,17 @@ func copyEvents(events []*Event) []Event {
 func (r Record) Between(from, to time.Time) Record {
 	part := r
 	part.From, part.To = latest(r.From, from), earliest(r.To, to)
-	part.Outages, part.Gone, part.Losses, part.lossy, part.Watched = nil, 0, nil, 0, 0
+	part.Outages, part.Losses, part.SplitBrains = nil, nil, nil
+	part.Gone, part.lossy, part.Watched = 0, 0, 0
 	if !part.To.After(part.From) {
 		return part
 	}
 	up, down := r.timeline.Totals(spanOf(part.From, part.To))
 	part.Watched, part.Gone = up+down, down
-	part.Outages = filterEvents(r.Outages, func(o Event) bool {
-		return !o.StartedAt.After(part.To) && !o.endTimeOrNow(r.To).Before(part.From)
-	})
+	overlaps := func(e Event) bool { return !e.StartedAt.After(part.To) && !e.endTimeOrNow(r.To).Before(part.From) }
+	part.Outages, part.SplitBrains = filterEvents(r.Outages, overlaps), filterEvents(r.SplitBrains, overlaps)
 	for _, l := range r.Losses {
-		if !l.StartedAt.After(part.To) && !l.EndedAt().Before(part.From) {
+		if overlaps(l) {
 			part.Losses = append(part.Losses, l)
 			upDuringLosses, _ := r.timeline.Totals(spanOf(latest(*l.StartedAt, part.From), earliest(l.EndedAt(), part.To)))
 			part.lossy += time.Duration(float64(upDuringLosses) * float64(l.Lost) / float64(l.Connections))

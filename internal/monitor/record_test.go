@@ -184,3 +184,11 @@ func BenchmarkRecords(b *testing.B) {
 		}
 	}
 }
+
+func TestNextMonitorClosesASplitBrain(t *testing.T) {
+	open := Event{ID: "a", Type: SplitBrain, At: at(20), VIP: "10.5.0.50", StartedAt: new(at(10))}
+	_, closing := EventsLeftOpen([]Event{open}, at(30), at(40))
+	if last := closing[len(closing)-1]; last.ID != open.ID || !last.EndedAt().Equal(at(30)) {
+		t.Errorf("closing events = %+v; want the split brain to end when the monitor stopped", closing)
+	}
+}

@@ -13,7 +13,7 @@ import (
 // gap if no node was reachable, and applies unless the new monitor supersedes it.
 //
 // The result closing has the events to record immediately: the gap during which no monitor ran, the ends of
-// open gaps, and the outages whose cause was still being determined.
+// open gaps and split brains, and the outages whose cause was still being determined.
 func EventsLeftOpen(events []Event, mark, now time.Time) (ongoing, closing []Event) {
 	if mark.IsZero() {
 		return nil, nil
@@ -44,8 +44,11 @@ func EventsLeftOpen(events []Event, mark, now time.Time) (ongoing, closing []Eve
 		case e.Type == Down:
 			e.Type, e.Seconds, e.LowerSeconds, e.Cause, e.Reason = Outage, &lasted, &lasted, Unknown, "the VIP was still down when the monitor stopped"
 			ongoing = append(ongoing, e)
-		case e.Type == Gap && e.Seconds == nil:
+		case e.Seconds == nil: // a gap or a split brain, which the new monitor records anew if it continues
 			e.At, e.Seconds = now, &lasted
+			if e.Type == SplitBrain {
+				e.Reason += ", and still did when the monitor stopped"
+			}
 			closing = append(closing, e)
 		case e.IsUnexplained() && mark.Sub(e.At) < unpublishedWindow:
 			e.At, e.Cause, e.Reason = now, Unknown, "the monitor was killed before it determined the cause of the outage"

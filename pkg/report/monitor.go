@@ -59,6 +59,8 @@ type WatchedVIP struct {
 	Outages []monitor.Event `json:"outages"`
 	// Losses lists the periods in which only some connections failed.
 	Losses []monitor.Event `json:"losses,omitempty"`
+	// SplitBrains lists the periods in which several nodes had the VIP.
+	SplitBrains []monitor.Event `json:"splitBrains,omitempty"`
 
 	record monitor.Record
 }
@@ -75,6 +77,7 @@ func NewMonitorReport(records []monitor.Record, from, to time.Time) *MonitorRepo
 			UnobservedSeconds: (r.To.Sub(r.From) - r.Watched).Seconds(),
 			Outages:           slices.Clip(r.Outages),
 			Losses:            r.Losses,
+			SplitBrains:       r.SplitBrains,
 			record:            r,
 		}
 		if v.Outages == nil {
@@ -97,7 +100,7 @@ func (m *MonitorReport) Grids(wide bool) []Grid {
 	var outages []Grid
 	for _, v := range m.VIPs {
 		summary.addRow(m.summaryRow(v)...)
-		for _, e := range v.Losses {
+		for _, e := range slices.Concat(v.SplitBrains, v.Losses) {
 			summary.addFooter(e.StartedAt.Local().Format(time.DateTime) + "  " + e.Sentence())
 		}
 		if unobserved := toDuration(v.UnobservedSeconds); unobserved >= time.Second {

@@ -46,7 +46,7 @@ type Options struct {
 	// File is the path at which undelivered messages are persisted. The file contains no service credentials.
 	File string
 	// After is the minimum downtime that triggers a notification. An owner failure that fast failover handled
-	// is always notified.
+	// and a split brain are always notified.
 	After time.Duration
 	// Contexts is true if several clusters are monitored. Each message then names its cluster, even if the
 	// name is "default".
@@ -132,6 +132,8 @@ func (n *Notifier) Notify(e monitor.Event) {
 	}
 	switch {
 	case e.IsUnexplained():
+	case e.Type == monitor.SplitBrain:
+		n.enqueue(e, e.Message())
 	case e.Type == monitor.Down && slices.Contains(n.state.Begun, e.ID): // already notified by an earlier monitor
 	case e.Type == monitor.Down:
 		n.delayed[e.ID] = time.AfterFunc(time.Until(e.StartedAt.Add(n.trackFlapping(e))), func() { n.notifyDown(e) })

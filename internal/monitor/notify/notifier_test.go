@@ -94,12 +94,20 @@ func TestWhichEventsAreNotified(t *testing.T) {
 	watching := monitor.Event{Type: monitor.Watching, VIP: "10.5.0.50"}
 	unexplained := newOutageEvent("1", 60)
 	unexplained.Cause = ""
+	splitBrain, splitBrainEnd := newDownEvent("1", 8), newOutageEvent("1", 10)
+	splitBrain.Type, splitBrainEnd.Type = monitor.SplitBrain, monitor.SplitBrain
 	for _, tt := range []struct {
 		name         string
 		threshold    time.Duration
 		events       []monitor.Event
 		wantNotified []bool // for each event
 	}{
+		{
+			name:         "a split brain, which has no downtime",
+			threshold:    time.Minute,
+			events:       []monitor.Event{splitBrain, splitBrainEnd},
+			wantNotified: []bool{true, true},
+		},
 		{
 			name:         "short move",
 			threshold:    5 * time.Second,

@@ -12,6 +12,8 @@ import (
 
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/observer/eventloop"
+	"github.com/vipctl/vipctl/pkg/checks"
+	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
@@ -168,5 +170,22 @@ func TestMoveBeforeFirstReports(t *testing.T) {
 	want := []recordedOutage{{From: "cp-1", To: "cp-2", Cause: monitor.Released}}
 	if diff := cmp.Diff(want, w.outages()); diff != "" {
 		t.Errorf("outages (-want +got):\n%s", diff)
+	}
+}
+
+// The monitor starts while cp-1 has a leftover address, and cp-1 reports first.
+func TestRemovingALeftoverAddressIsNotAMove(t *testing.T) {
+	w := newSimulation()
+	w.owner = "cp-3"
+	first := w.poll()
+	leftover := cluster.Address{Prefix: netip.PrefixFrom(theVIP, 32), Link: "eth0", Since: start.Add(time.Second)}
+	first.Snapshot.Nodes[0].Addresses.Value = append(first.Snapshot.Nodes[0].Addresses.Value, leftover)
+	first.Assessment = checks.Assess(first.Snapshot)
+	w.send(first)
+	w.reportAs("cp-1", "with")
+	w.reportAs("cp-3", "with")
+	w.run(30 * time.Second)
+	if outages := w.outages(); len(outages) > 0 {
+		t.Errorf("outages = %+v; want none", outages)
 	}
 }

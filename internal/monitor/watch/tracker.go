@@ -100,6 +100,7 @@ func (t *tracker) handle(now time.Duration, wall time.Time, input any) []monitor
 		for _, v := range t.vips {
 			t.detector.evaluateSuspectedOutage(v)
 			t.detector.endPacketLossPeriodIfDue(v)
+			t.trackSplitBrain(v)
 		}
 		t.planner.updateConnectivityTracking()
 	}

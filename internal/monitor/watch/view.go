@@ -50,10 +50,16 @@ func (cv *clusterView) requiresPoll(n *watchedNode, c talos.AddressChange) bool 
 // ownerSince returns when the owner acquired the VIP, or the zero time if the last poll does not show it.
 func (cv *clusterView) ownerSince(v *watchedVIP) time.Time {
 	if owner := cv.lastPoll.Snapshot.Node(v.owner); owner != nil {
-		for _, a := range owner.Addresses.Value {
-			if a.Prefix.Addr() == v.addr {
-				return a.Since
-			}
+		return acquiredAt(owner, v.addr)
+	}
+	return time.Time{}
+}
+
+// acquiredAt returns when a node acquired an address, or the zero time if that is unknown.
+func acquiredAt(n *cluster.Node, addr netip.Addr) time.Time {
+	for _, a := range n.Addresses.Value {
+		if a.Prefix.Addr() == addr {
+			return a.Since
 		}
 	}
 	return time.Time{}

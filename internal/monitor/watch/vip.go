@@ -18,6 +18,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/kube"
 	"github.com/vipctl/vipctl/pkg/outage"
+	"github.com/vipctl/vipctl/pkg/vip"
 )
 
 // vipRegistry starts and stops tracking VIPs as polls find them.
@@ -68,6 +69,9 @@ type watchedVIP struct {
 	// found is the last poll's finding about the VIP. foreign is the last finding of a foreign host that
 	// claims the VIP.
 	found, foreign finding
+	// polledVerdict is the ownership according to the last poll.
+	polledVerdict vip.Ownership
+	splitBrain    splitBrain
 }
 
 const (
@@ -101,14 +105,10 @@ func (vr *vipRegistry) syncVIPs() {
 		configured[seen.Addr] = true
 		isForwarded, isNew := vr.lastPoll.Snapshot.Forwarded, v == nil
 		if isNew {
-			v = &watchedVIP{addr: seen.Addr, owner: seen.Owner, holders: map[netip.Addr]time.Duration{}}
-			for _, n := range vr.lastPoll.Snapshot.Nodes {
-				if _, holds := n.Holds(v.addr); holds {
-					v.holders[n.Addr] = vr.now
-				}
-			}
+			v = vr.newVIP(seen)
 			vr.vips[v.addr] = v
 		}
+		v.polledVerdict = seen.Verdict
 		v.updatePath(seen, analysis.APIAt(vr.lastPoll.Snapshot, v.addr))
 		if !isForwarded {
 			vr.setUntestable(v, cmp.Or(vr.untestable(v.addr), v.noPath))
@@ -116,7 +116,7 @@ func (vr *vipRegistry) syncVIPs() {
 		v.at = netip.AddrPortFrom(seen.Addr, cluster.APIServerPort(vr.lastPoll.Snapshot.Nodes, seen.Addr))
 		v.isProbed = !isForwarded && v.untestable == ""
 		if isNew {
-			vr.record(monitor.Event{Type: monitor.Watching, VIP: v.addr.String(), NewOwner: v.owner, Unprobed: isForwarded})
+			vr.record(monitor.Event{Type: monitor.Watching, VIP: v.addr.String(), NewOwner: seen.Owner, Unprobed: isForwarded})
 			vr.resumeUnfinishedOutage(v)
 		}
 	}
@@ -132,6 +132,22 @@ func (vr *vipRegistry) syncVIPs() {
 		vr.record(unfinished)
 	}
 	vr.unfinished = nil
+}
+
+// newVIP returns the state of a VIP that the last poll has found. Of several owners it follows the one that has had the address
+// longest, as a monitor would that had been running.
+func (vr *vipRegistry) newVIP(seen checks.VIP) *watchedVIP {
+	v := &watchedVIP{addr: seen.Addr, owner: seen.Owner, holders: map[netip.Addr]time.Duration{}, splitBrain: splitBrain{confirmedAt: vr.now}}
+	var holders []cluster.Node
+	for _, n := range vr.lastPoll.Snapshot.Nodes {
+		if _, holds := n.Holds(v.addr); holds {
+			v.holders[n.Addr], holders = vr.now, append(holders, n)
+		}
+	}
+	if len(holders) > 1 {
+		v.owner = slices.MinFunc(holders, func(a, b cluster.Node) int { return acquiredAt(&a, v.addr).Compare(acquiredAt(&b, v.addr)) }).Name
+	}
+	return v
 }
 
 // updatePath records that a VIP is on a network that this machine does not reach. A VIP that has ever responded has an
@@ -208,5 +224,6 @@ func (vr *vipRegistry) removeVIP(v *watchedVIP) {
 			})
 		}
 	}
+	vr.endSplitBrain(v)
 	delete(vr.vips, v.addr)
 }

@@ -85,7 +85,7 @@ func newMetrics(clusters func() []watch.State) *metrics {
 // RecordEvent updates the counters and histograms from an event.
 func (m *metrics) RecordEvent(e monitor.Event) {
 	switch e.Type {
-	case monitor.Down, monitor.CauseUpdate, monitor.Gap, monitor.Losses: // not counted
+	case monitor.Down, monitor.CauseUpdate, monitor.Gap, monitor.Losses, monitor.SplitBrain: // not counted
 	case monitor.Watching: // initialize the series to 0
 		m.moves.WithLabelValues(e.Context, e.VIP)
 		m.revoked.WithLabelValues(e.Context, e.VIP)

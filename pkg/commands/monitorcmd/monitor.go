@@ -78,9 +78,9 @@ move the VIP.
 With --listen, the monitor serves a status page at / and Prometheus metrics at
 /metrics. No port is opened by default.
 
-With --notify, the monitor sends a notification when a VIP goes down and when it
-recovers. Notification URLs use the Shoutrrr format. They contain secrets, so
-you can also pass them with --notify-file or VIPCTL_NOTIFY:
+With --notify, the monitor sends a notification when a VIP goes down or has a
+split brain, and when it recovers. The URLs use the Shoutrrr format. They
+contain secrets, so you can also pass them with --notify-file or VIPCTL_NOTIFY:
 
   ` + strings.Join(notify.URLFormats(), "\n  ") + `
 
