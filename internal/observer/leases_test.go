@@ -21,10 +21,16 @@ import (
 // serveLeases starts a kube-apiserver whose Leases were renewed at the given time, and returns its client and address.
 func serveLeases(t *testing.T, renewed time.Time) (*kube.Client, netip.Addr) {
 	t.Helper()
+	return serveObject(t, fmt.Sprintf(`{"kind": "Lease", "apiVersion": "coordination.k8s.io/v1",
+		"spec": {"holderIdentity": "cp-1_5b1c", "leaseDurationSeconds": 15, "renewTime": %q}}`, renewed.Format("2006-01-02T15:04:05.000000Z07:00")))
+}
+
+// serveObject starts a kube-apiserver that responds to every request with the object.
+func serveObject(t *testing.T, object string) (*kube.Client, netip.Addr) {
+	t.Helper()
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"kind": "Lease", "apiVersion": "coordination.k8s.io/v1",
-			"spec": {"holderIdentity": "cp-1_5b1c", "leaseDurationSeconds": 15, "renewTime": %q}}`, renewed.Format("2006-01-02T15:04:05.000000Z07:00"))
+		fmt.Fprint(w, object)
 	}))
 	t.Cleanup(server.Close)
 	path := filepath.Join(t.TempDir(), "kubeconfig")
