@@ -307,3 +307,30 @@ func TestGroupKeyDoesNotDependOnSecrets(t *testing.T) {
 		t.Errorf("the keys are %s and %s; want equal keys", a, b)
 	}
 }
+
+func TestFailedCommandIsFatalInEveryFormat(t *testing.T) {
+	for _, line := range []string{
+		`E1201 05:14:46.761948       1 run.go:72] "command failed" err="invalid configuration"`,
+		`{"ts":1799176283013.73,"caller":"kubelet/run.go:72","msg":"command failed","err":"invalid configuration"}`,
+	} {
+		if groups := Digest(Source{Name: "kubelet"}, line+"\n").Groups; len(groups) != 1 || groups[0].Level != cluster.LogFatal {
+			t.Errorf("%s: %+v; want a fatal error", line, groups)
+		}
+	}
+}
+
+func TestKernelFaultsAreKeptAtAnyLevel(t *testing.T) {
+	for line, wantKept := range map[string]bool{
+		"notice: [2026-03-03T12:00:00Z]: nfs: server 192.0.2.20 not responding, still trying":                 true,
+		"info: [2026-03-03T12:00:00Z]: VFS: file-max limit 8192 reached":                                      true,
+		"info: [2026-03-03T12:00:00Z]: e1000e eno1: NIC Link is Up 10 Mbps Half Duplex":                       true,
+		"err: [2026-03-03T12:00:00Z]:  rport-1:0-2: blocked FC remote port time out: removing rport":          true,
+		"info: [2026-03-03T12:00:00Z]: cni0: port 4(veth1c2d) entered blocking state":                         false,
+		"info: [2026-03-03T12:00:00Z]: e1000e eno1: NIC Link is Up 1000 Mbps Full Duplex, Flow Control: None": false,
+		"warning: [2026-03-03T12:00:00Z]:  ? __die_body+0x1a/0x60":                                            false,
+	} {
+		if groups := Digest(Source{Name: cluster.KernelLog}, "kern: "+line+"\n").Groups; (len(groups) > 0) != wantKept {
+			t.Errorf("%s: %+v; want kept: %t", line, groups, wantKept)
+		}
+	}
+}

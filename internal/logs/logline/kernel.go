@@ -23,7 +23,7 @@ const (
 const installableDisk = `(sd[a-z]|x?vd[a-z]|nvme\d|mmcblk\d|md\d|dm-\d)`
 
 // DiskErrorPattern matches failed requests, unresponsive NVMe controllers, and failures of XFS, which Talos uses for its own data.
-const DiskErrorPattern = `(I/O|critical medium|device offline|timeout) error, dev ` + installableDisk +
+const DiskErrorPattern = `(I/O|critical medium|critical space allocation|recoverable transport|device offline|timeout) error, dev ` + installableDisk +
 	`|nvme nvme\d+: (I/O .*timeout|Device not ready|controller is down|.*(reset|probe) failure)` +
 	`|XFS \(` + installableDisk + `\w*\): .*([Cc]orruption|I/O [Ee]rror|log mount failed|has been shut down)`
 
@@ -89,23 +89,24 @@ func isContinuationLine(facility, message string) bool {
 func IsFromTalos(message string) bool { return strings.HasPrefix(message, talosPrefix) }
 
 // kernelWarning matches the words with which the kernel reports a lost device, an exhausted resource or a dropped packet, at any level.
-var kernelWarning = text.LazyRegexp(`(?i) down|\b(bad|full|out of|limit .*reached|too many|exceeded|exhausted|overflow|rejected|denied|dropp(ed|ing)|flooding|` +
-	`lost|timed out|timeout,|stall(ed|s)?|blocked for|throttled|unstable|corrupt\w*|read-only|duplicate|cannot|can't|unable to)\b`)
+var kernelWarning = text.LazyRegexp(`(?i) down|\b(bad|(is|table|queue|buffer|ring) full|half duplex|degraded|out of|limit .*reached|too many|exceeded|exhausted|overflow|rejected|denied|dropp(ed|ing)|flooding|` +
+	`lost|timed out|timeout,|stall(ed|s)?|blocked for|throttled|unstable|corrupt\w*|read-only|duplicate|cannot|can't)\b`)
 
 // kernelSeverity returns the severity of a kernel message. Drivers report failures at any level, and the kernel
 // prints stack traces and register dumps as warnings.
 func kernelSeverity(level, message string) logparse.Severity {
+	isError := slices.Contains([]string{"emerg:", "alert:", "crit:", "err:"}, level)
 	switch {
-	case level == "debug:" || strings.HasPrefix(message, " "):
+	case level == "debug:", strings.HasPrefix(message, " ") && (!isError || !isProse(message)):
 		return logparse.Info
-	case slices.Contains([]string{"emerg:", "alert:", "crit:", "err:"}, level), failureSeverity(message) == logparse.Failure:
+	case isError, failureSeverity(message) == logparse.Failure:
 		return logparse.Failure
 	case level == "warning:" && IsDiskError(message):
 		return logparse.Failure
 	case level == "warning:" && isProse(message), IsResetReason(message), kernelWarning().MatchString(message):
 		return logparse.Warning
 	default:
-		return logparse.Info
+		return failureSeverity(message)
 	}
 }
 

@@ -43,6 +43,7 @@ var isHarmless = matchAny(
 	`^Terminating all watchers`,
 	`missing content for (CA bundle|serving cert)`, // Talos rewrites the certificates
 	`a mirror pod`,
+	`Nameserver limits`, `RuntimeConfig from runtime service failed`,
 	`Failed to get (status for pod|system container stats)`,
 	`initializing dynamic plugin prober`, `Failed to set rlimit`, `checkpoint is not found`, `no imagefs label`, // at every start
 	`rejecting promote learner`, `can only promote a learner`, // Talos retries until a joining member has caught up

@@ -19,7 +19,7 @@ var (
 	logfmtStart    = regexp.MustCompile(`^(time|ts|level)=`)
 	goLogHeader    = regexp.MustCompile(`^\d{4}/\d\d/\d\d [\d:.]+ (\S+\.go:\d+: )?`)
 	colorCodes     = regexp.MustCompile("\x1b\\[[0-9;]*m")
-	fatalMessage   = regexp.MustCompile(`^(panic: |fatal error: |\[signal |Error: |"command failed"|flag provided but not defined|etcdmain: )`)
+	fatalMessage   = regexp.MustCompile(`^(panic: |fatal error: |\[signal |Error: |"command failed"|command failed: |flag provided but not defined|etcdmain: )`)
 	prefixes       = regexp.MustCompile(`^(Error: |command failed: |etcdmain: )`)
 	quoted         = regexp.MustCompile(`^("(?:\\.|[^"\\])*").*? err=("(?:\\.|[^"\\])*")`) // the structured messages of klog
 	field          = regexp.MustCompile(`\b(time|level|msg|error|err)=("(?:\\.|[^"\\])*"|\S+)`)
