@@ -6,6 +6,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/health/analysis"
 	"github.com/vipctl/vipctl/internal/health/evidence"
+	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
@@ -50,6 +51,10 @@ func (s *AnalyzedSymptom) hasEvidentCause() bool {
 	line := s.logLine
 	if line == nil || s.hasOwnError() {
 		return s.hasUnrelatedError()
+	}
+	isOtherService := func(service cluster.Service) bool { return !slices.Contains(logline.CoreServices, service.ID) }
+	if line.Fault() == evidence.FatalError && len(s.Nodes) > 0 && slices.ContainsFunc(analysis.FailingServices(s.FirstNode()), isOtherService) {
+		return false // the component may have exited because it needs that service
 	}
 	// A component that is still running logs errors about every fault around it.
 	namesCause := line.Log == cluster.KernelLog || analysis.CauseInError(line.Line) != ""

@@ -34,7 +34,8 @@ const (
 	strongWeight = 4
 	newPeriod    = time.Hour
 	// A message began around a failure if it was first logged from leadTime before the failure until lagTime after it.
-	leadTime, lagTime = 3 * time.Minute, 30 * time.Second
+	// The kernel reports a hung task or server only after two to three minutes.
+	leadTime, lagTime = 5 * time.Minute, 3 * time.Minute
 	// bootTime is how long the kernel and Talos log errors about the devices and the network of a working machine.
 	bootTime = time.Minute
 )
@@ -176,7 +177,7 @@ func (g Group) mayExplain(source *Source, beganAround bool) bool {
 		return layer == talosLayer && (isNewTimeout || (source != nil && source.isMentionedIn(g)))
 	case layer == kubeletLayer:
 		isPod := source != nil && strings.HasPrefix(source.MainLog(), "kube-")
-		return isPod && g.Level != cluster.LogWarning && !clientError().MatchString(g.Line)
+		return isPod && beganAround && g.Level != cluster.LogWarning && !clientError().MatchString(g.Line)
 	default:
 		return true
 	}
@@ -216,6 +217,9 @@ func (g Group) lastBurstStart() time.Time {
 // beganAround reports whether an unmerged group began close to one of the onsets. A hung component leaves no onset, so any
 // message that began recently counts then.
 func (l *Logs) beganAround(n *cluster.Node, g Group, onsets []time.Time) bool {
+	if g.First.IsZero() { // older snapshots kept only current lines
+		return g.layer() < kernelLayer
+	}
 	if g.layer() > linkLayer && g.First.Sub(n.BootTime.Value) < bootTime {
 		return false
 	}

@@ -129,6 +129,17 @@ func TestProblemOfUnknownCauseShowsRecentEvents(t *testing.T) {
 	}
 }
 
+func TestFatalErrorDoesNotHideAFailingService(t *testing.T) {
+	const plugin = "failed to load plugin: invalid plugin config"
+	s := snap.Healthy(3, snap.SetUptimeOnAll(time.Hour), snap.SetKubeletState(2, cluster.ServiceWaiting),
+		snap.AddLogGroups(2, "kubelet", snap.NewLogGroup(cluster.LogFatal, "failed to run Kubelet: unknown service runtime.v1.RuntimeService", 9, 0)),
+		snap.AddLogGroups(2, "cri", snap.NewLogGroup(cluster.LogError, plugin, 2, 0)),
+		snap.EditNode(2, func(n *cluster.Node) {
+			n.Services.Value = append(n.Services.Value, cluster.Service{ID: "cri", State: cluster.ServiceRunning, HealthKnown: true})
+		}))
+	expectText(t, "unhealthy cri", s, "log "+plugin, "")
+}
+
 func TestQuotedTimeoutNamesItsPort(t *testing.T) {
 	s := snap.Healthy(3, etcdStoppedAgo(time.Hour), snap.EtcdError(2, "dial tcp [2001:db8::7]:2380: i/o timeout"))
 	if output, _ := doctorOutput(s); !strings.Contains(output, "port 2380 of 2001:db8::7") {
