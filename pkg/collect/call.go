@@ -17,7 +17,8 @@ type call struct {
 	late    bool // a tenth of the timeout has elapsed
 	overdue bool // a third of the timeout has elapsed
 
-	accepted   bool // the target itself, not a node or proxy in between, has accepted the connection
+	isRelayed  bool // a proxy or another node connects to the target
+	accepted   bool // the first hop has accepted the connection
 	synRetried bool // synRetryWait has elapsed
 	abandoned  bool // the collector has stopped waiting for the call; see abandonLostNodes
 
@@ -33,8 +34,11 @@ func (c *call) failed() bool {
 	return c != nil && !c.responded() && (c.abandoned || c.reading.Step == talos.Complete)
 }
 
-// appearsDown reports whether the target of a pending call has had time to accept the connection, and has not.
-func (c *call) appearsDown() bool { return c.pending() && c.synRetried && !c.accepted }
+// appearsDown reports whether the target of a pending call has had time to accept the connection, and has not. The
+// delay of a relayed call is no such evidence, because only the relay can distinguish a slow target from one that is down.
+func (c *call) appearsDown() bool {
+	return c.pending() && !c.isRelayed && c.synRetried && !c.accepted
+}
 
 // unreachableFact returns the reason why the call has no response.
 func (c *call) unreachableFact() cluster.Fact[bool] {

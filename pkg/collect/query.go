@@ -142,9 +142,8 @@ func (c *collector) startCall(ctx context.Context, call *call) *call {
 	c.setAfter(c.cfg.Timeout/maxAttempts, &call.late)
 	c.setAfter(synRetryWait, &call.synRetried)
 	c.setAfter(c.cfg.Timeout/3, &call.overdue)
-	if call.route.Node == "" {
-		ctx = talos.WithAcceptHook(ctx, func() { go c.update(func() { call.accepted = true }) })
-	}
+	call.isRelayed = c.cfg.IsRelayed(call.route)
+	ctx = talos.WithAcceptHook(ctx, func() { go c.update(func() { call.accepted = true }) })
 	go c.client.ReadInTurn(ctx, call.route, c.opts.Facts, c.resume, c.opts.Again, func(r talos.Reading) {
 		c.update(func() { call.reading = r })
 	})

@@ -6,8 +6,11 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strconv"
 
 	"github.com/siderolabs/talos/pkg/machinery/client/dialer"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"golang.org/x/net/http/httpproxy"
 
 	"github.com/vipctl/vipctl/internal/util/proxy"
 )
@@ -45,6 +48,20 @@ func newDialer(text string) (dialFunc, error) {
 
 // HasProxyURL reports whether the context names a proxy, which applies only to the Talos API.
 func (c *Config) HasProxyURL() bool { return c.proxy != "" && c.proxy != "direct" }
+
+// IsRelayed reports whether a proxy or another node, rather than this machine, connects to the target of a route.
+func (c *Config) IsRelayed(route Route) bool {
+	if route.Node != "" {
+		return true
+	}
+	if c.proxy != "" {
+		return c.HasProxyURL()
+	}
+	host, _ := EndpointHost(route.Addr)
+	target := &url.URL{Scheme: "https", Host: net.JoinHostPort(host, strconv.Itoa(constants.ApidPort))}
+	fromEnvironment, _ := httpproxy.FromEnvironment().ProxyFunc()(target) // the dial reports an invalid variable
+	return fromEnvironment != nil
+}
 
 // dialer returns the function that connects to nodes.
 func (c *Config) dialer() dialFunc {

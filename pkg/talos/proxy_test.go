@@ -104,3 +104,23 @@ func TestContextProxyURL(t *testing.T) {
 		}
 	}
 }
+
+func TestIsRelayed(t *testing.T) {
+	t.Setenv("HTTPS_PROXY", "http://proxy.example.org:3128")
+	t.Setenv("NO_PROXY", "10.6.0.0/24")
+	for name, tt := range map[string]struct {
+		proxyURL string
+		route    Route
+		want     bool
+	}{
+		"HTTPS_PROXY":      {route: Route{Addr: "10.5.0.2"}, want: true},
+		"NO_PROXY":         {route: Route{Addr: "10.6.0.2:50000"}},
+		"proxy-url":        {proxyURL: "socks5://127.0.0.1:1080", route: Route{Addr: "10.6.0.2"}, want: true},
+		"proxy-url direct": {proxyURL: "direct", route: Route{Addr: "10.5.0.2"}},
+		"another node":     {proxyURL: "direct", route: Route{Addr: "10.6.0.2", Node: "10.6.0.3"}, want: true},
+	} {
+		if got := (&Config{proxy: tt.proxyURL}).IsRelayed(tt.route); got != tt.want {
+			t.Errorf("%s: IsRelayed = %t; want %t", name, got, tt.want)
+		}
+	}
+}
