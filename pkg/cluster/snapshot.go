@@ -35,8 +35,8 @@ type Snapshot struct {
 	Forwarded bool `json:"forwarded,omitempty"`
 	// TalosProxy is true if the context has a proxy-url. A response of the Talos API then proves no direct path to a node.
 	TalosProxy bool `json:"talosProxy,omitempty"`
-	// Named lists the nodes that the talosconfig or --nodes specifies by DNS name, with the addresses that
-	// they resolve to.
+	// Named lists the nodes of the talosconfig or --nodes that did not respond through the proxy, and that match
+	// no entry of Nodes. In old snapshots, it lists the nodes that were specified by DNS name, without an error.
 	Named []Endpoint `json:"named,omitempty"`
 	// Nodes lists all control plane nodes, sorted by name. It does not depend on the nodes in the
 	// talosconfig.

@@ -24,7 +24,8 @@ type collector struct {
 	deferredRequested bool
 
 	endpoints []*endpoint
-	calls     []*call // every call started so far
+	named     []*endpoint // the talosconfig's nodes, if the endpoints belong to a proxy
+	calls     []*call     // every call started so far
 
 	// identifyNodes recomputes these fields after each response.
 	nodes []*node

@@ -11,6 +11,7 @@ import (
 	"github.com/vipctl/vipctl/internal/util/pause"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
+	"github.com/vipctl/vipctl/pkg/talos/talostest"
 )
 
 // slowResponse is longer than synRetryWait, and shorter than the time that a connection may take.
@@ -65,6 +66,19 @@ func TestNodeThatOmniCannotReachIsNotAwaited(t *testing.T) {
 		got := summarizeNodes(l.collectThroughOmni("10.5.0.2", "10.5.0.3", "10.5.0.4"))
 		if diff := cmp.Diff([]nodeSummary{cp1, cp2, cp3.unreachable(detailNoRoute)}, got); diff != "" || l.took != 0 {
 			t.Errorf("Collect took %s; want no wait. Nodes (-want +got):\n%s", l.took, diff)
+		}
+	})
+}
+
+func TestUnknownNodeBehindOmniIsRecorded(t *testing.T) {
+	runForEachCommand(t, func(t *testing.T, l *fixture) {
+		l.startWorker("10.5.0.8")
+		l.StartNode("retired", "10.5.0.9").SetResponseHook(talostest.Hang)
+		l.nodes[2].RejectForwardedRequests() // has its own row
+		snap := l.collectThroughOmni("10.5.0.2", "10.5.0.4", "10.5.0.7", "10.5.0.8", "10.5.0.9")
+		want := []cluster.Endpoint{{Name: "10.5.0.7", Error: detailNoRoute}, {Name: "10.5.0.9", Error: detailRequestTimeout}}
+		if diff := cmp.Diff(want, snap.Named); diff != "" {
+			t.Errorf("named nodes (-want +got):\n%s", diff)
 		}
 	})
 }

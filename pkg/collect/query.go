@@ -11,7 +11,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// endpoint is one of the talosconfig's endpoints.
+// endpoint is one of the talosconfig's endpoints, or one of its nodes behind a proxy.
 type endpoint struct {
 	cluster.Endpoint
 	calls []*call // empty if the endpoint is a proxy rather than a node
@@ -66,7 +66,8 @@ func (c *collector) queryEndpoints(ctx context.Context) {
 	}
 	for _, name := range c.cfg.Nodes {
 		addr, _ := netip.ParseAddr(name) // the zero value for a hostname
-		c.startCall(ctx, &call{route: talos.Route{Node: name}, addr: addr.Unmap()})
+		forwarded := c.startCall(ctx, &call{route: talos.Route{Node: name}, addr: addr.Unmap()})
+		c.named = append(c.named, &endpoint{Endpoint: cluster.Endpoint{Name: name}, calls: []*call{forwarded}})
 	}
 }
 

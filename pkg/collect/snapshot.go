@@ -20,6 +20,11 @@ func (c *collector) snapshot() *cluster.Snapshot {
 	for _, e := range c.endpoints {
 		snap.Endpoints = append(snap.Endpoints, cluster.Endpoint{Name: e.Name, Addresses: e.Addresses, Error: e.failureDetail()})
 	}
+	for _, e := range c.named {
+		if detail := e.failureDetail(); detail != "" {
+			snap.Named = append(snap.Named, cluster.Endpoint{Name: e.Name, Error: detail})
+		}
+	}
 	for _, v := range c.vips {
 		snap.VIPs = append(snap.VIPs, cluster.VIP{Addr: v})
 	}

@@ -8,8 +8,14 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// WarnAboutEndpoints warns about the Talos endpoints that resolve to a VIP, and those that the snapshot does not cover.
+// WarnAboutEndpoints warns about the Talos endpoints that resolve to a VIP, and about the endpoints and the nodes behind a
+// proxy that the snapshot does not cover.
 func WarnAboutEndpoints(streams *cli.Streams, snap *cluster.Snapshot) {
+	for _, n := range snap.Named {
+		if n.Error != "" {
+			streams.Errorf("warning: node %s was not checked, and is not a known control plane node: %s", n.Name, n.Error)
+		}
+	}
 	warned := false
 	for _, e := range snap.Endpoints {
 		switch onVIP := slices.ContainsFunc(snap.VIPs, func(v cluster.VIP) bool { return slices.Contains(e.Addresses, v.Addr) }); {
