@@ -17,9 +17,11 @@ const retransmitThreshold = 3
 
 // abandonLostNodes stops waiting for nodes that are evidently down. A node is abandoned if its direct call
 // has failed or has no connection after synRetryWait, and all other nodes have lost their connections to its
-// etcd member. If only some nodes have lost their connections, a forwarded call must also be late. A node
-// that is merely slow, busy or distant still acknowledges the packets of its peers.
+// etcd member. A forwarded call must also be late if only some nodes have lost their connections, or if
+// this machine has no direct path to a running node. A node that is merely slow, busy or distant still
+// acknowledges the packets of its peers.
 func (c *collector) abandonLostNodes(ctx context.Context) {
+	lacksDirectPath := slices.ContainsFunc(c.nodes, func(n *node) bool { return n.forwarded.responded() && !n.direct.responded() })
 	for _, n := range c.nodes {
 		hasNoResponse := n.direct.failed() || n.direct.appearsDown()
 		if !hasNoResponse || n.responded() {
@@ -27,8 +29,8 @@ func (c *collector) abandonLostNodes(ctx context.Context) {
 		}
 		c.requestDeferredFacts() // the diagnosis will need all facts
 		some, all := c.peersLostContact(n)
-		isForwardedLate := n.forwarded.pending() && n.forwarded.late
-		isDown := all || (some && isForwardedLate)
+		isForwardedLate := n.forwarded != nil && n.forwarded.late
+		isDown := (all && !lacksDirectPath) || (some && isForwardedLate)
 		if !isDown {
 			c.watchPeers(ctx)
 			continue

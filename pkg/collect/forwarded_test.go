@@ -105,3 +105,28 @@ func TestSlowConnectionThroughAProxyIsAwaited(t *testing.T) {
 		})
 	}
 }
+
+// This machine reaches only cp-1, so the lack of a direct connection to cp-3 is no evidence.
+func TestLostNodeIsQueriedThroughAForwardingEndpoint(t *testing.T) {
+	for name, tt := range map[string]struct {
+		hook          func(context.Context, string) error
+		wantReachable bool
+	}{
+		"only etcd is cut off": {wantReachable: true},
+		"the node is down":     {hook: talostest.Hang},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runForEachCommand(t, func(t *testing.T, l *fixture) {
+				loseContactWithThirdNode(l)
+				l.opts.Facts = max(l.opts.Facts, talos.Elections) // includes the peer connections
+				l.SetDialer("10.5.0.3:50000", nil)
+				l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole)
+				l.nodes[2].SetResponseHook(tt.hook)
+				snap, _ := l.collect(t.Context(), "10.5.0.2")
+				if got := snap.Node("cp-3").Reachable; got.Known() != tt.wantReachable || l.took > 2*time.Second {
+					t.Errorf("cp-3 reachable = %+v after %s; want %t within 2s", got, l.took, tt.wantReachable)
+				}
+			})
+		})
+	}
+}
