@@ -17,7 +17,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/internal/util/stall"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/talos"
@@ -106,7 +105,6 @@ func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts 
 // snapshotAndError returns the snapshot, and an error if ctx is done or no node responded.
 func (c *collector) snapshotAndError(ctx context.Context) (*cluster.Snapshot, error) {
 	snap := c.snapshot()
-	logline.DropNoise(snap)
 	if ctx.Err() != nil {
 		return snap, ctx.Err()
 	}

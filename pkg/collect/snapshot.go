@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/logs/logline"
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
@@ -44,6 +45,7 @@ func (c *collector) snapshot() *cluster.Snapshot {
 	for _, fill := range c.sourceResults {
 		fill(snap)
 	}
+	logline.DropNoise(snap)
 	return snap
 }
 
