@@ -20,7 +20,7 @@ const PollInterval = 2 * time.Second
 
 // CollectOptions selects the data to collect.
 type CollectOptions struct {
-	// Facts selects the facts to read from each node.
+	// Facts selects the facts to read from each node. With talos.EtcdHealth, the collection ends early if etcd has no problem.
 	Facts talos.Facts
 	// NodesOnly skips the kube-apiservers, the network segment and the VIP election.
 	NodesOnly bool
@@ -97,12 +97,21 @@ func (o *Observer) collectorOptions() collect.Options {
 	opts := collect.Options{Facts: o.Facts, VIPs: o.knownVIPs, Sources: o.sources(), MembersOnly: o.MembersOnly}
 	if o.StopEarly {
 		opts.Enough = func(s *cluster.Snapshot) bool { return checks.IsConclusive(s) && checks.Assess(s).AreVIPsHealthy() }
-		opts.Sparing = true
 	}
+	if o.Facts == talos.EtcdHealth {
+		opts.Enough = isEtcdConclusivelyHealthy
+	}
+	opts.Sparing = opts.Enough != nil
 	if !o.ResampleOnlyIfNeeded {
 		opts.Again = o.EtcdResampleDelay
 	}
 	return opts
+}
+
+// isEtcdConclusivelyHealthy reports whether etcd has no problem to explain, and no later sample can reveal one.
+func isEtcdConclusivelyHealthy(s *cluster.Snapshot) bool {
+	a := checks.Assess(s)
+	return !needsSecondSample(a.Etcd()) && !a.NeedsConfirmation() && len(a.Concerning(checks.Etcd)) == 0
 }
 
 // CollectAndConfirm is like Collect, but takes a second snapshot after a delay if the first shows a state that may be

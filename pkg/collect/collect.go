@@ -40,8 +40,8 @@ type Options struct {
 	// Enough is an optional condition for stopping early. It is called after the nodes have responded. If it
 	// returns true, the pending sources are canceled.
 	Enough func(*cluster.Snapshot) bool
-	// Sparing defers all Facts beyond talos.Ownership. The deferred facts are queried only if Enough returns
-	// false or a node does not respond.
+	// Sparing defers all Facts beyond talos.Ownership, or those that talos.EtcdHealth describes. The deferred facts
+	// are queried only if Enough returns false or a node does not respond in time.
 	Sparing bool
 	// Again is the delay before a second sample of each etcd member's status. Zero disables the second
 	// sample.
@@ -157,4 +157,9 @@ func (c *collector) mayFindNode(call *call) bool {
 }
 
 // delaysCollection reports whether a call is late, and the collection keeps waiting for it.
-func (c *collector) delaysCollection(call *call) bool { return call.synRetried && c.mayFindNode(call) }
+func (c *collector) delaysCollection(call *call) bool {
+	if c.opts.Facts.HasDetails() { // the collection also waits for the slow queries of a node that has responded
+		return call.late
+	}
+	return call.synRetried && c.mayFindNode(call)
+}

@@ -984,6 +984,25 @@ func TestSparingDefersFacts(t *testing.T) {
 	}
 }
 
+// Otherwise, an etcd member that hangs would leave the deferred facts no time.
+func TestSlowEtcdEndsTheDeferral(t *testing.T) {
+	runWithCluster(t, func(t *testing.T, l *fixture) {
+		start := time.Now()
+		var queriedAfter atomic.Int64
+		l.nodes[0].SetResponseHook(func(ctx context.Context, request string) error {
+			if request == "Memory" {
+				queriedAfter.Store(int64(time.Since(start)))
+			}
+			return blockMemberList(ctx, request)
+		})
+		l.opts = Options{Facts: talos.EtcdHealth, Sparing: true, Enough: func(*cluster.Snapshot) bool { return false }}
+		_, err := l.collect(t.Context(), "10.5.0.2", "10.5.0.3")
+		if got, want := time.Duration(queriedAfter.Load()), 600*time.Millisecond; err != nil || got != want {
+			t.Errorf("Collect = %v, and queried a deferred fact after %s; want %s", err, got, want)
+		}
+	})
+}
+
 // The sources are not queried for a node without a known address.
 func TestSourcesSkipNodeWithoutAddress(t *testing.T) {
 	runWithCluster(t, func(t *testing.T, l *fixture) {

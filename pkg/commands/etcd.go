@@ -58,6 +58,9 @@ is 3 if etcd would lose quorum, and 7 if the result is unknown.`,
 				// Scripts read the raft field of the document, which compares two samples.
 				needsRaft := !f.IsTableOutput() || snapshot.Save != ""
 				query := observer.CollectOptions{Facts: talos.Past, NodesOnly: true, EtcdResampleDelay: etcdResampleDelay, ResampleOnlyIfNeeded: !needsRaft}
+				if !needsRaft && len(without) == 0 { // --without also evaluates the next VIP owner
+					query.Facts = talos.EtcdHealth
+				}
 				assessment, _, err := snapshot.collectOrLoad(ctx, f, query)
 				if assessment == nil {
 					return nil, 0, err

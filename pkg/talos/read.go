@@ -45,11 +45,16 @@ const Forecast Facts = -1
 // the diagnostics, volumes, disk usage, memory, static pods and schematic.
 const OwnerHistory Facts = 100
 
+// EtcdHealth selects the same facts as Past, in another order. ReadInTurn starts with the facts that can reveal an etcd
+// problem, and defers the facts that can only explain one.
+const EtcdHealth Facts = 101
+
 // factGroups is a set of the groups of facts beyond Ownership.
 type factGroups uint
 
 const (
 	electionFacts factGroups = 1 << iota
+	memberFacts              // the details that the health of an etcd member depends on
 	detailFacts
 	nodeHealthFacts
 	agentFacts
@@ -67,20 +72,28 @@ func (f Facts) groups() factGroups {
 	case Forecast:
 		return electionFacts | agentFacts
 	case OwnerHistory:
-		return electionFacts | detailFacts | agentFacts | logFacts
+		return electionFacts | memberFacts | detailFacts | agentFacts | logFacts
 	case Everything:
-		return electionFacts | detailFacts | nodeHealthFacts
+		return electionFacts | memberFacts | detailFacts | nodeHealthFacts
 	case Agents:
 		return Everything.groups() | agentFacts
-	default: // Past
+	default: // Past and EtcdHealth
 		return Agents.groups() | digestFacts | logFacts
 	}
 }
 
-func (f Facts) has(group factGroups) bool { return f.groups()&group != 0 }
+// undeferredGroups returns the groups that ReadInTurn queries together with Ownership.
+func (f Facts) undeferredGroups() factGroups {
+	if f == EtcdHealth {
+		return electionFacts | memberFacts | agentFacts
+	}
+	return 0
+}
+
+func (g factGroups) has(group factGroups) bool { return g&group != 0 }
 
 // HasDetails reports whether f selects a node's boot time, clock, cluster endpoint and etcd alarms.
-func (f Facts) HasDetails() bool { return f.has(detailFacts) }
+func (f Facts) HasDetails() bool { return f.groups().has(detailFacts) }
 
 // slowQueryTimeout limits the queries that a node passes on to etcd or a time server. Member and alarm lists
 // go through raft, and hang without quorum. etcd takes 2.8s to report that it has no leader.
@@ -146,21 +159,24 @@ func bootQuery(n *cluster.Node) query {
 	return q
 }
 
-// queriesBeyondOwnership returns the queries that f selects in addition to ownershipQueries.
-func (f Facts) queriesBeyondOwnership(n *cluster.Node) (queries []query) {
-	if f.has(electionFacts) {
+// queries returns the queries for the facts of the groups.
+func (g factGroups) queries(n *cluster.Node) (queries []query) {
+	if g.has(electionFacts) {
 		queries = append(queries, electionQueries(n)...)
 	}
-	if f.has(detailFacts) {
+	if g.has(memberFacts) {
+		queries = append(queries, memberQueries(n)...)
+	}
+	if g.has(detailFacts) {
 		queries = append(queries, detailQueries(n)...)
 	}
-	if f.has(nodeHealthFacts) {
+	if g.has(nodeHealthFacts) {
 		queries = append(queries, nodeHealthQueries(n)...)
 	}
-	if f.has(agentFacts) {
+	if g.has(agentFacts) {
 		queries = append(queries, agentQuery(n))
 	}
-	if f.has(digestFacts) {
+	if g.has(digestFacts) {
 		queries = append(queries, digestQueries(n)...)
 		queries = append(queries, factQuery(Complete, &n.ConfigChangedAt, readConfigChangeTime))
 		queries = append(queries, factQuery(Complete, &n.ConfigLayout, readConfigLayout))
@@ -230,6 +246,17 @@ func electionQueries(n *cluster.Node) []query {
 	}
 }
 
+func memberQueries(n *cluster.Node) []query {
+	return []query{
+		bootQuery(n),
+		factQuery(Described, &n.PeerFirewall, readPeerFirewall),
+		factQuery(Described, &n.Advertise,
+			getResource(etcd.SpecID, func(r *etcd.Spec) []netip.Addr { return r.TypedSpec().AdvertisedAddresses })),
+		etcdQuery(n, &n.Alarms, readAlarms),
+		factQuery(Complete, &n.Clock, readClock),
+	}
+}
+
 func detailQueries(n *cluster.Node) []query {
 	return []query{
 		factQuery(Described, &n.Cordoned,
@@ -238,7 +265,6 @@ func detailQueries(n *cluster.Node) []query {
 			getResource(k8s.NodenameID, func(r *k8s.Nodename) string { return r.TypedSpec().Nodename })),
 		factQuery(Described, &n.Cluster,
 			getResource(clusterres.InfoID, func(r *clusterres.Info) string { return r.TypedSpec().ClusterID })),
-		bootQuery(n),
 		factQuery(Described, &n.BootID, readBootID),
 		factQuery(Described, &n.Endpoint, readClusterEndpoint),
 		factQuery(Described, &n.KubePrism, readKubePrismEnabled),
@@ -250,7 +276,6 @@ func detailQueries(n *cluster.Node) []query {
 				return hosts
 			})),
 		factQuery(Described, &n.KubeSpan, readKubeSpan),
-		factQuery(Described, &n.PeerFirewall, readPeerFirewall),
 		factQuery(Described, &n.NDISCNotify, func(ctx context.Context, c *connection) (bool, error) {
 			links, err := readLinksWithSysctlEnabled(ctx, c, "ndisc_notify")
 			return len(links) > 0, err
@@ -262,11 +287,7 @@ func detailQueries(n *cluster.Node) []query {
 			getResource(hardware.SystemInformationID, func(r *hardware.SystemInformation) cluster.Machine {
 				return cluster.Machine{UUID: r.TypedSpec().UUID, Serial: r.TypedSpec().SerialNumber}
 			})),
-		factQuery(Described, &n.Advertise,
-			getResource(etcd.SpecID, func(r *etcd.Spec) []netip.Addr { return r.TypedSpec().AdvertisedAddresses })),
 		factQuery(Described, &n.TimeSync, readTimeSync),
-		etcdQuery(n, &n.Alarms, readAlarms),
-		factQuery(Complete, &n.Clock, readClock),
 	}
 }
 

@@ -38,7 +38,7 @@ func (c *Client) Read(ctx context.Context, route Route, want Facts, resampleAfte
 }
 
 // ReadInTurn is like Read, but queries only the Ownership facts until rest is closed. It then queries the
-// remaining facts and reports each step again. If rest is nil, no facts are deferred.
+// remaining facts and reports each step again. If rest is nil, no facts are deferred. EtcdHealth defers fewer facts.
 func (c *Client) ReadInTurn(ctx context.Context, route Route, want Facts, rest <-chan struct{}, resampleAfter time.Duration, report func(Reading)) {
 	conn, ctx, err := c.connect(ctx, route)
 	if err != nil {
@@ -46,17 +46,18 @@ func (c *Client) ReadInTurn(ctx context.Context, route Route, want Facts, rest <
 		return
 	}
 	defer conn.close()
-	conn.readsAllLogs = want.has(logFacts)
+	conn.readsAllLogs = want.groups().has(logFacts)
 	r := &reader{ctx: ctx, conn: conn, results: make(chan queryResult), pending: map[Step]int{}}
 	n := &r.reading.Node
 	r.startQuery(query{step: Identified, run: func(ctx context.Context, conn *connection) (func(), error) {
 		id, err := readID(ctx, conn)
 		return func() { n.ID = id }, conn.classifyError(err)
 	}})
-	for _, q := range ownershipQueries(n) {
+	first := want.undeferredGroups()
+	for _, q := range append(ownershipQueries(n), first.queries(n)...) {
 		r.startQuery(q)
 	}
-	r.deferred = want.queriesBeyondOwnership(n)
+	r.deferred = (want.groups() &^ first).queries(n)
 	if rest == nil {
 		r.startDeferredQueries()
 	}

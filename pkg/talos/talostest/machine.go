@@ -74,12 +74,18 @@ func (n *Node) EtcdStatus(context.Context, *emptypb.Empty) (*machineapi.EtcdStat
 	return &machineapi.EtcdStatusResponse{Messages: []*machineapi.EtcdStatus{{MemberStatus: n.status}}}, nil
 }
 
-// EtcdAlarmList returns one member with an alarm and one member without an alarm.
+// EtcdAlarmList returns one member with an alarm and one member without an alarm, until DisarmAlarms is called.
 func (n *Node) EtcdAlarmList(context.Context, *emptypb.Empty) (*machineapi.EtcdAlarmListResponse, error) {
+	if n.disarmed.Load() {
+		return &machineapi.EtcdAlarmListResponse{Messages: []*machineapi.EtcdAlarm{{}}}, nil
+	}
 	return &machineapi.EtcdAlarmListResponse{Messages: []*machineapi.EtcdAlarm{{MemberAlarms: []*machineapi.EtcdMemberAlarm{
 		{MemberId: 0xa2, Alarm: machineapi.EtcdMemberAlarm_NOSPACE}, {MemberId: 0xa1, Alarm: machineapi.EtcdMemberAlarm_NONE},
 	}}}}, nil
 }
+
+// DisarmAlarms empties the node's etcd alarm list.
+func (n *Node) DisarmAlarms() { n.disarmed.Store(true) }
 
 // Reboot records the call.
 func (n *Node) Reboot(_ context.Context, req *machineapi.RebootRequest) (*machineapi.RebootResponse, error) {

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -55,6 +56,8 @@ type Node struct {
 	memory    *machineapi.MemInfo
 	logs      map[string]string // by ID or path
 	pods      []*machineapi.ContainerInfo
+
+	disarmed atomic.Bool // the etcd alarm list is empty
 }
 
 // StartNode starts a control plane node with the node ID "id-of-" followed by its name.
