@@ -58,13 +58,20 @@ var (
 var generatedHostnamePattern = regexp.MustCompile(`^talos(-[0-9a-z]{3}-[0-9a-z]{3}|(-\d{1,3}){4})(\.|$)`)
 
 func checkUniqueHostnames(d *diagnosis.Diagnosis, found *diagnosis.Report) {
+	// An etcd member keeps its name until etcd restarts, so that name shows which node had the hostname first.
+	hasMemberName := func(n *cluster.Node) bool {
+		m := d.Etcd.MemberOn(n)
+		return m != nil && m.Hostname == n.Hostname.Value
+	}
 	byHostname := map[string]*cluster.Node{}
 	for _, n := range d.Nodes.Each() {
-		hostname := n.Hostname.Value
-		if first := byHostname[hostname]; first != nil {
-			found.Add(&duplicateHostname, n.Name).With("first", first.At()).With("hostname", hostname)
-		} else if hostname != "" {
-			byHostname[hostname] = n
+		if first := byHostname[n.Hostname.Value]; first == nil || (hasMemberName(n) && !hasMemberName(first)) {
+			byHostname[n.Hostname.Value] = n
+		}
+	}
+	for _, n := range d.Nodes.Each() {
+		if first := byHostname[n.Hostname.Value]; first != n && n.Hostname.Value != "" {
+			found.Add(&duplicateHostname, n.Name).With("first", first.At()).With("hostname", n.Hostname.Value)
 		}
 	}
 }
