@@ -69,6 +69,11 @@ func MachineConfig(cfg Config, bundle *secrets.Bundle) (config.Provider, error) 
 		}
 		main.ClusterConfig.EtcdConfig = nil
 	}
+	return assemble(docs)
+}
+
+// assemble returns the machine configuration that consists of the documents.
+func assemble(docs []confdoc.Document) (config.Provider, error) {
 	provider, err := container.New(docs...)
 	if err != nil {
 		return nil, fmt.Errorf("failed to assemble the machine configuration: %w", err)

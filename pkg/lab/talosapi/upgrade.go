@@ -156,7 +156,7 @@ func (s *machineService) ApplyConfiguration(_ context.Context, req *machine.Appl
 		if err := s.cfg.Sequencer.ApplyConfig(cfg, mode != machine.ApplyConfigurationRequest_NO_REBOOT); err != nil {
 			return nil, err
 		}
-		message = "The configuration was saved. The lab emulates only the VIP, the endpoint, the firewall, " +
+		message = "The configuration was saved. The lab emulates only the VIP, the hostname, additional addresses, the endpoint, the firewall, " +
 			"and some settings of kube-apiserver, the kubelet, etcd and time synchronization."
 		if mode == machine.ApplyConfigurationRequest_REBOOT {
 			message += " The node is rebooting as requested."

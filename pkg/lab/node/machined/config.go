@@ -3,6 +3,7 @@
 package machined
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/google/renameio/v2"
 	talosconfig "github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
@@ -33,8 +35,23 @@ func (m *machine) loadConfig(generated talosconfig.Provider) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("failed to load the machine configuration: %w", err)
 	}
+	m.configMu.Lock()
+	defer m.configMu.Unlock()
 	m.State.PublishMachineConfig(config.PersistentID, cfg)
 	return m.activateConfig(cfg)
+}
+
+// editConfig applies a change to the active machine configuration, as "talosctl edit machineconfig" does.
+func (m *machine) editConfig(ctx context.Context, edit func(talosconfig.Provider) (talosconfig.Provider, error)) error {
+	active, err := safe.StateGetByID[*config.MachineConfig](ctx, m.State, config.ActiveID)
+	if err != nil {
+		return fmt.Errorf("failed to read the machine configuration: %w", err)
+	}
+	edited, err := edit(active.Provider())
+	if err != nil {
+		return err
+	}
+	return m.ApplyConfig(edited, false)
 }
 
 // ApplyConfig saves the machine configuration for later boots. Unless staged is true, it also activates the
@@ -65,6 +82,7 @@ func (m *machine) activateConfig(cfg talosconfig.Provider) error {
 	if err := node.FirewallOf(cfg).Enforce(m.Config.Dir); err != nil {
 		return fmt.Errorf("failed to enforce the firewall: %w", err)
 	}
+	networkErr := errors.Join(m.configureHostname(cfg), m.configureAddresses(cfg))
 	m.State.PublishFirewall(cfg)
 	m.State.PublishMachineConfig(config.ActiveID, cfg)
 	m.State.PublishTimeServers(node.TimeServers(cfg))
@@ -72,11 +90,12 @@ func (m *machine) activateConfig(cfg talosconfig.Provider) error {
 	m.State.PublishClusterInfo(cfg)
 	m.operators.configure(m.resolveVIPs(cfg))
 	if m.Config.Worker {
-		return nil
+		return networkErr
 	}
 	settings := node.APIServerSettingsOf(cfg)
 	m.endpoint.Store(&settings.Endpoint)
 	return errors.Join(
+		networkErr,
 		m.reissueAPIServerCertificate(func(n *servingNames) { n.configured = settings.Names }),
 		m.configureEtcd(node.EtcdSettingsOf(cfg)),
 		m.kubelet.ConfigureAPIServer(settings),

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	talosconfig "github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/etcd"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/vishvananda/netlink"
@@ -48,7 +49,7 @@ func hostPrefix(vip netip.Addr) netip.Prefix { return netip.PrefixFrom(vip, vip.
 func (f *faultInjector) addLeftoverVIP(vip netip.Addr) error { return f.addAddress(hostPrefix(vip)) }
 
 func (f *faultInjector) removeLeftoverVIP(vip netip.Addr) error {
-	return f.removeAddress(hostPrefix(vip))
+	return f.m.removeAddress(f.m.Config.LinkForAddr(vip), hostPrefix(vip))
 }
 
 // addSecondOwner makes the node act like an elected VIP owner. It adds the address, publishes the address
@@ -76,7 +77,7 @@ func (f *faultInjector) removeSecondOwner(vip netip.Addr) error {
 	if !f.m.owned.has(hostPrefix(vip)) {
 		f.m.State.RemoveAddressSpec(f.m.Config.LinkForAddr(vip), hostPrefix(vip), network.ConfigOperator)
 	}
-	return f.removeAddress(hostPrefix(vip))
+	return f.removeLeftoverVIP(vip)
 }
 
 // staticPrefix returns the VIP with the prefix length of its interface, as it would appear as a static
@@ -92,17 +93,18 @@ func (f *faultInjector) staticPrefix(vip netip.Addr) netip.Prefix {
 	return hostPrefix(vip)
 }
 
-func (f *faultInjector) addStaticVIP(vip netip.Addr) error {
-	err := f.addAddress(f.staticPrefix(vip))
-	if err == nil {
-		f.m.State.PublishAddressSpec(f.m.Config.LinkForAddr(vip), f.staticPrefix(vip), network.ConfigMachineConfiguration)
+// newStaticVIPAction returns a function that adds a VIP to the static addresses of the machine configuration, or removes it.
+func (f *faultInjector) newStaticVIPAction(isPresent bool) func(context.Context, node.FaultArgs) error {
+	return func(ctx context.Context, args node.FaultArgs) error {
+		vip, err := f.m.Config.VIPFromArgs(args)
+		if err != nil {
+			return err
+		}
+		address := node.StaticAddress{Link: f.m.Config.LinkForAddr(vip), Prefix: f.staticPrefix(vip)}
+		return f.m.editConfig(ctx, func(cfg talosconfig.Provider) (talosconfig.Provider, error) {
+			return node.WithStaticAddress(cfg, address, isPresent)
+		})
 	}
-	return err
-}
-
-func (f *faultInjector) removeStaticVIP(vip netip.Addr) error {
-	f.m.State.RemoveAddressSpec(f.m.Config.LinkForAddr(vip), f.staticPrefix(vip), network.ConfigMachineConfiguration)
-	return f.removeAddress(f.staticPrefix(vip))
 }
 
 // addAddress adds the address to its interface, if it is not already present. It returns an error if the
@@ -111,20 +113,19 @@ func (f *faultInjector) addAddress(prefix netip.Prefix) error {
 	if f.m.owned.has(prefix) {
 		return fmt.Errorf("the node already owns %v", prefix.Addr())
 	}
-	return f.applyAddressChange(prefix, truth.AddressAdded, netlink.AddrAdd, unix.EEXIST)
+	return f.m.applyAddressChange(f.m.Config.LinkForAddr(prefix.Addr()), prefix, truth.AddressAdded, netlink.AddrAdd, unix.EEXIST)
 }
 
 // removeAddress removes the address from its interface, if it is present. It does nothing if the node has
 // become the VIP owner.
-func (f *faultInjector) removeAddress(prefix netip.Prefix) error {
-	if f.m.owned.has(prefix) {
+func (m *machine) removeAddress(link string, prefix netip.Prefix) error {
+	if m.owned.has(prefix) {
 		return nil
 	}
-	return f.applyAddressChange(prefix, truth.AddressRemoved, netlink.AddrDel, unix.EADDRNOTAVAIL)
+	return m.applyAddressChange(link, prefix, truth.AddressRemoved, netlink.AddrDel, unix.EADDRNOTAVAIL)
 }
 
-func (f *faultInjector) applyAddressChange(prefix netip.Prefix, kind truth.Kind, do func(netlink.Link, *netlink.Addr) error, done error) error {
-	name := f.m.Config.LinkForAddr(prefix.Addr())
+func (m *machine) applyAddressChange(name string, prefix netip.Prefix, kind truth.Kind, do func(netlink.Link, *netlink.Addr) error, done error) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
 		return fmt.Errorf("link %s: %w", name, err)
@@ -138,7 +139,7 @@ func (f *faultInjector) applyAddressChange(prefix netip.Prefix, kind truth.Kind,
 		return nil
 	}
 	if err == nil {
-		f.m.Truth.Record(truth.Event{At: at, Kind: kind, Detail: prefix.String()})
+		m.Truth.Record(truth.Event{At: at, Kind: kind, Detail: prefix.String()})
 	}
 	return err
 }
@@ -204,9 +205,9 @@ func (f *faultInjector) replaceAddress(old, now netip.Prefix) error {
 	return addDefaultRoutes(f.m.Config)
 }
 
-// duplicateHostname gives the node another node's hostname. As on Talos, the Kubernetes node keeps its name,
-// and the etcd member keeps its name until etcd restarts.
-func (f *faultInjector) duplicateHostname(_ context.Context, args node.FaultArgs) error {
+// duplicateHostname puts another node's hostname into the machine configuration. As on Talos, the etcd member keeps its
+// name until etcd restarts. The lab does not rename the Kubernetes Node.
+func (f *faultInjector) duplicateHostname(ctx context.Context, args node.FaultArgs) error {
 	var others []string
 	for _, p := range f.m.Config.Peers {
 		if p.Name != f.m.Config.Name {
@@ -222,24 +223,34 @@ func (f *faultInjector) duplicateHostname(_ context.Context, args node.FaultArgs
 	case !slices.Contains(others, name):
 		return fmt.Errorf("%q is not another node in this lab", name)
 	}
-	return f.setHostname(name)
+	return f.editHostname(ctx, name)
+}
+
+func (f *faultInjector) undoDuplicateHostname(ctx context.Context, _ node.FaultArgs) error {
+	return f.editHostname(ctx, f.m.Config.Name)
+}
+
+func (f *faultInjector) editHostname(ctx context.Context, name string) error {
+	return f.m.editConfig(ctx, func(cfg talosconfig.Provider) (talosconfig.Provider, error) { return node.WithHostname(cfg, name) })
 }
 
 func (f *faultInjector) changeHostname(_ context.Context, args node.FaultArgs) error {
-	return f.setHostname(cmp.Or(args["to"], f.m.Config.Name+"-renamed"))
+	return f.m.setHostname(cmp.Or(args["to"], f.m.Config.Name+"-renamed"))
 }
 
 func (f *faultInjector) restoreHostname(context.Context, node.FaultArgs) error {
-	return f.setHostname(f.m.Config.Name)
+	f.m.configMu.Lock()
+	defer f.m.configMu.Unlock()
+	return f.m.setHostname(f.m.configuredHostname())
 }
 
 // setHostname sets the hostname and restarts the VIP operators, which campaign with the hostname.
-func (f *faultInjector) setHostname(name string) error {
+func (m *machine) setHostname(name string) error {
 	if err := unix.Sethostname([]byte(name)); err != nil {
 		return fmt.Errorf("failed to set the hostname: %w", err)
 	}
-	f.m.State.PublishHostname(name)
-	f.m.State.ChangeEtcdSpec(func(s *etcd.SpecSpec) { s.Name = name })
-	f.m.operators.restart()
+	m.State.PublishHostname(name)
+	m.State.ChangeEtcdSpec(func(s *etcd.SpecSpec) { s.Name = name })
+	m.operators.restart()
 	return nil
 }

@@ -23,13 +23,13 @@ type faultInjector struct {
 // faultsByName returns the implementation of every node fault.
 func (f *faultInjector) faultsByName() map[string]node.Fault {
 	all := map[string]node.Fault{
-		"duplicate-hostname": {Inject: f.duplicateHostname, Undo: f.restoreHostname, OnWorkers: true},
+		"duplicate-hostname": {Inject: f.duplicateHostname, Undo: f.undoDuplicateHostname, OnWorkers: true},
 		"ghost":              {Inject: f.addStaleKey, Undo: f.removeStaleKey},
 		"leftover-vip":       f.newVIPAddressFault(f.addLeftoverVIP, f.removeLeftoverVIP),
 		"new-address":        {Inject: f.changeAddress, Undo: f.restoreAddress},
 		"rename":             {Inject: f.changeHostname, Undo: f.restoreHostname, OnWorkers: true},
 		"split-brain":        f.newVIPAddressFault(f.addSecondOwner, f.removeSecondOwner),
-		"static-vip":         f.newVIPAddressFault(f.addStaticVIP, f.removeStaticVIP),
+		"static-vip":         {Inject: f.newStaticVIPAction(true), Undo: f.newStaticVIPAction(false), OnWorkers: true},
 		"wrong-link":         node.NewFault(f.setWrongLinkFault),
 	}
 	maps.Copy(all, f.m.etcd.Faults())

@@ -52,7 +52,9 @@ type machine struct {
 	refuseTime      time.Duration // how long connections are refused after the API closes; 0 in tests
 
 	bootEntriesMu sync.Mutex // serializes changes to the boot entries
-	configMu      sync.Mutex // serializes changes to the machine configuration
+	configMu      sync.Mutex // serializes changes to the machine configuration; guards network
+
+	network networkSettings // of the active machine configuration
 
 	exit chan int // buffered; receives the exit code
 }
