@@ -121,6 +121,6 @@ func diagnoseAndFix(o operator, faults []faultCase) {
 	if len(faults) > 1 || faults[0].reason != "" || slices.ContainsFunc(intermittentFaults, func(x faultCase) bool { return x.fault == faults[0].fault }) {
 		return // requires manual repair
 	}
-	o.applyFix(l.CurrentProblems(doc)[0], in.Replace("OWNER"))
+	o.applyFix(l.CurrentProblems(doc)[0], in.Replace("OWNER"), in.Replace(faults[0].edit))
 	l.WaitForNoProblems()
 }

@@ -34,7 +34,7 @@ func TestRefusalsLeadToTheDrill(t *testing.T) {
 			if r := o.RunVipctl(drill...); r.Code == 0 || !hintThenOverride.MatchString(r.Stderr) {
 				t.Fatalf("want a refusal that ends with the command that has the fix\n%s", r)
 			}
-			o.applyFix(problem, in.Replace("OWNER"))
+			o.applyFix(problem, in.Replace("OWNER"), in.Replace(x.edit))
 			for deadline := time.Now().Add(2 * time.Minute); ; {
 				r := o.RunVipctl(drill...)
 				if r.Code == 0 {

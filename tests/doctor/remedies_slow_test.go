@@ -27,6 +27,7 @@ type faultCase struct {
 	fault         string // OWNER is the VIP owner, and NODE is a node that is neither the owner nor the etcd leader
 	trigger       string // an optional talosctl command that triggers the symptom
 	checkID       string // the check ID of the first problem, or "" if the fault is undetectable
+	edit          string // the sed script that does what the fix describes, if the fix opens an editor
 	reason        string // why the fault is undetectable, or why the suggested commands do not fix it
 	truncateAfter string // where to cut off the documented message, if the rest varies between runs
 }
@@ -46,7 +47,7 @@ var faultCases = []faultCase{
 	{fault: "kubelet-stop NODE", checkID: "kubelet-runs", reason: "the lab keeps the kubelet down"},
 	{fault: "leftover-vip NODE", checkID: "vip-one-owner"},
 	{fault: "split-brain NODE", checkID: "vip-one-owner", reason: "reboot the node that etcd did not elect"},
-	{fault: "static-vip NODE", checkID: "vip-one-owner", reason: "change the configuration"},
+	{fault: "static-vip NODE", checkID: "vip-one-owner", edit: `/10.5.0.50\/24/d`},
 	{fault: "etcd-kill NODE --hold", checkID: "etcd-voters-healthy", reason: "the lab keeps etcd down"},
 	{fault: "etcd-nospace NODE", checkID: "etcd-alarms"},
 	{fault: "learner NODE", checkID: "etcd-learners"},
@@ -57,7 +58,7 @@ var faultCases = []faultCase{
 	{fault: "new-address NODE", checkID: "kubelet-runs", reason: "restore the address", truncateAfter: "uses the wrong node IP"},
 	{fault: "etcd-peer-vip NODE", checkID: "etcd-not-on-vip", reason: "change the configuration"},
 	{fault: "node-ip-vip NODE", checkID: "node-ip-not-vip", reason: "change the configuration"},
-	{fault: "duplicate-hostname NODE", checkID: "hostnames-differ", reason: "change the configuration"},
+	{fault: "duplicate-hostname NODE", checkID: "hostnames-differ", edit: `s/hostname: cp-./hostname: NODE/`},
 	{
 		fault:         "no-time-server NODE",
 		trigger:       "reboot --wait=false",
@@ -284,7 +285,7 @@ func testRemedy(o operator, x faultCase) string {
 		}
 	}
 	if x.reason == "" {
-		o.applyFix(p, in.Replace("OWNER"))
+		o.applyFix(p, in.Replace("OWNER"), in.Replace(x.edit))
 		l.WaitForNoProblems()
 	}
 	return fmt.Sprintf("%s ([%s](../../docs/checks.md#%s))", memberID.ReplaceAllString(out.Replace(summary), "ID"), x.checkID, x.checkID)
@@ -296,8 +297,8 @@ func (o operator) forSubtest(t *testing.T) operator {
 }
 
 // applyFix pastes the talosctl commands that fix a problem. If the fix is a backup, the commands are those that the backup
-// prints to keep the etcd cluster of healthyNode.
-func (o operator) applyFix(p checks.Problem, healthyNode string) {
+// prints to keep the etcd cluster of healthyNode. An editor runs the sed script edit.
+func (o operator) applyFix(p checks.Problem, healthyNode, edit string) {
 	o.T.Helper()
 	commands := slices.DeleteFunc(slices.Clone(p.Do), func(line string) bool { return !strings.HasPrefix(line, "talosctl ") })
 	if len(commands) == 0 && slices.Contains(p.Do, "vipctl etcd backup") {
@@ -307,6 +308,9 @@ func (o operator) applyFix(p checks.Problem, healthyNode string) {
 		o.T.Fatalf("no talosctl command in %q", p.Do)
 	}
 	for _, command := range commands {
+		if edit != "" {
+			command = fmt.Sprintf("TALOS_EDITOR='sed -i -f %s' %s", e2etest.WriteTempFile(o.T, "edit.sed", edit), command)
+		}
 		o.paste(command)
 	}
 }

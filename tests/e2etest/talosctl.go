@@ -83,13 +83,11 @@ func talosctl(args []string) error { //nolint:funlen // one case for each comman
 	case "patch machineconfig", "patch mc":
 		return patchMachineConfig(ctx, c, *patches, *mode)
 	case "get machineconfig":
-		return printMachineConfig(ctx, c)
+		return printMachineConfig(ctx, c, os.Stdout)
+	case "edit machineconfig":
+		return editMachineConfig(ctx, c)
 	case "apply-config":
-		data, err := os.ReadFile(*file)
-		if err == nil {
-			_, err = c.ApplyConfiguration(ctx, &machineapi.ApplyConfigurationRequest{Data: data, Mode: machineapi.ApplyConfigurationRequest_AUTO})
-		}
-		return err
+		return applyConfigFile(ctx, c, *file)
 	case "reset":
 		req := &machineapi.ResetRequest{Graceful: *graceful, Reboot: *reboot}
 		for _, label := range *wipe {
@@ -177,7 +175,7 @@ func bootstrap(ctx context.Context, c *talosclient.Client, snapshotPath string, 
 }
 
 // printMachineConfig prints the active configuration without decoding it, so that it can have the documents of any release.
-func printMachineConfig(ctx context.Context, c *talosclient.Client) error {
+func printMachineConfig(ctx context.Context, c *talosclient.Client, out io.Writer) error {
 	req := &cosiv1alpha1.GetRequest{Namespace: configres.NamespaceName, Type: configres.MachineConfigType, Id: configres.ActiveID}
 	resp, err := cosiv1alpha1.NewStateClient(c.Conn()).Get(ctx, req)
 	if err != nil {
@@ -187,7 +185,31 @@ func printMachineConfig(ctx context.Context, c *talosclient.Client) error {
 	if err := proto.Unmarshal(resp.GetResource().GetSpec().GetProtoSpec(), &spec); err != nil {
 		return err
 	}
-	_, err = os.Stdout.Write(spec.GetYamlMarshalled())
+	_, err = out.Write(spec.GetYamlMarshalled())
+	return err
+}
+
+// editMachineConfig runs $TALOS_EDITOR on the node's active configuration, and applies the result.
+func editMachineConfig(ctx context.Context, c *talosclient.Client) error {
+	file, err := os.CreateTemp("", "talosctl-edit-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(file.Name()) }()
+	if err := errors.Join(printMachineConfig(ctx, c, file), file.Close()); err != nil {
+		return err
+	}
+	if err := exec.CommandContext(ctx, "sh", "-c", `$TALOS_EDITOR "$0"`, file.Name()).Run(); err != nil {
+		return err
+	}
+	return applyConfigFile(ctx, c, file.Name())
+}
+
+func applyConfigFile(ctx context.Context, c *talosclient.Client, path string) error {
+	data, err := os.ReadFile(path)
+	if err == nil {
+		_, err = c.ApplyConfiguration(ctx, &machineapi.ApplyConfigurationRequest{Data: data, Mode: machineapi.ApplyConfigurationRequest_AUTO})
+	}
 	return err
 }
 
