@@ -12,8 +12,9 @@ import (
 )
 
 // maxIndexSkew is the number of log entries by which healthy members may differ in one sample, because the members are
-// not queried at the same instant.
-const maxIndexSkew = 2
+// not queried at the same instant. It covers two client writes, and the entry that the alarm query of each of up to five
+// nodes appends.
+const maxIndexSkew = 2 + 5
 
 // needsSecondSample reports whether one sample leaves the health of etcd in question. A second sample shows whether an
 // election is in progress, and whether a lagging member is catching up.

@@ -22,6 +22,7 @@ func TestNeedsSecondSample(t *testing.T) {
 	}{
 		{"healthy", snap.Healthy(3), false},
 		{"write between two queries", snap.Healthy(3, leaderAheadBy(maxIndexSkew)), false},
+		{"the alarm query of each node", snap.Healthy(3, leaderAheadBy(3)), false},
 		{"lagging members", snap.Healthy(3, leaderAheadBy(maxIndexSkew+1)), true},
 		{"different terms", snap.Healthy(3, func(s *cluster.Snapshot) { s.Nodes[1].Etcd.Value.Term++ }), true},
 		{"unreachable node", snap.Healthy(3, snap.PoweredOff(3)), true},
