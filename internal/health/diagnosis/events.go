@@ -37,7 +37,8 @@ func (all analyzedSymptoms) addEvents() {
 
 // mayBeExplainedByEvents reports whether the symptom is a current fault that can have many causes, none of which is evident.
 func (s *AnalyzedSymptom) mayBeExplainedByEvents() bool {
-	if s.Severity == Note || s.IsLatent || s.isWaiting() {
+	isStarting := s.recentStart != "" || (s.isWaiting() && s.Wait.Elapsed > 0) // a wait of unknown age may be long over
+	if s.Severity == Note || s.IsLatent || isStarting {
 		return false
 	}
 	hasManyCauses := s.Logs != nil || s.Needs&(Hardware|Network) != 0

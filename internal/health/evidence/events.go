@@ -32,7 +32,8 @@ const (
 	maxEvents = 2
 	// strongWeight is the weight that an event needs to be shown next to a better one.
 	strongWeight = 4
-	newPeriod    = time.Hour
+	// newPeriod is how long a message counts as new.
+	newPeriod = 30 * time.Minute
 	// A message began around a failure if it was first logged from leadTime before the failure until lagTime after it.
 	// The kernel reports a hung task or server only after two to three minutes.
 	leadTime, lagTime = 5 * time.Minute, 3 * time.Minute
@@ -51,7 +52,7 @@ var (
 	aboutProcess     = text.LazyRegexp(`^(traps: )?\S+\[\d+\]`)
 	aboutNodeProcess = text.LazyRegexp(`^(traps: )?` + nodeProcesses)
 	// chatter matches what the kernel logs about the firmware, optical drives and the pods of a working node.
-	chatter = text.LazyRegexp(`^(ACPI (BIOS )?(Error|Warning)|perf: |audit|overlayfs: .*in-use|cni\d|veth|lxc)|\bsr\d\b`)
+	chatter = text.LazyRegexp(`^(ACPI (BIOS )?(Error|Warning)|perf: |audit: type=|overlayfs: .*in-use|cni\d|veth|lxc)|\bsr\d\b`)
 	// clientError matches the messages in which Talos reports the failure itself, or a request that failed because of it.
 	clientError = text.LazyRegexp(`^\[talos\] (service\[|task |phase |\w+ sequence|error running phase)|etcdserver: |` +
 		`k8s\.(Node(Apply|Status)|Endpoint|ManifestApply|KubeletStaticPod)Controller|kubeaccess\.|cluster\.Kubernetes|network\.Operator`)
@@ -215,7 +216,7 @@ func (g Group) lastBurstStart() time.Time {
 }
 
 // beganAround reports whether an unmerged group began close to one of the onsets. A hung component leaves no onset, so any
-// message that began recently counts then.
+// new message counts then.
 func (l *Logs) beganAround(n *cluster.Node, g Group, onsets []time.Time) bool {
 	if g.First.IsZero() { // older snapshots kept only current lines
 		return g.layer() < kernelLayer
@@ -224,7 +225,7 @@ func (l *Logs) beganAround(n *cluster.Node, g Group, onsets []time.Time) bool {
 		return false
 	}
 	if len(onsets) == 0 {
-		return l.snapshot.TakenAt.Sub(g.First) < ongoingWindow
+		return l.snapshot.TakenAt.Sub(g.First) < newPeriod
 	}
 	skew := l.kernelClockSkew(n)
 	return slices.ContainsFunc(onsets, func(onset time.Time) bool {

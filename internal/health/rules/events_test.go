@@ -129,6 +129,20 @@ func TestProblemOfUnknownCauseShowsRecentEvents(t *testing.T) {
 	}
 }
 
+func TestFailureWithoutAKnownStartShowsOnlyNewEvents(t *testing.T) {
+	const nfs = "nfs: server 192.0.2.20 not responding, still trying"
+	hungFor := func(age time.Duration) *cluster.Snapshot {
+		timedOut := cluster.APIServer{Error: "no response", Reason: cluster.Silent}
+		return snap.Healthy(3, snap.SetUptimeOnAll(48*time.Hour), snap.SetNodeResponse(2, timedOut), kernelLog(2, logged("notice", nfs, age)),
+			snap.EditNode(2, func(n *cluster.Node) {
+				n.StaticPod.Value.Ready, n.StaticPod.Value.Ended = false, cluster.ContainerEnd{}
+			}),
+			snap.EditNode(2, func(n *cluster.Node) { n.Services.Value[0].Since = snap.TestTime.Add(-48 * time.Hour) }))
+	}
+	expectText(t, "12 minutes ago", hungFor(12*time.Minute), nfs, "")
+	expectText(t, "3 hours ago", hungFor(3*time.Hour), "", nfs)
+}
+
 func TestFatalErrorDoesNotHideAFailingService(t *testing.T) {
 	const plugin = "failed to load plugin: invalid plugin config"
 	s := snap.Healthy(3, snap.SetUptimeOnAll(time.Hour), snap.SetKubeletState(2, cluster.ServiceWaiting),
