@@ -116,6 +116,21 @@ func (e event) weight() (weight int) {
 // RecentEvents returns the few messages of the nodes that can explain a failure of unknown cause, the likeliest first. Without
 // nodes, it considers all nodes. The source is that of the failing component, or nil.
 func (l *Logs) RecentEvents(source *Source, nodes []string) (events []Group) {
+	candidates := l.findEvents(source, nodes)
+	slices.SortStableFunc(candidates, compareEvents)
+	for i, e := range candidates {
+		isSameIncident := slices.ContainsFunc(events, func(shown Group) bool { return shown.layer() == e.layer() })
+		isConsequence := e.Secondary || e.layer() == kubeletLayer
+		if i == 0 || (len(events) < maxEvents && e.weight() >= strongWeight && !isSameIncident && !isConsequence) {
+			events = append(events, e.Group)
+		}
+	}
+	return events
+}
+
+// findEvents returns the messages of the nodes that began around the failure or still repeat. A message that the other nodes
+// also log is background, unless it is a kill or a disk error.
+func (l *Logs) findEvents(source *Source, nodes []string) (candidates []event) {
 	var groups []Group
 	isBackground, isClose := map[identity]bool{}, map[identity]bool{}
 	for _, n := range l.snapshot.Each() {
@@ -137,21 +152,12 @@ func (l *Logs) RecentEvents(source *Source, nodes []string) (events []Group) {
 			}
 		}
 	}
-	var candidates []event
 	for _, g := range merge(groups) {
 		if !isBackground[g.identity()] {
 			candidates = append(candidates, event{Group: g, isClose: isClose[g.identity()], isNew: l.snapshot.TakenAt.Sub(g.First) < newPeriod})
 		}
 	}
-	slices.SortStableFunc(candidates, compareEvents)
-	for i, e := range candidates {
-		isSameIncident := slices.ContainsFunc(events, func(shown Group) bool { return shown.layer() == e.layer() })
-		isConsequence := e.Secondary || e.layer() == kubeletLayer
-		if i == 0 || (len(events) < maxEvents && e.weight() >= strongWeight && !isSameIncident && !isConsequence) {
-			events = append(events, e.Group)
-		}
-	}
-	return events
+	return candidates
 }
 
 // compareEvents keeps the order of equal events, of which the first to occur is the likeliest cause.

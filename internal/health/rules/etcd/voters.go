@@ -168,7 +168,11 @@ func diagnoseVoter(d *diagnosis.Diagnosis, found *diagnosis.Report, m *analysis.
 	case analysis.Leaving:
 		found.Add(&memberInTransition, m.Name()).With("stage", m.Detail)
 	case analysis.Stopped:
-		diagnoseStoppedMember(d, found, m.Node)
+		if isBlockedByOldMember(d, m.Node) {
+			reportOldMember(d, found, m.Node)
+		} else {
+			diagnoseStoppedMember(d, found, m.Node)
+		}
 	case analysis.Faulty:
 		s := found.Add(&memberUnhealthy, m.Name()).With("condition", "reports an error")
 		s.Error, s.Needs = m.Detail, s.Needs|diagnosis.Leases
@@ -208,10 +212,6 @@ func diagnoseRespondingMember(d *diagnosis.Diagnosis, found *diagnosis.Report, m
 func diagnoseStoppedMember(d *diagnosis.Diagnosis, found *diagnosis.Report, n *cluster.Node) {
 	if analysis.IsWorker(n) {
 		found.Add(&memberOnWorker, n.Name)
-		return
-	}
-	if isBlockedByOldMember(d, n) {
-		reportOldMember(d, found, n)
 		return
 	}
 	cause, unmatchedSubnets := analysis.EtcdFailureCause(n), analysis.UnmatchedSubnets(n, n.EtcdConfig.Value.AdvertisedSubnets)
