@@ -206,7 +206,7 @@ func (l *Logs) failureOnsets(n *cluster.Node) (onsets []time.Time) {
 		add(localTime(n, pod.Ended.At))
 	}
 	for _, g := range l.groups { // the clients of a component notice its failure
-		isClient := g.Secondary || g.layer() == noLayer
+		isClient := (g.Secondary || g.layer() == noLayer) && !isUnrelatedToControlPlane(g.Line)
 		if g.Nodes[0] == n.Name && isClient && l.stillRepeats(n, g) {
 			add(g.lastBurstStart())
 		}

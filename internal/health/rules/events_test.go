@@ -133,7 +133,8 @@ func TestFailureWithoutAKnownStartShowsOnlyNewEvents(t *testing.T) {
 	const nfs = "nfs: server 192.0.2.20 not responding, still trying"
 	hungFor := func(age time.Duration) *cluster.Snapshot {
 		timedOut := cluster.APIServer{Error: "no response", Reason: cluster.Silent}
-		return snap.Healthy(3, snap.SetUptimeOnAll(48*time.Hour), snap.SetNodeResponse(2, timedOut), kernelLog(2, logged("notice", nfs, age)),
+		return snap.Healthy(3, snap.SetUptimeOnAll(48*time.Hour), snap.SetNodeResponse(2, timedOut),
+			kernelLog(2, logged("notice", nfs, age), logged("err", "ACPI Error: No handler for Region [SYSI]", 20*time.Hour, time.Minute)),
 			snap.EditNode(2, func(n *cluster.Node) {
 				n.StaticPod.Value.Ready, n.StaticPod.Value.Ended = false, cluster.ContainerEnd{}
 			}),
