@@ -44,7 +44,7 @@ func (o *notifyOptions) describe() string {
 	if o.After == 0 {
 		return "Notifying " + services + " of every outage and every move of the VIP."
 	}
-	return fmt.Sprintf("Notifying %s when the VIP is down for %s or longer, and after each fast failover. "+
+	return fmt.Sprintf("Notifying %s when the VIP is down for %s or longer, of a split brain, and after each fast failover. "+
 		"To include graceful moves, add --notify-after 0.", services, text.ExactDuration(o.After))
 }
 
