@@ -192,7 +192,7 @@ func testRedfishPowerControl(t *testing.T, l *Lab) {
 
 // testUndoWaitsForBoot undoes a node's power cut together with a fault that only a running node can undo.
 func testUndoWaitsForBoot(t *testing.T, l *Lab) {
-	for _, fault := range []string{"apiserver-unready", "power-off"} {
+	for _, fault := range []string{"apiserver-unready", "static-vip", "power-off"} {
 		if err := l.Inject(t.Context(), FaultRequest{Fault: fault, Node: "cp-3"}); err != nil {
 			t.Fatal(err)
 		}

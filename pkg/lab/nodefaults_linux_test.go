@@ -14,6 +14,7 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/resource"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/etcd"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
@@ -85,6 +86,7 @@ func TestNodeFaults(t *testing.T) {
 			w.undo(row.fault, node)
 		})
 	}
+	t.Run("staged configuration", func(t *testing.T) { testFaultKeepsStagedConfig(w.forSubtest(t)) })
 	t.Run("ghost", func(t *testing.T) { testStaleKeys(w.forSubtest(t)) })
 	w.awaitInitialState()
 }
@@ -357,5 +359,21 @@ func (w *watcher) checkAddressChanged(node string) {
 		if got := w.connects(addr); got != want {
 			w.t.Errorf("%s of %s accepts connections: %t; want %t", addr, node, got, want)
 		}
+	}
+}
+
+// testFaultKeepsStagedConfig injects and undoes a fault that edits the machine configuration.
+func testFaultKeepsStagedConfig(w *watcher) {
+	const label = "staged-label"
+	w.patchWithMode("machine: {sysctls: {"+label+": '1'}}", machineapi.ApplyConfigurationRequest_STAGED)
+	w.inject("static-vip", patchedNode, nil)
+	w.undo("static-vip", patchedNode)
+	staged, ok := getResource[*config.MachineConfig](w, patchedNode, config.NewMachineConfigWithID(nil, config.PersistentID).Metadata())
+	if !ok {
+		w.t.Fatal("the machine configuration is missing")
+	}
+	text, err := staged.Provider().Bytes()
+	if err != nil || !strings.Contains(string(text), label) || strings.Contains(w.machineConfig(patchedNode), label) {
+		w.t.Errorf("the change is no longer only staged: %v", err)
 	}
 }

@@ -11,8 +11,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cosi-project/runtime/pkg/safe"
+	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/google/renameio/v2"
 	talosconfig "github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
@@ -41,17 +43,25 @@ func (m *machine) loadConfig(generated talosconfig.Provider) error {
 	return m.activateConfig(cfg)
 }
 
-// editConfig applies a change to the active machine configuration, as "talosctl edit machineconfig" does.
+// editConfig applies a change to the active machine configuration, and to a staged configuration if there is one.
 func (m *machine) editConfig(ctx context.Context, edit func(talosconfig.Provider) (talosconfig.Provider, error)) error {
-	active, err := safe.StateGetByID[*config.MachineConfig](ctx, m.State, config.ActiveID)
-	if err != nil {
-		return fmt.Errorf("failed to read the machine configuration: %w", err)
+	const loadTimeout = 30 * time.Second // a booting node may not have loaded its configuration yet
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	var edited []talosconfig.Provider
+	for _, id := range []string{config.ActiveID, config.PersistentID} {
+		pointer := config.NewMachineConfigWithID(nil, id).Metadata()
+		current, err := safe.StateWatchFor[*config.MachineConfig](ctx, m.State, pointer, state.WithEventTypes(state.Created, state.Updated))
+		if err != nil {
+			return fmt.Errorf("failed to read the machine configuration: %w", err)
+		}
+		cfg, err := edit(current.Provider())
+		if err != nil {
+			return err
+		}
+		edited = append(edited, cfg)
 	}
-	edited, err := edit(active.Provider())
-	if err != nil {
-		return err
-	}
-	return m.ApplyConfig(edited, false)
+	return errors.Join(m.ApplyConfig(edited[0], false), m.ApplyConfig(edited[1], true))
 }
 
 // ApplyConfig saves the machine configuration for later boots. Unless staged is true, it also activates the
