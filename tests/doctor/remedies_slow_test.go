@@ -107,6 +107,7 @@ var faultCases = []faultCase{
 		reason:        "apply the machine configuration",
 		truncateAfter: "is in maintenance mode",
 	},
+	{fault: "etcd-firewall NODE", checkID: "etcd-peers-connected", reason: "open the port"},
 
 	{fault: "lose-garp", reason: "The fault only takes effect when the VIP moves. Clients then keep sending to the previous owner."},
 	{fault: "delay NODE --delay 5ms", reason: "This latency is normal."},
@@ -114,7 +115,6 @@ var faultCases = []faultCase{
 	{fault: "slow-disk NODE --pause 50ms", reason: "etcd tolerates pauses of this length."},
 	{fault: "rename NODE", reason: "The node rejoins the VIP election under its new hostname."},
 	{fault: "apiserver-firewall NODE", reason: "Only connections between nodes are affected."},
-	{fault: "etcd-firewall NODE", reason: "Established connections keep etcd working until a member restarts."},
 	{fault: "ghost NODE", reason: "`vipctl owner --election` shows the stale key."},
 	{fault: "kubelet-slow NODE", reason: "The fault only takes effect when the kubelet is restarted."},
 	{fault: "upgrade-rollback NODE", reason: "The fault only takes effect during an upgrade."},
