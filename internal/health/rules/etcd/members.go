@@ -20,7 +20,7 @@ var StaleMembersCheck = diagnosis.Check{
 	Category: diagnosis.CategoryEtcd,
 	Title:    "etcd has no stale members",
 	Impact:   "A stale member counts toward the quorum size but cannot vote.",
-	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireMembers), diagnosis.EtcdStatus},
+	Evidence: []diagnosis.Evidence{diagnosis.Condition(requireMembers), diagnosis.EtcdStatus, diagnosis.Services, dataOfWaitingNodes},
 	Rules:    []diagnosis.Rule{checkMembers},
 	Details: []string{
 		"A node that is reinstalled with a different address or name leaves a stale member behind. A three-node " +

@@ -16,6 +16,14 @@ var oldMemberListed = diagnosis.Type{
 	Evidence: "{node} has no etcd data, so it must join as a new member.",
 }
 
+// dataOfWaitingNodes is whether each node that may be waiting to join has etcd data.
+var dataOfWaitingNodes = diagnosis.FromEachNode("etcd data", func(n *cluster.Node) cluster.Fact[bool] {
+	if !analysis.MayAwaitEtcdCluster(n) || analysis.IsEtcdDataReported(n) {
+		return cluster.Got(n.EtcdDatabase.Value)
+	}
+	return n.EtcdDatabase
+})
+
 // isBlockedByOldMember reports whether a node without data waits to join, while etcd still lists the member that had its address
 // or its hostname. Talos removes only a member with the same hostname (addMember in system/services/etcd.go).
 func isBlockedByOldMember(d *diagnosis.Diagnosis, n *cluster.Node) bool {
