@@ -73,6 +73,9 @@ func TestRowsThatAreNotOKNameTheirProblem(t *testing.T) {
 func TestHintsAreValidCommands(t *testing.T) {
 	checkHint := func(label, hint string) {
 		for _, text := range strings.Split(hint, "talosctl ")[1:] {
+			if strings.HasPrefix(text, "1.") {
+				continue // a version of talosctl
+			}
 			text, _, _ = strings.Cut(text, ";")
 			command, target := parseTalosctlCommand(text)
 			switch nodes := strings.Split(target, ","); {

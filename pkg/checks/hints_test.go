@@ -9,7 +9,7 @@ import (
 var talosctlCommands = []string{
 	"apply-config", "bootstrap", "config endpoint", "config info", "config new", "containers", "cp", "dashboard", "dmesg",
 	"edit machineconfig", "etcd alarm", "etcd defrag", "etcd forfeit-leadership", "etcd members", "etcd remove-member",
-	"etcd snapshot", "gen config", "gen secrets", "get", "kubeconfig", "logs", "memory", "mounts", "netstat",
+	"etcd snapshot", "etcd status", "gen config", "gen secrets", "get", "kubeconfig", "logs", "memory", "mounts", "netstat",
 	"patch", "processes", "read", "reboot", "reset", "service", "time", "upgrade", "usage", "version",
 }
 
