@@ -2,7 +2,7 @@
 // vipctl's.
 module github.com/vipctl/vipctl/hack/kube-apiserver
 
-go 1.26.0
+go 1.27.0
 
 require (
 	k8s.io/component-base v0.36.3

@@ -1,6 +1,6 @@
 module github.com/vipctl/vipctl/hack/talos-data
 
-go 1.26.6
+go 1.27.0
 
 require (
 	github.com/siderolabs/crypto v0.6.5

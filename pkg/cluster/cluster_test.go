@@ -105,7 +105,6 @@ func TestParseRejectsInvalidInput(t *testing.T) {
 			t.Errorf("%s: Parse(%s) = %v; want %q", tt.name, tt.data, err, tt.wantErr)
 		}
 	}
-	// The error names the fact in Go 1.26, but not in Go 1.27.
 	_, err := Parse([]byte(head + `"nodes":[{"name":"a","hostname":7}]}`))
 	if err == nil || !strings.Contains(err.Error(), "unexpected JSON number in ") {
 		t.Errorf("Parse of a fact that is a number = %v; want an error about the unexpected number", err)

@@ -318,6 +318,19 @@ func TestParseRejectsInvalidURLs(t *testing.T) {
 	}
 }
 
+// A monitor that rejects a URL does not start, so an upgrade of Shoutrrr must not make its parser stricter.
+func TestReleasedURLsParse(t *testing.T) {
+	for _, raw := range []string{
+		"smtp://host:25/?from=vipctl&to=root",
+		"ntfy://host/vip?title=100%",
+		"pushover://shoutrrr:" + secret + "@user?title=a;b",
+	} {
+		if _, err := ParseServices(raw); err != nil {
+			t.Errorf("ParseServices(%q) = %v", raw, err)
+		}
+	}
+}
+
 func TestURLFormatsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/monitor.md")
 	if err != nil {
