@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/testutil/golden"
-	"github.com/vipctl/vipctl/pkg/outage"
 )
 
 // Each case lists the observations of the previous owner and the cause that they prove.
@@ -184,7 +183,7 @@ func TestDetermineCause(t *testing.T) {
 }
 
 func TestAPIServerFailed(t *testing.T) {
-	downtime := Downtime{Window: outage.Window{Start: 5 * time.Second, End: 9 * time.Second}}
+	downtime := Downtime{Start: 5 * time.Second, End: 9 * time.Second}
 	for pattern, want := range map[string]bool{
 		"AAAAArrrrAAA": true, "AAAAAssssAAA": true, "rrrrrAAAAAArrr": false, "AAAAA----AAA": false, "AAAAA????AAA": false, "": false,
 		"        rA": true, // a short outage with one probe during the failure and one just after it

@@ -366,7 +366,7 @@ func (e Evidence) movesWithoutFailedProbes() (moves []Downtime) {
 		if !t.Acquired {
 			continue
 		}
-		g := Downtime{To: t.Node, Window: outage.Window{Start: t.At, End: t.At, Upper: outage.Unbounded}}
+		g := Downtime{To: t.Node, Start: t.At, End: t.At, Upper: outage.Unbounded}
 		if releasedBy, ok := e.findRelease(i); ok {
 			g.From, g.Start = releasedBy.Node, min(releasedBy.At, t.At)
 			g.Value = g.End - g.Start

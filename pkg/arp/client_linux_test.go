@@ -130,8 +130,8 @@ func TestSegment(t *testing.T) {
 // address.
 func testInterfaceSelection(t *testing.T, local, b *host) {
 	local.do(func() error {
-		wide := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "wide"}, PeerName: "end"}
-		down := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "down"}, PeerName: "down-end"}
+		wide := &netlink.Veth{Name: "wide", PeerName: "end"}
+		down := &netlink.Veth{Name: "down", PeerName: "down-end"}
 		lo, err := netlink.LinkByName("lo")
 		return errors.Join(err, netlink.LinkAdd(wide), netlink.LinkSetUp(wide), netlink.LinkAdd(down), netlink.LinkSetUp(lo))
 	})

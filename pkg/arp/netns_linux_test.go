@@ -94,7 +94,7 @@ func newSegment(t *testing.T, n int) []*host {
 	t.Helper()
 	sw := newHost(t)
 	noSnooping := false
-	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br"}, MulticastSnooping: &noSnooping}
+	bridge := &netlink.Bridge{Name: "br", MulticastSnooping: &noSnooping}
 	sw.do(func() error { return errors.Join(netlink.LinkAdd(bridge), netlink.LinkSetUp(bridge)) })
 	var hosts []*host
 	for i := range n {
@@ -112,7 +112,7 @@ func (h *host) connect(sw *host, bridge netlink.Link, name string, i int) {
 	h.t.Helper()
 	port := fmt.Sprintf("port%d", i)
 	sw.do(func() error {
-		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: port, MasterIndex: bridge.Attrs().Index}, PeerName: name, PeerNamespace: netlink.NsFd(h.ns)}
+		veth := &netlink.Veth{Name: port, MasterIndex: bridge.Attrs().Index, PeerName: name, PeerNamespace: netlink.NsFd(h.ns)}
 		return errors.Join(netlink.LinkAdd(veth), netlink.LinkSetUp(veth))
 	})
 	h.do(func() error {

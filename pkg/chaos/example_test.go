@@ -58,10 +58,8 @@ func ExampleDrill() {
 			New:     func(chaos.Target) (chaos.Fault, error) { return chaos.Fault{Inject: s.unplug, Recover: s.plug}, nil },
 			Predict: vip.Timing.Crash,
 		},
-		Limits: chaos.Limits{
-			Interval: interval, Timeout: timeout,
-			Baseline: 100 * time.Millisecond, Settle: 100 * time.Millisecond, Outage: time.Minute, Recovery: time.Minute,
-		},
+		Interval: interval, Timeout: timeout,
+		Baseline: 100 * time.Millisecond, Settle: 100 * time.Millisecond, Outage: time.Minute, Recovery: time.Minute,
 		World: chaos.World{
 			VIP: netip.MustParseAddr("192.0.2.50"), Start: s.start,
 			Collect:        s.collect,

@@ -89,10 +89,8 @@ func (w *fakeEnv) drill() *Drill {
 			Observe:        w.observe,
 			Journal:        w.write,
 		},
-		Limits: Limits{
-			Interval: testInterval, Timeout: testTimeout,
-			Baseline: time.Second, Settle: 3 * time.Second, Outage: 20 * time.Second, Recovery: time.Minute,
-		},
+		Interval: testInterval, Timeout: testTimeout,
+		Baseline: time.Second, Settle: 3 * time.Second, Outage: 20 * time.Second, Recovery: time.Minute,
 	}
 }
 

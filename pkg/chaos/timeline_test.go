@@ -80,7 +80,7 @@ func TestCause(t *testing.T) {
 // TestCauseOfAShortOutage checks that only an agent's log counts as evidence of a revoked lease.
 func TestCauseOfAShortOutage(t *testing.T) {
 	outageOf := func(downtime time.Duration) []Probe {
-		return []Probe{{Name: "tcp", Measurement: outage.Measurement{State: outage.Closed, Outage: outage.Window{Lower: downtime, Upper: downtime}}}}
+		return []Probe{{Name: "tcp", State: outage.Closed, Outage: outage.Window{Lower: downtime, Upper: downtime}}}
 	}
 	for _, interrupted := range []bool{false, true} {
 		o := Outcome{
@@ -155,7 +155,7 @@ func TestLength(t *testing.T) {
 	between := func(lower, upper time.Duration) Outcome {
 		return Outcome{
 			AckAt: 1, Predicted: vip.Prediction{Lower: 40 * time.Second, Upper: 60 * time.Second},
-			Probes: []Probe{{Measurement: outage.Measurement{State: outage.Closed, Outage: outage.Window{Lower: lower, Upper: upper}}}},
+			Probes: []Probe{{State: outage.Closed, Outage: outage.Window{Lower: lower, Upper: upper}}},
 		}
 	}
 	for want, o := range map[Length]Outcome{
@@ -172,7 +172,7 @@ func TestTargetIsBackAfterItsLongestOutage(t *testing.T) {
 	stall := outage.Window{End: 3 * time.Second, Value: time.Second, Lost: 5}
 	for _, isOpen := range []bool{false, true} {
 		reboot := outage.Window{End: time.Minute, Value: 50 * time.Second, Lost: 500, Open: isOpen}
-		target := Probe{Node: "cp-1", Measurement: outage.Measurement{Outage: stall, Later: []outage.Window{reboot}}}
+		target := Probe{Node: "cp-1", Outage: stall, Later: []outage.Window{reboot}}
 		moments := Outcome{Target: "cp-1", Probes: []Probe{{}, {}, target}}.buildTimeline(nil, outage.Config{})
 		i := slices.IndexFunc(moments, func(m Moment) bool { return m.What == TargetAnswers })
 		if isOpen != (i < 0) || (i >= 0 && moments[i].At != time.Minute) {

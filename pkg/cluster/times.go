@@ -20,7 +20,7 @@ func TimesOf(times ...time.Time) Times {
 
 // List returns the times in their order.
 func (t Times) List() (times []time.Time) {
-	for _, text := range strings.Fields(string(t)) {
+	for text := range strings.FieldsSeq(string(t)) {
 		if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
 			times = append(times, at)
 		}

@@ -46,7 +46,7 @@ func (e *endpoint) failureDetail() string {
 // nodes through the proxy instead.
 func (c *collector) queryEndpoints(ctx context.Context) {
 	for _, name := range c.cfg.Endpoints {
-		e := &endpoint{Endpoint: cluster.Endpoint{Name: name}}
+		e := &endpoint{Name: name}
 		c.endpoints = append(c.endpoints, e)
 		host, _ := talos.EndpointHost(name) // validated when the talosconfig was loaded
 		addr, err := netip.ParseAddr(host)
@@ -67,7 +67,7 @@ func (c *collector) queryEndpoints(ctx context.Context) {
 	for _, name := range c.cfg.Nodes {
 		addr, _ := netip.ParseAddr(name) // the zero value for a hostname
 		forwarded := c.startCall(ctx, &call{route: talos.Route{Node: name}, addr: addr.Unmap()})
-		c.named = append(c.named, &endpoint{Endpoint: cluster.Endpoint{Name: name}, calls: []*call{forwarded}})
+		c.named = append(c.named, &endpoint{Name: name, calls: []*call{forwarded}})
 	}
 }
 

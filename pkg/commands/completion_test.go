@@ -130,7 +130,7 @@ func TestCompletion(t *testing.T) {
 			h.SetUpCluster()
 			h.Run(append([]string{"__complete"}, strings.Split(tt.line, " ")...)...)
 			offered, _, _ := strings.Cut(h.Out.String(), ":") // the directive to the shell
-			for _, want := range strings.Split(tt.want, " ") {
+			for want := range strings.SplitSeq(tt.want, " ") {
 				if !strings.Contains("\n"+offered, "\n"+want) {
 					t.Errorf("vipctl %s[TAB] offers %q; want %q", tt.line, offered, want)
 				}

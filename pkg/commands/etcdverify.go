@@ -42,7 +42,7 @@ func runEtcdVerify(ctx context.Context, f *factory.Factory, paths []string) erro
 	if slices.Contains(paths, "-") {
 		return usererr.WithHint(usererr.Usagef("cannot verify standard input"), "save the snapshot to a file first")
 	}
-	doc := &report.EtcdVerification{Meta: report.Meta{APIVersion: report.APIVersion, Kind: report.KindEtcdVerification}}
+	doc := &report.EtcdVerification{APIVersion: report.APIVersion, Kind: report.KindEtcdVerification}
 	for _, path := range paths {
 		f.Streams.Status("Verifying " + path + "...")
 		v := backup.VerifyFile(ctx, path)

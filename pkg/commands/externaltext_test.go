@@ -46,8 +46,8 @@ func editStrings(v reflect.Value, edit func(string) string) {
 	case reflect.Pointer:
 		editStrings(v.Elem(), edit)
 	case reflect.Struct:
-		for i := range v.NumField() {
-			editStrings(v.Field(i), edit)
+		for _, field := range v.Fields() {
+			editStrings(field, edit)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {

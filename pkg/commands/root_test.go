@@ -54,7 +54,7 @@ func TestHelpFitsATerminal(t *testing.T) {
 	walk(newRootCommand(newHarness(t).F), func(cmd *cobra.Command) {
 		line := strings.TrimPrefix(cmd.CommandPath()+" --help", "vipctl ")
 		page, _, _ := vipctl(t, line)
-		for _, row := range strings.Split(page, "\n") {
+		for row := range strings.SplitSeq(page, "\n") {
 			if utf8.RuneCountInString(row) > 80 {
 				t.Errorf("vipctl %s has a line of %d columns: %s", line, len(row), row)
 			}

@@ -17,19 +17,17 @@ import (
 func TestBlockingListsBudgetsThatPreventDrain(t *testing.T) {
 	pod := func(app string, phase core.PodPhase, owner string) core.Pod {
 		return core.Pod{
-			ObjectMeta: meta.ObjectMeta{
-				Namespace:       "a",
-				Labels:          map[string]string{"app": app},
-				OwnerReferences: []meta.OwnerReference{{Kind: owner}},
-			},
-			Status: core.PodStatus{Phase: phase},
+			Namespace:       "a",
+			Labels:          map[string]string{"app": app},
+			OwnerReferences: []meta.OwnerReference{{Kind: owner}},
+			Status:          core.PodStatus{Phase: phase},
 		}
 	}
 	budget := func(namespace, app string, allowed int32) policy.PodDisruptionBudget {
 		return policy.PodDisruptionBudget{
-			ObjectMeta: meta.ObjectMeta{Namespace: namespace, Name: app},
-			Spec:       policy.PodDisruptionBudgetSpec{Selector: &meta.LabelSelector{MatchLabels: map[string]string{"app": app}}},
-			Status:     policy.PodDisruptionBudgetStatus{DisruptionsAllowed: allowed},
+			Namespace: namespace, Name: app,
+			Spec:   policy.PodDisruptionBudgetSpec{Selector: &meta.LabelSelector{MatchLabels: map[string]string{"app": app}}},
+			Status: policy.PodDisruptionBudgetStatus{DisruptionsAllowed: allowed},
 		}
 	}
 	terminating := pod("leaving", core.PodRunning, "ReplicaSet")

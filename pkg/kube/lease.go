@@ -190,7 +190,7 @@ func (l *Lease) owns(spec coordination.LeaseSpec) bool {
 func (l *Lease) getUnlessHeldByOther(ctx context.Context, server leaseServer) (*coordination.Lease, error) {
 	lease, err := server.get(ctx)
 	if apierrors.IsNotFound(err) {
-		return &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: leaseName, Namespace: leaseNamespace}}, nil
+		return &coordination.Lease{Name: leaseName, Namespace: leaseNamespace}, nil
 	}
 	if err != nil {
 		return nil, err

@@ -67,10 +67,10 @@ func (s *leaseStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // newFailureStatus returns the body of an error response from the kube-apiserver.
 func newFailureStatus(code int, reason meta.StatusReason) meta.Status {
 	return meta.Status{
-		TypeMeta: meta.TypeMeta{Kind: "Status", APIVersion: "v1"},
-		Status:   "Failure",
-		Code:     int32(code),
-		Reason:   reason,
+		Kind: "Status", APIVersion: "v1",
+		Status: "Failure",
+		Code:   int32(code),
+		Reason: reason,
 	}
 }
 
@@ -78,9 +78,9 @@ func newFailureStatus(code int, reason meta.StatusReason) meta.Status {
 func newTokenClient(t *testing.T, port uint16) *Client {
 	t.Helper()
 	full := &rest.Config{
-		BearerToken:     "x",
-		TLSClientConfig: rest.TLSClientConfig{Insecure: true},
-		ContentConfig:   rest.ContentConfig{ContentType: "application/json"},
+		BearerToken: "x",
+		Insecure:    true,
+		ContentType: "application/json",
 	}
 	c := newClient(t, &Config{full: full})
 	c.port = port
@@ -143,7 +143,7 @@ func TestLeaseSurvivesLostResponse(t *testing.T) {
 }
 
 func TestLeaseOfCrashedHolderExpires(t *testing.T) {
-	s := &leaseStore{lease: &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: leaseName, ResourceVersion: "1"}, Spec: coordination.LeaseSpec{
+	s := &leaseStore{lease: &coordination.Lease{Name: leaseName, ResourceVersion: "1", Spec: coordination.LeaseSpec{
 		HolderIdentity: new("dead"), RenewTime: &meta.MicroTime{Time: time.Now().Add(-2 * leaseDuration)},
 	}}}
 	c, nodes := newLeaseClient(t, s)
@@ -167,7 +167,7 @@ func TestLeaseUsesConfiguredDuration(t *testing.T) {
 	release()
 	for ago, isHeld := range map[time.Duration]bool{10 * time.Minute: true, 31 * time.Minute: false} {
 		spec.RenewTime = &meta.MicroTime{Time: time.Now().Add(-ago)}
-		s.lease = &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: leaseName, ResourceVersion: "1"}, Spec: spec}
+		s.lease = &coordination.Lease{Name: leaseName, ResourceVersion: "1", Spec: spec}
 		_, err := c.TakeLease(t.Context(), nodes, "bob@desk", true)
 		held, ok := errors.AsType[*HeldError](err)
 		if ok != isHeld || ok && !strings.Contains(held.Hint(), " at "+time.Now().Add(30*time.Minute-ago).Format("15:")) {

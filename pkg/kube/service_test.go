@@ -13,17 +13,17 @@ import (
 )
 
 func TestServiceAt(t *testing.T) {
-	list := core.ServiceList{TypeMeta: meta.TypeMeta{Kind: "ServiceList", APIVersion: "v1"}, Items: []core.Service{
-		{ObjectMeta: meta.ObjectMeta{Namespace: "default", Name: "kubernetes"}},
+	list := core.ServiceList{Kind: "ServiceList", APIVersion: "v1", Items: []core.Service{
+		{Namespace: "default", Name: "kubernetes"},
 		{
-			ObjectMeta: meta.ObjectMeta{Namespace: "web", Name: "ingress"},
+			Namespace: "web", Name: "ingress",
 			Status: core.ServiceStatus{
 				LoadBalancer: core.LoadBalancerStatus{
 					Ingress: []core.LoadBalancerIngress{{Hostname: "x"}, {IP: "10.5.0.50"}},
 				},
 			},
 		},
-		{ObjectMeta: meta.ObjectMeta{Namespace: "web", Name: "old"}, Spec: core.ServiceSpec{ExternalIPs: []string{"10.5.0.51"}}},
+		{Namespace: "web", Name: "old", Spec: core.ServiceSpec{ExternalIPs: []string{"10.5.0.51"}}},
 	}}
 	code := http.StatusOK
 	_, at := serve(t, func(w http.ResponseWriter, r *http.Request) {

@@ -33,7 +33,7 @@ func TestVerifyAsKubectl(t *testing.T) {
 		"a tunnel":                 {server: "127.0.0.1", vip: "192.0.2.50", want: "not verified"},
 		"no CA":                    {server: "192.0.2.50", vip: "192.0.2.50", isInsecure: true, want: "not verified"},
 	} {
-		cfg := &Config{Server: "https://" + tt.server + ":6443", full: &rest.Config{TLSClientConfig: rest.TLSClientConfig{ServerName: tt.serverName}}}
+		cfg := &Config{Server: "https://" + tt.server + ":6443", full: &rest.Config{ServerName: tt.serverName}}
 		if !tt.isInsecure {
 			cfg.roots = roots
 		}

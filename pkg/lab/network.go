@@ -156,7 +156,7 @@ func (s Spec) nodeLinks(n, home int) []link {
 }
 
 func (s Spec) newLink(n, i int, seg segment) link {
-	l := link{Segment: i, MAC: s.mac(n), Link: node.Link{Name: nodeLink, VLAN: seg.VLAN}}
+	l := link{Segment: i, MAC: s.mac(n), Name: nodeLink, VLAN: seg.VLAN}
 	if seg.VLAN > 0 {
 		l.Name = fmt.Sprintf("%s.%d", nodeLink, seg.VLAN)
 	}

@@ -277,7 +277,7 @@ func (s *supervisor) buildNode(p nodeLayout, events *os.File, password string, c
 // off. The listening socket keeps the BMC's network namespace alive.
 func (s *supervisor) buildBMC(p nodeLayout, service http.Handler) error {
 	ns, err := s.buildHost("bmc-"+p.Name, int(p.BMC.As4()[3]),
-		link{Link: node.Link{Name: nodeLink, Addrs: []netip.Prefix{netip.PrefixFrom(p.BMC, Network.Bits())}}})
+		link{Name: nodeLink, Addrs: []netip.Prefix{netip.PrefixFrom(p.BMC, Network.Bits())}})
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/vipctl/vipctl/internal/testutil/golden"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/config"
-	"github.com/vipctl/vipctl/pkg/power"
 )
 
 const schemaDir = "../../schemas/"
@@ -200,7 +199,7 @@ func TestDocumentsMatchTheirSchemas(t *testing.T) {
 	checkValid("a power test", "powertest", test)
 	checkValid("a configuration", "config", config.Config{
 		APIVersion: config.APIVersion, VIPs: []netip.Addr{s.VIPs[0].Addr},
-		Nodes: map[string]config.Node{"cp-1": {Power: &config.Power{Settings: power.Settings{Driver: "redfish", URL: "https://bmc.example"}}}},
+		Nodes: map[string]config.Node{"cp-1": {Power: &config.Power{Driver: "redfish", URL: "https://bmc.example"}}},
 	})
 }
 

@@ -119,7 +119,7 @@ func parseProcedures(page, text string) []*procedure {
 			current = &procedure{heading: heading, labFlags: strings.Fields(argument), files: map[string]string{}}
 			all = append(all, current)
 		case directive == "test":
-			current.steps = append(current.steps, step{documentedCommand: documentedCommand{where: page, line: argument}})
+			current.steps = append(current.steps, step{where: page, line: argument})
 		case directive == "file":
 			file = argument
 		case directive == "exit":

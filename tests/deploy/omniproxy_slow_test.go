@@ -241,9 +241,9 @@ func setUpNetwork(foreignHosts []string) error {
 // address is its VIP, which the host at the second address owns.
 func serveForeignCluster(addrs []string) (listeners []net.Listener, err error) {
 	var cert tls.Certificate
-	for i := len(addrs) - 1; i >= 0; i-- {
+	for i, addr := range slices.Backward(addrs) {
 		if i > 0 {
-			data, err := selfSigned(fmt.Sprintf("other-%d", i), addrs[i])
+			data, err := selfSigned(fmt.Sprintf("other-%d", i), addr)
 			if err != nil {
 				return nil, err
 			}
@@ -252,7 +252,7 @@ func serveForeignCluster(addrs []string) (listeners []net.Listener, err error) {
 			}
 		}
 		for _, port := range []string{"6443", "50000"} {
-			l, err := net.Listen("tcp", net.JoinHostPort(addrs[i], port))
+			l, err := net.Listen("tcp", net.JoinHostPort(addr, port))
 			if err != nil {
 				return nil, err
 			}

@@ -60,7 +60,7 @@ func (l *historyLab) invoke(args []string) invocation {
 	}
 	ctx, cancel := context.WithTimeout(l.T.Context(), timeout)
 	defer cancel()
-	run := invocation{Result: e2etest.Result{Args: args}, started: truth.Now()}
+	run := invocation{Args: args, started: truth.Now()}
 	exited := make(chan error, 1)
 	go func() {
 		var err error

@@ -54,10 +54,10 @@ func (s *leaseServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.lease == nil {
 		w.WriteHeader(http.StatusNotFound)
 		_ = json.NewEncoder(w).Encode(meta.Status{
-			TypeMeta: meta.TypeMeta{Kind: "Status", APIVersion: "v1"},
-			Status:   "Failure",
-			Code:     http.StatusNotFound,
-			Reason:   meta.StatusReasonNotFound,
+			Kind: "Status", APIVersion: "v1",
+			Status: "Failure",
+			Code:   http.StatusNotFound,
+			Reason: meta.StatusReasonNotFound,
 		})
 		return
 	}
@@ -71,8 +71,8 @@ func (s *leaseServer) setHolder(holder string) {
 	if s.lease = nil; holder != "" {
 		now := &meta.MicroTime{Time: time.Now()}
 		s.lease = &coordination.Lease{
-			ObjectMeta: meta.ObjectMeta{Name: "vipctl-drill", ResourceVersion: "1"},
-			Spec:       coordination.LeaseSpec{HolderIdentity: &holder, AcquireTime: now, RenewTime: now},
+			Name: "vipctl-drill", ResourceVersion: "1",
+			Spec: coordination.LeaseSpec{HolderIdentity: &holder, AcquireTime: now, RenewTime: now},
 		}
 	}
 }

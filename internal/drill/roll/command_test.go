@@ -47,7 +47,7 @@ func newCommandRoll(t *testing.T, script string) (o *Roll, run *runs.Run, snapsh
 	t.Cleanup(func() { _ = run.Close() })
 	cp1 := cluster.Node{Name: "cp-1", Cluster: cluster.Got(snap.UniqueClusterID(t))}
 	snapshot = &cluster.Snapshot{Nodes: []cluster.Node{cp1}}
-	o = &Roll{Progress: runstate.Progress{Cluster: runstate.ClusterID(snapshot), Command: []string{"sh", "-c", script}}}
+	o = &Roll{Cluster: runstate.ClusterID(snapshot), Command: []string{"sh", "-c", script}}
 	o.SetAttempt(cp1.Name, &runstate.Attempt{Node: &cp1, HasSucceeded: true})
 	return o, run, snapshot
 }

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/vipctl/vipctl/internal/drill/clusterlock"
-	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/health/regression"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
@@ -314,7 +313,7 @@ func (c *simulation) newRoll(command string, accept ...string) *Roll {
 // continuedRoll returns the roll that --continue would load.
 func (c *simulation) continuedRoll(t *testing.T) *Roll {
 	t.Helper()
-	r := &Roll{Env: c.env(), NodeTimeout: nodeTimeout, Options: drillenv.Options{Continue: true}}
+	r := &Roll{Env: c.env(), NodeTimeout: nodeTimeout, Continue: true}
 	if err := json.Unmarshal(c.saved, &r.Progress); err != nil {
 		t.Fatal(err)
 	}

@@ -3,8 +3,6 @@ package roll
 import (
 	"testing"
 	"time"
-
-	"github.com/vipctl/vipctl/internal/drill/runstate"
 )
 
 func TestChangeWindow(t *testing.T) {
@@ -21,7 +19,7 @@ func TestChangeWindow(t *testing.T) {
 		"the slowest node does not fit": {end: now.Add(5 * time.Minute), longest: 6 * time.Minute},
 		"the window has closed":         {end: now.Add(-time.Minute), longest: time.Second},
 	} {
-		r := &Roll{WindowEnd: tt.end, Progress: runstate.Progress{LongestTurn: tt.longest.Seconds()}}
+		r := &Roll{WindowEnd: tt.end, LongestTurn: tt.longest.Seconds()}
 		if err := r.checkChangeWindow("cp-2", now); (err == nil) != tt.fits {
 			t.Errorf("%s: checkChangeWindow() = %v; want it to fit: %t", name, err, tt.fits)
 		}

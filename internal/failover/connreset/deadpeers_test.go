@@ -17,7 +17,7 @@ func TestDeadConnectionsAreLoggedOnce(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := &fakeNode{localClients: []socket{{inode: 1, isEstablished: true}, {inode: 2}}}
 			dead, lines := make(chan []netip.AddrPort), 0
-			r := resetter{Config: Config{DeadEndpoints: dead, Log: func(string, ...any) { lines++ }}, network: n}
+			r := resetter{DeadEndpoints: dead, Log: func(string, ...any) { lines++ }, network: n}
 			if !isSupported {
 				r.network = unsupportedKernel{n}
 			}

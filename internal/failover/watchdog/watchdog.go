@@ -224,7 +224,7 @@ func (w *Watchdog) recordRevocation(v *vip, decision failover.Decision, existed 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if v.revoked[decision.Lease] == nil && (existed || isUnreachable(err)) { // otherwise another monitor was first, or etcd rejected the request
-		v.revoked[decision.Lease] = &revocation{Action: Action{Decision: decision, VIP: v.addr, At: time.Now()}}
+		v.revoked[decision.Lease] = &revocation{Decision: decision, VIP: v.addr, At: time.Now()}
 	}
 	if err != nil {
 		v.reason = "the etcd lease held by " + decision.Host + " could not be revoked: " + err.Error()

@@ -337,7 +337,7 @@ func (s *Etcd) MembersOrNodes() []*Member {
 func (s *Etcd) presumeMembers() (list []*Member) {
 	for _, n := range s.nodes {
 		status := n.LatestEtcd().Value
-		m := &Member{Member: cluster.Member{ID: status.MemberID, Hostname: n.Name, Learner: status.Learner}, Node: n}
+		m := &Member{ID: status.MemberID, Hostname: n.Name, Learner: status.Learner, Node: n}
 		m.State, m.Detail = s.stateOf(m.Node)
 		list = append(list, m)
 	}

@@ -44,7 +44,7 @@ func (s *Nodes) earlierEtcdStatus(n *cluster.Node) cluster.Fact[cluster.EtcdStat
 // compareSamples sets Raft from the nodes that returned both samples, and leaves it nil if no node did. It
 // ignores a node whose etcd belongs to another cluster, which has its own terms and log.
 func (s *Etcd) compareSamples() {
-	r := Raft{Samples: Samples{Seconds: s.EtcdLaterAfter}}
+	r := Raft{Seconds: s.EtcdLaterAfter}
 	if s.EtcdLaterAfter == 0 && s.Earlier != nil {
 		r.Seconds = s.TakenAt.Sub(s.Earlier.TakenAt).Seconds()
 	}

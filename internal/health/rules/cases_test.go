@@ -99,7 +99,7 @@ func disruptsOtherNode(s *cluster.Snapshot, p checks.Problem, do string) bool {
 	if !isDisruptive || repairsEtcd || followsBackup {
 		return false
 	}
-	for _, addr := range strings.Split(strings.Fields(do)[2], ",") {
+	for addr := range strings.SplitSeq(strings.Fields(do)[2], ",") {
 		isNamed := func(name string) bool { return s.Node(name).At() == addr }
 		if !slices.ContainsFunc(p.Nodes, isNamed) {
 			return true

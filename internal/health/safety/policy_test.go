@@ -441,8 +441,8 @@ func TestActionsOnAMemberWithoutANode(t *testing.T) {
 }
 
 func TestConsequenceRequiresARelatedCauseOnAllOfItsNodes(t *testing.T) {
-	consequence := &diagnosis.AnalyzedSymptom{Symptom: &diagnosis.Symptom{Type: diagnosis.Type{Check: "effect"}}}
-	cause := &diagnosis.Symptom{Type: diagnosis.Type{Check: "cause"}, Nodes: []string{"cp-2"}}
+	consequence := &diagnosis.AnalyzedSymptom{Symptom: &diagnosis.Symptom{Check: "effect"}}
+	cause := &diagnosis.Symptom{Check: "cause", Nodes: []string{"cp-2"}}
 	causes := []diagnosis.Problem{cause.AsProblem()}
 	causes[0].Consequences = []*diagnosis.AnalyzedSymptom{consequence}
 	effect := Blocker{ID: "effect"}

@@ -47,7 +47,7 @@ func FailingControllers(log string) ([]cluster.ControllerFailure, time.Time) {
 		switch {
 		case strings.HasSuffix(event[2], "failed"):
 			if a == nil || (!a.startedAt.IsZero() && at.Sub(a.startedAt) > maxAttemptTime) {
-				a = &attempts{ControllerFailure: cluster.ControllerFailure{Controller: fields.Controller, First: at}}
+				a = &attempts{Controller: fields.Controller, First: at}
 				failing[key] = a
 			}
 			a.took, a.startedAt = at.Sub(cmp.Or(a.startedAt, at)), time.Time{}

@@ -70,8 +70,8 @@ func redactDetail(detail string) string { return text.Truncate(Text(detail), max
 // redactFactErrors redacts the Detail of each cluster.Fact of a node, which can quote an error from the node.
 func redactFactErrors(n *cluster.Node) {
 	node := reflect.ValueOf(n).Elem()
-	for i := range node.NumField() {
-		if field := node.Field(i); strings.HasPrefix(field.Type().Name(), "Fact[") {
+	for _, field := range node.Fields() {
+		if strings.HasPrefix(field.Type().Name(), "Fact[") {
 			detail := field.FieldByName("Detail")
 			detail.SetString(Text(detail.String()))
 		}

@@ -309,7 +309,7 @@ func (od *outageDetector) addConnectivityGap(v *watchedVIP, d *suspectedOutage, 
 		since, until = max(since, e.Disconnected[0].From), e.Disconnected[n-1].To
 	}
 	lasted := until - since
-	x := od.explainer.addOutage(v, d, monitor.Downtime{Window: outage.Window{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval}})
+	x := od.explainer.addOutage(v, d, monitor.Downtime{Start: since, End: until, Value: lasted, Upper: lasted + monitor.Interval})
 	x.onlyIfRebooted, x.clusterOutage = true, measureClusterOutage(e, d.since, x.downtime)
 	x.gap = &monitor.Event{
 		ID:        d.id,

@@ -183,7 +183,7 @@ func TestReasonNamesTheNodeThatDidNotServe(t *testing.T) {
 	moveTo := func(name string) change { return func(w *simulation) { w.owner = name } }
 	revokeAndMoveTo := func(next string) change {
 		return func(w *simulation) {
-			w.send(watchdog.Action{Decision: failover.Decision{Lease: "1", Host: w.owner, Fault: failover.NotServing}, VIP: theVIP, At: start.Add(w.now)})
+			w.send(watchdog.Action{Lease: "1", Host: w.owner, Fault: failover.NotServing, VIP: theVIP, At: start.Add(w.now)})
 			w.owner = next
 		}
 	}

@@ -19,7 +19,7 @@ func (w *Watch) startFastFailover(ctx context.Context) (wait func()) {
 		func(vip netip.Addr, s outage.Sample) { w.loop.Send(ctx, probeResult{vip: vip, sample: s}) })
 	for _, e := range w.Revoked {
 		if vip, err := netip.ParseAddr(e.VIP); err == nil {
-			w.fastFailover.RestorePastRevocation(watchdog.Action{VIP: vip, At: *e.StartedAt, Decision: failover.Decision{Host: e.OldOwner}})
+			w.fastFailover.RestorePastRevocation(watchdog.Action{VIP: vip, At: *e.StartedAt, Host: e.OldOwner})
 		}
 	}
 	w.tracker.detector.notRevoked, w.tracker.planner.lastReached = w.fastFailover.ReasonNotMoved, w.fastFailover.LastContact

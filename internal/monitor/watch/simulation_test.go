@@ -255,7 +255,7 @@ func (w *simulation) poll() pollResult {
 		}
 		snap.Nodes = append(snap.Nodes, n)
 	}
-	return pollResult{Observation: Observation{Assessment: checks.Assess(snap)}, logs: w.logs, moves: w.moves, began: start.Add(w.now)}
+	return pollResult{Assessment: checks.Assess(snap), logs: w.logs, moves: w.moves, began: start.Add(w.now)}
 }
 
 type change func(*simulation)
@@ -521,7 +521,7 @@ func TestMonitorStartsDuringOutage(t *testing.T) {
 	w := newSimulation()
 	w.owner, w.poweredOff["cp-1"] = "", 0
 	w.run(time.Second)
-	w.send(watchdog.Action{Decision: failover.Decision{Lease: "1", Host: "cp-1", Fault: failover.Unreachable}, VIP: theVIP, At: start.Add(w.now)})
+	w.send(watchdog.Action{Lease: "1", Host: "cp-1", Fault: failover.Unreachable, VIP: theVIP, At: start.Add(w.now)})
 	w.owner = "cp-2"
 	w.run(30 * time.Second)
 	w.boot("cp-1")

@@ -36,9 +36,9 @@ func TestVIPIsProbedOnConfiguredPort(t *testing.T) {
 			t.Fatal(err)
 		}
 		port := netip.MustParseAddrPort(server.Addr().String()).Port()
-		w.processInput(pollResult{Observation: Observation{Assessment: checks.Assess(&cluster.Snapshot{
+		w.processInput(pollResult{Assessment: checks.Assess(&cluster.Snapshot{
 			VIPs: []cluster.VIP{{Addr: vip}}, Nodes: []cluster.Node{{Name: "cp-1", APIServerPort: cluster.Got(port)}},
-		})}})
+		})})
 		w.syncProbes(ctx)
 		conn, err := server.Accept() // blocks until a probe connects
 		if err != nil {
@@ -103,7 +103,7 @@ func TestKubeletRestartIsAttributedToFastFailover(t *testing.T) {
 	w.tracker.vips[theVIP] = v
 	w.tracker.lastPoll.Assessment = checks.Assess(&cluster.Snapshot{})
 	w.tracker.nextPoll = time.Now().Add(time.Hour)
-	act := watchdog.Action{VIP: theVIP, Decision: failover.Decision{Host: "cp-1", Restart: true, Fault: failover.NotServing}, At: start}
+	act := watchdog.Action{VIP: theVIP, Host: "cp-1", Restart: true, Fault: failover.NotServing, At: start}
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		defer cancel()
@@ -127,7 +127,7 @@ func TestFastFailoverUnavailableWithExpiredTalosconfig(t *testing.T) {
 	w.fastFailover = watchdog.New(w.clock, nil, nil)
 	for _, l := range []pollResult{
 		{err: &talos.CertificateError{Path: "talosconfig", Context: "prod", NotAfter: start, Now: start.Add(time.Hour)}},
-		{Observation: Observation{Assessment: checks.Assess(&cluster.Snapshot{VIPs: []cluster.VIP{{Addr: theVIP}}})}},
+		{Assessment: checks.Assess(&cluster.Snapshot{VIPs: []cluster.VIP{{Addr: theVIP}}})},
 	} {
 		w.storePoll(l)
 		w.updateState()
@@ -182,7 +182,7 @@ func TestForeignHostIsBlamedOnlyIfRecentlyDetected(t *testing.T) {
 		tracker.lastPoll.Assessment = checks.Assess(&cluster.Snapshot{})
 		tracker.vips[theVIP] = &watchedVIP{addr: theVIP, foreign: finding{10 * time.Second, monitor.ForeignHost, "another host has it"}}
 		x := &explanation{addr: theVIP,
-			Event:    monitor.Event{VIP: theVIP.String(), StartedAt: new(start.Add(began))},
+			VIP: theVIP.String(), StartedAt: new(start.Add(began)),
 			downtime: monitor.Downtime{Window: outage.Window{Start: began}},
 		}
 		tracker.explainer.reportCause(x, monitor.Owner{Name: "cp-1", Reachable: true, NodesReachable: true})
@@ -199,7 +199,7 @@ func TestForeignHostIsBlamedOnlyIfRecentlyDetected(t *testing.T) {
 func TestPrivateVIPIsProbedOnlyAfterItHasResponded(t *testing.T) {
 	tracker := newTracker("prod", new(atomic.Int32), alwaysTestable)
 	poll := func(s *cluster.Snapshot) *watchedVIP {
-		tracker.handle(0, start, pollResult{Observation: Observation{Assessment: checks.Assess(s)}})
+		tracker.handle(0, start, pollResult{Assessment: checks.Assess(s)})
 		return tracker.vips[snap.PrivateVIP]
 	}
 	if v := poll(snap.Healthy(3, snap.PrivateSecondVIP)); v.isProbed || v.untestable == "" || !tracker.vips[snap.TestVIP].isProbed {
@@ -232,7 +232,7 @@ func TestLoggedEventNeverReplacesTheObservedCause(t *testing.T) {
 		}
 		tracker := newTracker("prod", new(atomic.Int32), whyUntestable)
 		tracker.lastPoll.Assessment = checks.Assess(s)
-		x := &explanation{addr: theVIP, Event: monitor.Event{OldOwner: "cp-1", NewOwner: "cp-1", StartedAt: &began}}
+		x := &explanation{addr: theVIP, OldOwner: "cp-1", NewOwner: "cp-1", StartedAt: &began}
 		tracker.explainer.reportCause(x, monitor.Owner{Name: "cp-1", Reachable: true, NotServing: true})
 		if got := tracker.records[0].Reason; got != tt.want {
 			t.Errorf("%s: reason = %q; want %q", name, got, tt.want)
@@ -248,7 +248,7 @@ func TestBootAfterTheRecoveryIsNotTheCause(t *testing.T) {
 	tracker.syncNodes()
 	for endedAfterBoot, want := range map[time.Duration]bool{-time.Minute: false, time.Minute: true} {
 		x := &explanation{
-			Event: monitor.Event{OldOwner: "cp-1", NewOwner: "cp-1", StartedAt: new(booted.Add(-2 * time.Minute))},
+			OldOwner: "cp-1", NewOwner: "cp-1", StartedAt: new(booted.Add(-2 * time.Minute)),
 			ended: booted.Add(endedAfterBoot),
 		}
 		if got := tracker.explainer.previousOwnerState(x).Booted; got != want {

@@ -362,7 +362,7 @@ func errorText(err error) string {
 // A node that has booted does not respond either, if its network cable is unplugged.
 func TestAdviceForAnUnresponsiveNodeFitsTheDriver(t *testing.T) {
 	for driver, want := range map[string]string{"redfish": "BMC", "ipmi": "BMC", "proxmox": "hypervisor", "libvirt": "hypervisor", "exec": "smart plug"} {
-		err := unresponsiveError(&powerController{node: "cp-1", config: &config.Power{Settings: power.Settings{Driver: driver}}})
+		err := unresponsiveError(&powerController{node: "cp-1", config: &config.Power{Driver: driver}})
 		hint := usererr.HintOf(err)
 		if !strings.Contains(err.Error(), "did not respond") || !strings.Contains(hint, want) || !strings.Contains(hint, "network") {
 			t.Errorf("%s: error %q, hint %q; want advice on the network and the %s", driver, err, hint, want)

@@ -18,7 +18,6 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/cli/factory/factorytest"
-	"github.com/vipctl/vipctl/internal/drill/drillenv"
 	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/drill/runstate"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
@@ -98,7 +97,7 @@ func TestAcceptedBlockers(t *testing.T) {
 		n.EtcdConfig = cluster.Got(cluster.EtcdConfig{ExtraArgs: map[string]string{"quota-backend-bytes": quota}})
 		names = append(names, n.Name)
 	}
-	o := rollOptions{Roll: roll.Roll{Progress: progressWithLeft(names...)}}
+	o := rollOptions{Progress: progressWithLeft(names...)}
 	o.Accept = checks.Acceptable()
 	o.Env.Collect = func(context.Context) (chaos.State, error) { return now, nil }
 	_, accepted, err := o.Plan(t.Context())
@@ -239,7 +238,7 @@ func loadReleasedRoll(t *testing.T, release, clusterID string) *rollOptions {
 		n.PutResources(clusterInfo)
 	}
 	h.F.Flags.Timeout = time.Second
-	o := &rollOptions{Roll: roll.Roll{Options: drillenv.Options{Continue: true, DryRun: true}}}
+	o := &rollOptions{Continue: true, DryRun: true}
 	if _, err := o.loadProgress(t.Context(), h.F); err != nil {
 		t.Fatalf("%s: loadProgress() = %v", release, err)
 	}

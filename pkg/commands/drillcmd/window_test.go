@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/drill/roll"
 	"github.com/vipctl/vipctl/internal/testutil/snap"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -39,7 +38,7 @@ func TestClosedWindow(t *testing.T) {
 }
 
 func TestPlanQuotesTheCommand(t *testing.T) {
-	o := rollOptions{Roll: roll.Roll{Progress: progressWithLeft("cp-2")}}
+	o := rollOptions{Progress: progressWithLeft("cp-2")}
 	o.Command = []string{"sh", "-c", "echo {}; true"}
 	lines := o.describePlan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"})
 	if want := `$ sh -c 'echo {}; true'`; !slices.Contains(lines, want) {
@@ -49,7 +48,7 @@ func TestPlanQuotesTheCommand(t *testing.T) {
 
 func TestPlanExplainsTheOrderOnlyOfSeveralNodes(t *testing.T) {
 	for nodes, want := range map[string]bool{"cp-1": false, "cp-2 cp-1": true} {
-		o := rollOptions{Roll: roll.Roll{Progress: progressWithLeft(strings.Fields(nodes)...)}}
+		o := rollOptions{Progress: progressWithLeft(strings.Fields(nodes)...)}
 		plan := strings.Join(o.describePlan(chaos.State{Snapshot: snap.Healthy(3), Owner: "cp-1"}), "\n")
 		if got := strings.Contains(plan, "goes last"); got != want {
 			t.Errorf("the plan for %s explains the order = %t; want %t:\n%s", nodes, got, want, plan)

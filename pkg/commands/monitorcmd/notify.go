@@ -96,7 +96,7 @@ func (o *notifyOptions) addURLs(from, urls string) error {
 		if strings.HasPrefix(strings.TrimSpace(line), "#") {
 			continue
 		}
-		for _, raw := range strings.Fields(line) {
+		for raw := range strings.FieldsSeq(line) {
 			if err := o.addURL(fmt.Sprintf("%s, line %d", from, n), raw); err != nil {
 				return err
 			}

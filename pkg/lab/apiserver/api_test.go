@@ -31,11 +31,9 @@ func (c *cluster) stock(t *testing.T) stock {
 	}
 	client, err := rest.RESTClientFor(&rest.Config{
 		Host: "https://" + c.Listen, APIPath: "/api", QPS: -1,
-		TLSClientConfig: rest.TLSClientConfig{CAFile: c.Files.CA, CertFile: c.Files.ClientCert, KeyFile: c.Files.ClientKey},
-		ContentConfig: rest.ContentConfig{
-			GroupVersion: &corev1.SchemeGroupVersion, NegotiatedSerializer: serializer.NewCodecFactory(scheme).WithoutConversion(),
-			ContentType: runtime.ContentTypeProtobuf, AcceptContentTypes: runtime.ContentTypeJSON,
-		},
+		CAFile: c.Files.CA, CertFile: c.Files.ClientCert, KeyFile: c.Files.ClientKey,
+		GroupVersion: &corev1.SchemeGroupVersion, NegotiatedSerializer: serializer.NewCodecFactory(scheme).WithoutConversion(),
+		ContentType: runtime.ContentTypeProtobuf, AcceptContentTypes: runtime.ContentTypeJSON,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +75,7 @@ func (s stock) watch(t *testing.T, query map[string]string) watch.Interface {
 }
 
 func configMap(name string, labels map[string]string) *corev1.ConfigMap {
-	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}, Data: map[string]string{"n": "0"}}
+	return &corev1.ConfigMap{Name: name, Labels: labels, Data: map[string]string{"n": "0"}}
 }
 
 func testNamespaces(t *testing.T, _ *cluster, kube stock) {
@@ -244,7 +242,7 @@ func testCompacted(t *testing.T, c *cluster, kube stock) {
 }
 
 func testPatches(t *testing.T, _ *cluster, kube stock) {
-	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "patch"}, Spec: corev1.NodeSpec{Taints: []corev1.Taint{{Key: "a", Effect: "NoSchedule"}}}}
+	n := &corev1.Node{Name: "patch", Spec: corev1.NodeSpec{Taints: []corev1.Taint{{Key: "a", Effect: "NoSchedule"}}}}
 	if err := kube.Post().Resource("nodes").Body(n).Do(t.Context()).Error(); err != nil {
 		t.Fatal(err)
 	}

@@ -65,8 +65,8 @@ func (e endpointReconciler) renew(ctx context.Context) error {
 	}
 	//nolint:staticcheck // a kube-apiserver still stores its lease like this
 	value, err := encodeProtobuf(&corev1.Endpoints{
-		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Endpoints"},
-		Subsets:  []corev1.EndpointSubset{{Addresses: []corev1.EndpointAddress{{IP: e.own.Addr().String()}}}},
+		APIVersion: "v1", Kind: "Endpoints",
+		Subsets: []corev1.EndpointSubset{{Addresses: []corev1.EndpointAddress{{IP: e.own.Addr().String()}}}},
 	})
 	if err != nil {
 		return err
@@ -101,10 +101,8 @@ func (e endpointReconciler) updateEndpointSlice(ctx context.Context) error {
 		return err
 	}
 	slice := &discoveryv1.EndpointSlice{
-		TypeMeta: metav1.TypeMeta{APIVersion: discoveryv1.SchemeGroupVersion.String(), Kind: "EndpointSlice"},
-		ObjectMeta: metav1.ObjectMeta{
-			Name: serviceName, Namespace: metav1.NamespaceDefault, Labels: map[string]string{discoveryv1.LabelServiceName: serviceName},
-		},
+		APIVersion: discoveryv1.SchemeGroupVersion.String(), Kind: "EndpointSlice",
+		Name: serviceName, Namespace: metav1.NamespaceDefault, Labels: map[string]string{discoveryv1.LabelServiceName: serviceName},
 		AddressType: discoveryv1.AddressTypeIPv4,
 		Ports:       []discoveryv1.EndpointPort{{Name: new("https"), Protocol: new(corev1.ProtocolTCP), Port: new(int32(e.own.Port()))}},
 	}

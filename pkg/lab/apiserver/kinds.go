@@ -66,12 +66,12 @@ func groupVersionPath(gv schema.GroupVersion) string {
 
 // registerDiscovery registers the discovery and OpenAPI endpoints.
 func registerDiscovery(mux *http.ServeMux) {
-	groups := &metav1.APIGroupList{TypeMeta: metav1.TypeMeta{Kind: "APIGroupList", APIVersion: "v1"}, Groups: []metav1.APIGroup{}}
+	groups := &metav1.APIGroupList{Kind: "APIGroupList", APIVersion: "v1", Groups: []metav1.APIGroup{}}
 	lists, openAPI := map[schema.GroupVersion]*metav1.APIResourceList{}, map[string]any{}
 	for _, k := range servedKinds() {
 		gv := k.GroupVersion()
 		if lists[gv] == nil {
-			lists[gv] = &metav1.APIResourceList{TypeMeta: metav1.TypeMeta{Kind: "APIResourceList", APIVersion: "v1"}, GroupVersion: gv.String()}
+			lists[gv] = &metav1.APIResourceList{Kind: "APIResourceList", APIVersion: "v1", GroupVersion: gv.String()}
 			registerStaticJSON(mux, groupVersionPath(gv), lists[gv])
 			registerStaticJSON(mux, "/openapi/v3"+groupVersionPath(gv), newOpenAPIDocument(gv))
 			openAPI[strings.TrimPrefix(groupVersionPath(gv), "/")] = map[string]string{"serverRelativeURL": "/openapi/v3" + groupVersionPath(gv)}
@@ -91,7 +91,7 @@ func registerDiscovery(mux *http.ServeMux) {
 			Verbs: []string{"create", "delete", "get", "list", "patch", "update", "watch"}, ShortNames: slices.DeleteFunc([]string{k.short}, func(s string) bool { return s == "" }),
 		})
 	}
-	registerStaticJSON(mux, "/api", &metav1.APIVersions{TypeMeta: metav1.TypeMeta{Kind: "APIVersions"}, Versions: []string{"v1"}})
+	registerStaticJSON(mux, "/api", &metav1.APIVersions{Kind: "APIVersions", Versions: []string{"v1"}})
 	registerStaticJSON(mux, "/apis", groups)
 	registerStaticJSON(mux, "/openapi/v3", map[string]any{"paths": openAPI})
 }

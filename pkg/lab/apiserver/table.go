@@ -33,7 +33,7 @@ func newTable[T any](columns string, cells func(*T) []any) *table {
 		return cells(typed)
 	}}
 	priority := int32(0)
-	for _, name := range strings.Fields(columns) {
+	for name := range strings.FieldsSeq(columns) {
 		if name == "|" {
 			priority = 1
 			continue
@@ -47,8 +47,8 @@ func newTable[T any](columns string, cells func(*T) []any) *table {
 // build returns a Table of the objects with the given resource version.
 func (t *table) build(objects []*object, version string) *metav1.Table {
 	all := &metav1.Table{
-		TypeMeta: metav1.TypeMeta{Kind: "Table", APIVersion: metav1.SchemeGroupVersion.String()},
-		ListMeta: metav1.ListMeta{ResourceVersion: version}, ColumnDefinitions: t.columns, Rows: []metav1.TableRow{},
+		Kind: "Table", APIVersion: metav1.SchemeGroupVersion.String(),
+		ResourceVersion: version, ColumnDefinitions: t.columns, Rows: []metav1.TableRow{},
 	}
 	for _, o := range objects {
 		all.Rows = append(all.Rows, metav1.TableRow{Cells: t.cells(o), Object: runtime.RawExtension{Object: o}})

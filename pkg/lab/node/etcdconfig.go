@@ -57,10 +57,10 @@ func (d etcdCADocument) Clone() confdoc.Document {
 
 // newEtcdDocuments returns the documents that are equivalent to a generated cluster.etcd section.
 func newEtcdDocuments(section *v1alpha1.EtcdConfig) []confdoc.Document {
-	ca := &etcdCADocument{Meta: meta.Meta{MetaAPIVersion: "v1alpha1", MetaKind: etcdCAKind}}
+	ca := &etcdCADocument{MetaAPIVersion: "v1alpha1", MetaKind: etcdCAKind}
 	ca.IssuingCA.Cert, ca.IssuingCA.Key = string(section.RootCA.Crt), string(section.RootCA.Key)
 	return []confdoc.Document{ca, &etcdMemberDocument{
-		Meta:      meta.Meta{MetaAPIVersion: "v1alpha1", MetaKind: etcdMemberKind},
+		MetaAPIVersion: "v1alpha1", MetaKind: etcdMemberKind,
 		ExtraArgs: section.EtcdExtraArgs, ListenSubnets: section.EtcdListenSubnets,
 	}}
 }

@@ -62,7 +62,7 @@ func (k *kernel) Announce(ip netip.Addr) error {
 }
 
 func (k *kernel) device() netlink.Link {
-	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: k.link, Index: k.index}}
+	return &netlink.Device{Name: k.link, Index: k.index}
 }
 
 // netlinkAddr converts a prefix to a netlink address with global scope. A /32 prefix gets no broadcast

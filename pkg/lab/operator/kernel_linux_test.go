@@ -20,7 +20,7 @@ import (
 func TestKernel(t *testing.T) { labtest.InNamespace(t, testKernel) }
 
 func testKernel(t *testing.T) {
-	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "peer"}
+	veth := &netlink.Veth{Name: "eth0", PeerName: "peer"}
 	if err := netlink.LinkAdd(veth); err != nil {
 		t.Fatal(err)
 	}

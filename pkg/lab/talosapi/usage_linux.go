@@ -173,7 +173,7 @@ func (s *machineService) Copy(req *machine.CopyRequest, stream grpc.ServerStream
 		if err != nil {
 			return err
 		}
-		if name := strings.TrimPrefix(f.path, root+"/"); name != f.path {
+		if name, ok := strings.CutPrefix(f.path, root+"/"); ok {
 			header.Name = name
 		}
 		var data []byte

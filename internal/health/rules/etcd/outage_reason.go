@@ -84,7 +84,7 @@ func describeEpisode(d *diagnosis.Diagnosis, e *episode) incident {
 		if loss == nil {
 			return incident{}
 		}
-		return incident{Period: diagnosis.Period{From: loss.From, To: loss.To}, summary: fmt.Sprintf("etcd had no quorum until %s booted", text.List(booted))}
+		return incident{From: loss.From, To: loss.To, summary: fmt.Sprintf("etcd had no quorum until %s booted", text.List(booted))}
 	}
 	e = e.withoutRestartEvents(d)
 	switch {

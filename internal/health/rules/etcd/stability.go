@@ -166,7 +166,7 @@ func reportLostContact(d *diagnosis.Diagnosis, found *diagnosis.Report, episodes
 				}
 			}
 			if slices.Equal(unplanned.nodesInEveryPeerLoss(d), []string{n.Name}) && describeEpisode(d, &e).summary != "" {
-				peerLosses = append(peerLosses, pastEvent{Event: cluster.Event{To: unplanned.to}})
+				peerLosses = append(peerLosses, pastEvent{To: unplanned.to})
 			}
 		}
 		if len(peerLosses) > len(leaderLosses) {

@@ -177,7 +177,7 @@ func (m *machine) issueCertificates() (*secretFiles, error) {
 		return nil, err
 	}
 	own := m.Config.Addrs()
-	s := &secretFiles{NodeFiles: pki.NodeFiles{Cluster: cluster}, apid: &apidCertificate{cluster: cluster, hostname: m.Config.Name, addrs: own}}
+	s := &secretFiles{Cluster: cluster, apid: &apidCertificate{cluster: cluster, hostname: m.Config.Name, addrs: own}}
 	if s.proxy, err = cluster.TalosProxyTLS(); err != nil {
 		return nil, fmt.Errorf("apid client certificate: %w", err)
 	}

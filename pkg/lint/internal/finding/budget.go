@@ -66,5 +66,5 @@ func addSizes(size int, nodes []*tree.Node) int {
 
 // StartOfFile returns a node at the first position of a file.
 func StartOfFile(name string) *tree.Node {
-	return &tree.Node{Position: tree.Position{File: name, Line: 1, Column: 1}}
+	return &tree.Node{File: name, Line: 1, Column: 1}
 }

@@ -232,7 +232,7 @@ func (files *Files) ReportFileSyntaxError(s *Source) {
 // ReportSyntaxError records a syntax error in YAML text that starts at the given node. The position in err is
 // relative to that text.
 func ReportSyntaxError(log *finding.Log, at *tree.Node, err *SyntaxError) {
-	n := &tree.Node{Position: tree.Position{File: at.File, Line: at.Line - 1 + err.Line, Column: at.Column - 1 + err.Column}}
+	n := &tree.Node{File: at.File, Line: at.Line - 1 + err.Line, Column: at.Column - 1 + err.Column}
 	log.Report(finding.Syntax, n, finding.Error, err.Instead, "%s", err.Reason)
 }
 

@@ -40,7 +40,7 @@ type SyntaxError struct {
 }
 
 func newSyntaxError(line, column int, fix, reason string, values ...any) *SyntaxError {
-	return &SyntaxError{Problem: notyaml.Problem{Line: line, Column: column, Reason: fmt.Sprintf(reason, values...), Instead: fix}}
+	return &SyntaxError{Line: line, Column: column, Reason: fmt.Sprintf(reason, values...), Instead: fix}
 }
 
 // Parse parses the YAML documents in a file. On error, it also returns the documents that precede the error.
