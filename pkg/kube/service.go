@@ -22,6 +22,7 @@ func (c *Client) ServiceAt(ctx context.Context, nodes []netip.Addr, addr netip.A
 		return cluster.See("", err)
 	}
 	for _, s := range list.Items {
+		//nolint:staticcheck // load balancers still honor the deprecated field
 		ips := append([]string{s.Spec.LoadBalancerIP}, s.Spec.ExternalIPs...)
 		for _, ingress := range s.Status.LoadBalancer.Ingress {
 			ips = append(ips, ingress.IP)

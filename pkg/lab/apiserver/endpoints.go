@@ -63,7 +63,6 @@ func (e endpointReconciler) renew(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	//nolint:staticcheck // a kube-apiserver still stores its lease like this
 	value, err := encodeProtobuf(&corev1.Endpoints{
 		APIVersion: "v1", Kind: "Endpoints",
 		Subsets: []corev1.EndpointSubset{{Addresses: []corev1.EndpointAddress{{IP: e.own.Addr().String()}}}},
