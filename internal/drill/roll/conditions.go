@@ -294,6 +294,9 @@ func (t *turn) hasManifestChanged(n *cluster.Node) bool {
 	return !slices.EqualFunc(n.StaticPods.Value, t.node.StaticPods.Value, func(a, b cluster.StaticPod) bool { return a.ChangedAt.Equal(b.ChangedAt) })
 }
 
+// describeTimeout returns the condition of a turn that waits for nothing else at its deadline. Before the phase verifying,
+// no query has shown that the target works after the action.
 func (t *turn) describeTimeout() *condition {
-	return &condition{err: withTimeoutHint(fmt.Errorf("%s was not verified within %s", t.target, text.ExactDuration(t.timeout)))}
+	err := fmt.Errorf("%s was not verified within %s", t.target, text.ExactDuration(t.timeout))
+	return &condition{err: withTimeoutHint(err), isOutage: t.phase != verifying}
 }
