@@ -134,9 +134,11 @@ func (u *linkRecorder) Get(link string) (*http.Response, error) {
 	return nil, errors.New("request not sent")
 }
 
-// close logs out of the session, if there is one, because a BMC supports only a few concurrent sessions.
+// close logs out of the session, if there is one, because a BMC supports only a few concurrent sessions. It does not use
+// gofish's Logout, which ignores the context and waits for up to 30s.
 func (r *redfish) close(ctx context.Context) {
-	if _, err := r.api.GetSession(); err != nil {
+	login, err := r.api.GetSession()
+	if err != nil {
 		return
 	}
 	if ctx.Err() != nil { // log out anyway, or the session would linger for half an hour
@@ -144,7 +146,7 @@ func (r *redfish) close(ctx context.Context) {
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 		defer cancel()
 	}
-	r.api.WithContext(ctx).Logout()
+	_ = schemas.DeleteSession(r.api.WithContext(ctx), login.ID)
 }
 
 func (r *redfish) readState(context.Context) (State, error) {

@@ -257,6 +257,44 @@ func TestRedfishTimesOutOnHungBMC(t *testing.T) {
 	}
 }
 
+// stalledTransport is a server that never responds.
+type stalledTransport struct{}
+
+func (stalledTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+// The logout after a power cut must not delay the request that restores power.
+func TestRedfishAbandonsStalledLogout(t *testing.T) {
+	for _, tt := range []struct {
+		name            string
+		remaining, want time.Duration
+	}{
+		{name: "the call expires during the logout", remaining: time.Second, want: time.Second},
+		{name: "the call has expired", remaining: 0, want: 2 * time.Second},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b := newBMC("1")
+			b.requiresSession = true
+			s, err := openRedfish(t.Context(), settings(t, b.start(t)), password)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.(*redfish).api.HTTPClient.Transport = stalledTransport{}
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), tt.remaining)
+				defer cancel()
+				start := time.Now()
+				s.close(ctx)
+				if got := time.Since(start); got != tt.want {
+					t.Errorf("the logout took %s; want %s", got, tt.want)
+				}
+			})
+		})
+	}
+}
+
 func TestRedfishDoesNotFollowRedirects(t *testing.T) {
 	followed := false
 	trap := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { followed = true }))
