@@ -3,6 +3,7 @@ package power
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -25,11 +26,12 @@ type bmc struct {
 	ids             []string
 	resetTypes      []string // allowed values of ResetType; nil to omit them
 	hang            chan struct{}
-	resetStatus     int           // the HTTP status of every reset instead of 204; the reset still takes effect
-	ignoresResets   bool          // accept resets but do nothing
-	offDelay        time.Duration // from accepting a reset until the power is off
-	actionInfo      string        // the body of the ActionInfo resource, which lists the allowed resets
-	requiresSession bool          // accept sessions but not basic authentication
+	resetStatus     int            // the HTTP status of every reset instead of 204; the reset still takes effect
+	ignoresResets   bool           // accept resets but do nothing
+	offDelay        time.Duration  // from accepting a reset until the power is off
+	actionInfo      string         // the body of the ActionInfo resource, which lists the allowed resets
+	requiresSession bool           // accept sessions but not basic authentication
+	properties      map[string]any // further properties of every system
 
 	mu                sync.Mutex // guards the following fields
 	state             map[string]string
@@ -152,6 +154,7 @@ func (b *bmc) show(w http.ResponseWriter, r *http.Request) {
 	if b.state[id] != "" {
 		system["PowerState"] = b.state[id]
 	}
+	maps.Copy(system, b.properties)
 	reply(w, system)
 }
 

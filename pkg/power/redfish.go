@@ -3,7 +3,6 @@ package power
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -22,8 +21,10 @@ import (
 
 // redfish is a computer system of a Redfish service (DMTF DSP0266).
 type redfish struct {
-	*schemas.ComputerSystem
-	api *gofish.APIClient
+	api    *gofish.APIClient
+	system *redfishSystem
+	// resetTypes lists the supported reset types after readState. It is empty if the system does not list them.
+	resetTypes []schemas.ResetType
 }
 
 // sessionAuthURLs records the services that rejected HTTP basic authentication. Each rejected attempt counts
@@ -76,7 +77,7 @@ func connectRedfish(ctx context.Context, s Settings, password string, basic bool
 		return nil, err
 	}
 	r := &redfish{api: api}
-	if r.ComputerSystem, err = s.findSystem(api); err != nil {
+	if r.system, err = s.findSystem(api); err != nil {
 		r.close(ctx)
 		return nil, err
 	}
@@ -85,7 +86,7 @@ func connectRedfish(ctx context.Context, s Settings, password string, basic bool
 
 // findSystem reads the configured computer system. It avoids reading the other systems, because a chassis may
 // have many and respond slowly.
-func (s Settings) findSystem(api *gofish.APIClient) (*schemas.ComputerSystem, error) {
+func (s Settings) findSystem(api *gofish.APIClient) (*redfishSystem, error) {
 	all, err := schemas.GetCollection(api, systemsLink(api))
 	if err != nil {
 		return nil, err
@@ -94,7 +95,7 @@ func (s Settings) findSystem(api *gofish.APIClient) (*schemas.ComputerSystem, er
 	for _, link := range all.ItemLinks {
 		id := path.Base(link) // usually the Id of the system
 		if id == s.SystemID || (s.SystemID == "" && len(all.ItemLinks) == 1) {
-			return schemas.GetComputerSystem(api, link)
+			return getResource[redfishSystem](api, link)
 		}
 		ids = append(ids, id)
 	}
@@ -106,14 +107,14 @@ func (s Settings) findSystem(api *gofish.APIClient) (*schemas.ComputerSystem, er
 		return nil, &rejectedError{fmt.Sprintf("the Redfish service lists %d systems (%s)", len(ids), known), "set systemID to select a system"}
 	}
 	for _, link := range all.ItemLinks {
-		if system, err := schemas.GetComputerSystem(api, link); err == nil && system.ID == s.SystemID {
+		if system, err := getResource[redfishSystem](api, link); err == nil && system.ID == s.SystemID {
 			return system, nil
 		}
 	}
 	return nil, &rejectedError{fmt.Sprintf("Redfish system %q not found", s.SystemID), "set systemID to one of: " + known}
 }
 
-// systemsLink returns the link to the collection of systems. gofish v0.21.0 does not expose the link, and can
+// systemsLink returns the link to the collection of systems. gofish does not expose the link, and can
 // only read all systems at once.
 func systemsLink(api *gofish.APIClient) string {
 	asked := &linkRecorder{Client: api}
@@ -150,14 +151,15 @@ func (r *redfish) close(ctx context.Context) {
 }
 
 func (r *redfish) readState(context.Context) (State, error) {
+	r.resetTypes = r.system.readResetTypes(r.api)
 	state := State{
 		// A machine that is paused or powering on has power.
-		On:      r.PowerState != schemas.OffPowerState,
+		On:      r.system.PowerState != schemas.OffPowerState,
 		CanOn:   r.supportsReset(schemas.OnResetType),
 		CanOff:  r.supportsReset(schemas.ForceOffResetType),
-		Machine: cluster.Machine{UUID: r.UUID, Serial: r.SerialNumber, Name: r.HostName},
+		Machine: cluster.Machine{UUID: r.system.UUID, Serial: r.system.SerialNumber, Name: r.system.HostName},
 	}
-	switch r.PowerState {
+	switch r.system.PowerState {
 	case "":
 		state.indeterminate = "the BMC does not report a power state"
 	case schemas.PoweringOffPowerState:
@@ -169,40 +171,26 @@ func (r *redfish) readState(context.Context) (State, error) {
 // supportsReset reports whether the system supports a reset type. It returns true if the system does not list
 // its reset types.
 func (r *redfish) supportsReset(action schemas.ResetType) bool {
-	offered, err := r.GetSupportedResetTypes()
-	return err != nil || len(offered) == 0 || slices.Contains(offered, action)
+	return len(r.resetTypes) == 0 || slices.Contains(r.resetTypes, action)
 }
 
-// setPower posts the reset action. It does not use ComputerSystem.Reset, which in gofish v0.21.0 posts to the
-// target of RemoveResourceBlock.
 func (r *redfish) setPower(_ context.Context, on bool) error {
 	action := schemas.ForceOffResetType
 	if on {
 		action = schemas.OnResetType
 	}
 	if !r.supportsReset(action) {
-		offered, _ := r.GetSupportedResetTypes()
 		return &rejectedError{
-			fmt.Sprintf("Redfish system %s does not support reset type %s", r.ID, action),
-			fmt.Sprintf("the supported reset types are %v", offered),
+			fmt.Sprintf("Redfish system %s does not support reset type %s", r.system.ID, action),
+			fmt.Sprintf("the supported reset types are %v", r.resetTypes),
 		}
 	}
-	var body struct {
-		Actions struct {
-			Reset struct {
-				Target string `json:"target"`
-			} `json:"#ComputerSystem.Reset"`
-		} `json:"Actions"`
-	}
-	if err := json.Unmarshal(r.RawData, &body); err != nil {
-		return &rejectedError{err.Error(), ""}
-	}
-	target := body.Actions.Reset.Target
+	target := r.system.Actions.Reset.Target
 	if !strings.HasPrefix(target, "/") {
-		return &rejectedError{fmt.Sprintf("Redfish system %s has no reset action", r.ID), ""}
+		return &rejectedError{fmt.Sprintf("Redfish system %s has no reset action", r.system.ID), ""}
 	}
 	//nolint:bodyclose // DeferredCleanupHTTPResponse reads it to the end and closes it
-	resp, err := r.GetClient().Post(target, map[string]schemas.ResetType{"ResetType": action})
+	resp, err := r.api.Post(target, map[string]schemas.ResetType{"ResetType": action})
 	schemas.DeferredCleanupHTTPResponse(resp)
 	return classifyRedfishError(err)
 }

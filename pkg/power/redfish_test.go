@@ -166,6 +166,9 @@ func TestRedfishReadsSupportedResetTypes(t *testing.T) {
 		`{"Parameters": [{"Name": "ResetType", "DataType": "String", "AllowableValues": ["On", "GracefulShutdown"]}]}`: false,
 		`{"Parameters": [{"Name": "ResetType", "DataType": "String"}]}`:                                                true,
 		`{}`: true,
+		// A property that vipctl does not use can have any type.
+		`{"Parameters": [{"Name": "ResetType", "AllowableValues": ["On"], "ConditionalRequirement": false}]}`:           false,
+		`{"Parameters": [{"Name": "Other", "AllowableValues": [1]}, {"Name": "ResetType", "AllowableValues": ["On"]}]}`: false,
 	} {
 		b := newBMC("1")
 		b.actionInfo = info
@@ -173,6 +176,18 @@ func TestRedfishReadsSupportedResetTypes(t *testing.T) {
 			t.Errorf("with %s Read() = %+v, %v; want CanOff %t", info, got, err, canOff)
 		}
 	}
+}
+
+// Vendors deviate from the schema, and each version of gofish decodes more of it.
+func TestRedfishIgnoresUnusedProperties(t *testing.T) {
+	b := newBMC("1")
+	b.properties = map[string]any{
+		"Virtualization":   "Enabled",
+		"GraphicalConsole": map[string]any{"KVMIP": true},
+		"ProductionDate":   2020,
+		"MemorySummary":    map[string]any{"TotalSystemMemoryGiB": "64"},
+	}
+	checkPowerCycle(t, open(t, settings(t, b.start(t))), bmcMachine)
 }
 
 func TestRedfishErrors(t *testing.T) {
