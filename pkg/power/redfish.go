@@ -34,23 +34,36 @@ var sessionAuthURLs sync.Map
 // openRedfish connects and reads the computer system. It prefers HTTP basic authentication, which leaves no
 // state on the BMC, and falls back to session authentication if basic authentication is rejected.
 func openRedfish(ctx context.Context, s Settings, password string) (session, error) {
-	_, known := sessionAuthURLs.Load(s.URL)
-	r, err := connectRedfish(ctx, s, password, !known)
-	if s.Username != "" && !known && httpStatusOf(err) == http.StatusUnauthorized {
-		again, failed := connectRedfish(ctx, s, password, false)
-		if failed == nil {
-			sessionAuthURLs.Store(s.URL, true)
-		}
-		code := httpStatusOf(failed)
-		hasSessions := failed == nil || (code != 0 && code != http.StatusUnauthorized)
-		if hasSessions { // without session support, the basic authentication error is more informative
-			r, err = again, failed
-		}
+	_, requiresSession := sessionAuthURLs.Load(s.URL)
+	api, err := connectRedfish(ctx, s, password, !requiresSession)
+	if err != nil {
+		return nil, classifyRedfishError(err)
+	}
+	r, err := s.openSystem(ctx, api)
+	if s.Username != "" && !requiresSession && httpStatusOf(err) == http.StatusUnauthorized {
+		r, err = s.openSystemWithSession(ctx, password, err)
 	}
 	if err != nil {
 		return nil, classifyRedfishError(err)
 	}
 	return r, nil
+}
+
+// openSystemWithSession reads the computer system after basic authentication has failed with basicErr.
+func (s Settings) openSystemWithSession(ctx context.Context, password string, basicErr error) (*redfish, error) {
+	api, err := connectRedfish(ctx, s, password, false)
+	if err != nil {
+		code := httpStatusOf(err)
+		if code == http.StatusUnauthorized || (code == 0 && ctx.Err() == nil) { // the service may not support sessions
+			return nil, basicErr
+		}
+		return nil, err
+	}
+	r, err := s.openSystem(ctx, api)
+	if err == nil {
+		sessionAuthURLs.Store(s.URL, true)
+	}
+	return r, err
 }
 
 // httpStatusOf returns the HTTP status of a Redfish error, or 0 if there was no response.
@@ -61,23 +74,25 @@ func httpStatusOf(err error) int {
 	return 0
 }
 
-// connectRedfish logs in and reads the computer system.
-func connectRedfish(ctx context.Context, s Settings, password string, basic bool) (*redfish, error) {
+// connectRedfish reads the service root. Unless basic is true, it also creates a session.
+func connectRedfish(ctx context.Context, s Settings, password string, basic bool) (*gofish.APIClient, error) {
 	client, err := newHTTPClient(s)
 	if err != nil {
 		return nil, err
 	}
 	client.Transport = retryTransport{client.Transport}
-	api, err := gofish.ConnectContext(ctx, gofish.ClientConfig{
+	return gofish.ConnectContext(ctx, gofish.ClientConfig{
 		Endpoint: strings.TrimRight(s.URL, "/"),
 		Username: s.Username, Password: password, BasicAuth: basic,
 		HTTPClient: client, NoModifyTransport: true,
 	})
+}
+
+// openSystem reads the computer system, and logs out if that fails.
+func (s Settings) openSystem(ctx context.Context, api *gofish.APIClient) (*redfish, error) {
+	system, err := s.findSystem(api)
+	r := &redfish{api: api, system: system}
 	if err != nil {
-		return nil, err
-	}
-	r := &redfish{api: api}
-	if r.system, err = s.findSystem(api); err != nil {
 		r.close(ctx)
 		return nil, err
 	}

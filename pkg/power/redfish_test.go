@@ -208,6 +208,13 @@ func TestRedfishErrors(t *testing.T) {
 		{name: "unknown system", settings: func(s *Settings) { s.SystemID = "7" }, want: `"7"`, hint: ": 1"},
 		{name: "two systems and no systemID", systems: []string{"1", "2"}, want: "(1, 2)", hint: "systemID"},
 		{
+			name:    "two systems after a session login",
+			systems: []string{"1", "2"},
+			bmc:     func(b *bmc) { b.requiresSession = true },
+			want:    "(1, 2)",
+			hint:    "systemID",
+		},
+		{
 			name: "ForceOff not offered",
 			bmc:  func(b *bmc) { b.resetTypes = []string{"On", "GracefulShutdown"} },
 			want: "ForceOff",
