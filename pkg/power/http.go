@@ -98,14 +98,21 @@ func newCertificateVerifier(trusted []byte, address string) (func(tls.Connection
 		return nil, err
 	}
 	pinned, roots := make(map[string]bool), x509.NewCertPool()
+	unusable := errors.New("contains no PEM certificate")
 	for block, rest := pem.Decode(trusted); block != nil; block, rest = pem.Decode(rest) {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" {
-			pinned[string(cert.Raw)] = true
-			roots.AddCert(cert)
+		if block.Type != "CERTIFICATE" {
+			continue
 		}
+		cert, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			unusable = fmt.Errorf("contains an invalid certificate: %w", err)
+			continue
+		}
+		pinned[string(cert.Raw)] = true
+		roots.AddCert(cert)
 	}
 	if len(pinned) == 0 {
-		return nil, errors.New("contains no PEM certificate")
+		return nil, unusable
 	}
 	return func(c tls.ConnectionState) error {
 		leaf := c.PeerCertificates[0]

@@ -101,3 +101,17 @@ func TestServerCertificateVerification(t *testing.T) {
 		srv.Close()
 	}
 }
+
+func TestCAFileErrors(t *testing.T) {
+	for _, tt := range []struct {
+		content []byte
+		want    string
+	}{
+		{pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("key")}), "contains no PEM certificate"},
+		{pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("garbage")}), "contains an invalid certificate: x509: "},
+	} {
+		if _, err := newCertificateVerifier(tt.content, "https://127.0.0.1"); err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("error for %q = %v; want %q", tt.content, err, tt.want)
+		}
+	}
+}
