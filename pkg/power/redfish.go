@@ -213,6 +213,9 @@ func (r *redfish) setPower(_ context.Context, on bool) error {
 // classifyRedfishError converts an error response as httpError does, and wraps the result in a *busyError if
 // the request should be retried.
 func classifyRedfishError(err error) error {
+	if errors.Is(err, schemas.ErrNotModified) {
+		return httpError(http.StatusNotModified, "", "")
+	}
 	var reply *schemas.Error
 	if !errors.As(err, &reply) {
 		return err

@@ -138,6 +138,8 @@ func TestRedfishTrustsPowerStateOverResponse(t *testing.T) {
 	}
 	b.ignoresResets = true
 	checkSetFails(t, sw, true, false, "HTTP 400", "")
+	b.resetStatus = http.StatusNotModified
+	checkSetFails(t, sw, true, false, "HTTP 304", "")
 	b.resetStatus = http.StatusInternalServerError // the reset may still take effect
 	checkSetFails(t, sw, true, true, "HTTP 500", "")
 }
