@@ -334,3 +334,33 @@ func TestKernelFaultsAreKeptAtAnyLevel(t *testing.T) {
 		}
 	}
 }
+
+// Talos reports the machine as ready although it could not create the kube-apiserver pod.
+func TestDropNoiseKeepsErrorsOfANodeWithoutKubeAPIServer(t *testing.T) {
+	serving, refusing := cluster.APIServer{Answered: true, Status: 200}, cluster.APIServer{Reason: cluster.Refused}
+	for _, tt := range []struct {
+		name     string
+		nodeType string
+		server   cluster.APIServer
+		wantKept bool
+	}{
+		{name: "the pod does not exist", server: refusing, wantKept: true},
+		{name: "only the pod's status is missing", server: serving},
+		{name: "a worker", nodeType: cluster.TypeWorker, server: refusing},
+	} {
+		kernel := talosLine(20, "machine is running and ready") + talosLine(90, "controller failed: error parsing memory request")
+		nodes := []cluster.Node{{
+			Reachable: cluster.Got(true),
+			Type:      cluster.Got(tt.nodeType),
+			Stage:     cluster.Got(cluster.Stage{Ready: true}),
+			Kernel:    cluster.Got(cluster.Kernel{BootedAt: bootTime}),
+			StaticPod: cluster.Fact[cluster.APIServerPod]{Reason: cluster.Absent},
+			APIServer: cluster.Got(tt.server),
+			Digests:   []cluster.LogDigest{Digest(Source{Name: cluster.KernelLog}, kernel)},
+		}}
+		DropNoise(&cluster.Snapshot{Nodes: nodes})
+		if got := describeGroups(nodes[0].Digests...); (len(got) > 0) != tt.wantKept {
+			t.Errorf("%s: got %q, want the message kept: %t", tt.name, got, tt.wantKept)
+		}
+	}
+}

@@ -187,8 +187,14 @@ func findStartup(n *cluster.Node) (startup period, ok bool) {
 
 func isHealthy(n *cluster.Node) bool {
 	isFailing := func(s cluster.Service) bool { return s.HealthKnown && !s.Healthy }
-	isPodFailing := n.StaticPod.Known() && !n.StaticPod.Value.Ready
-	return n.Stage.Value.Ready && !isPodFailing && !slices.ContainsFunc(n.Services.Value, isFailing)
+	return n.Stage.Value.Ready && !isKubeAPIServerFailing(n) && !slices.ContainsFunc(n.Services.Value, isFailing)
+}
+
+func isKubeAPIServerFailing(n *cluster.Node) bool {
+	if n.StaticPod.Reason == cluster.Absent { // the status of a running pod can be missing too
+		return n.Type.Value != cluster.TypeWorker && n.APIServer.Value.Reason == cluster.Refused
+	}
+	return n.StaticPod.Known() && !n.StaticPod.Value.Ready
 }
 
 // requestedRestarts returns the periods around the starts of a node's control plane components that did not follow a failure.
