@@ -188,7 +188,7 @@ func hash(template string) string {
 }
 
 // headerFields lists the structured fields that are part of the header or the message.
-var headerFields = []string{"level", "ts", "time", "logger", "caller", "component", "msg", "error", "err", "stacktrace"}
+var headerFields = []string{"level", "ts", "time", "v", "logger", "caller", "component", "msg", "error", "err", "stacktrace"}
 
 // describeFields formats the first short, public values of a JSON object, as in " (took=2s)". It returns "" if there are none.
 func describeFields(object string) string {

@@ -364,3 +364,15 @@ func TestDropNoiseKeepsErrorsOfANodeWithoutKubeAPIServer(t *testing.T) {
 		}
 	}
 }
+
+func TestKubeletMessageWithAnErrorIsKeptAtAnyLevel(t *testing.T) {
+	for fields, want := range map[string][]string{
+		`"msg":"Failed to read pods from URL","v":0,"err":"invalid pod"`: {"1x warning Failed to read pods from URL: invalid pod"},
+		`"msg":"Failed to read pods from URL","v":4,"err":"invalid pod"`: nil,
+		`"msg":"Adding static pod path","v":0`:                           nil,
+	} {
+		if got := describeGroups(Digest(Source{Name: "kubelet"}, "{"+fields+"}\n")); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q; want %q", fields, got, want)
+		}
+	}
+}

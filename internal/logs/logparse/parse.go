@@ -188,8 +188,12 @@ func parseJSON(line string) Entry {
 	if m := staticPodField.FindStringSubmatch(line); m != nil && !strings.Contains(e.Message, m[1]) {
 		e.Message = "pod " + m[1] + ": " + e.Message // keeps the message apart from those about workloads
 	}
-	if fields.Level == "" && fields.V == nil { // the kubelet logs no level, and its errors have no verbosity
+	switch {
+	case fields.Level != "":
+	case fields.V == nil: // the kubelet logs no level, and its errors have no verbosity
 		e.Severity = Failure
+	case *fields.V == 0 && fields.Err != "": // structured logging in Kubernetes has no level for warnings
+		e.Severity = Warning
 	}
 	if fields.TS == nil {
 		fields.TS = fields.Time
