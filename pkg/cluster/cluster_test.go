@@ -100,16 +100,23 @@ func TestParseRejectsInvalidInput(t *testing.T) {
 			data:    head + `"earlier":{"earlier":{}}}`,
 			wantErr: "invalid vipctl snapshot: earlier snapshots are nested more than one level deep",
 		},
+		{name: "an invalid escape sequence in a password", data: `{"password":"ab\us3cret"}`, wantErr: "not a vipctl snapshot: invalid JSON"},
+		{
+			name:    "a fact that is a number",
+			data:    head + `"nodes":[{"name":"a","hostname":7}]}`,
+			wantErr: "not a vipctl snapshot: unexpected JSON number in nodes.0.hostname",
+		},
+		{
+			name:    "a wrong type inside a fact",
+			data:    head + `"nodes":[{"name":"a","links":{"value":[{"name":7}]}}]}`,
+			wantErr: "not a vipctl snapshot: unexpected JSON number in nodes.0.links",
+		},
 	} {
 		if _, err := Parse([]byte(tt.data)); err == nil || err.Error() != tt.wantErr {
 			t.Errorf("%s: Parse(%s) = %v; want %q", tt.name, tt.data, err, tt.wantErr)
 		}
 	}
-	_, err := Parse([]byte(head + `"nodes":[{"name":"a","hostname":7}]}`))
-	if err == nil || !strings.Contains(err.Error(), "unexpected JSON number in ") {
-		t.Errorf("Parse of a fact that is a number = %v; want an error about the unexpected number", err)
-	}
-	_, err = Parse([]byte(`{"apiVersion":"vipctl.dev/v9","kind":"Snapshot"}`))
+	_, err := Parse([]byte(`{"apiVersion":"vipctl.dev/v9","kind":"Snapshot"}`))
 	if newer, ok := errors.AsType[*VersionError](err); !ok || !strings.Contains(newer.Hint(), "release") {
 		t.Errorf("Parse of another version = %v; want a VersionError whose hint names the release to use", err)
 	}

@@ -3,8 +3,10 @@ package cluster
 import (
 	"cmp"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -41,6 +43,9 @@ func Parse(data []byte) (*Snapshot, error) {
 	}
 	snap := &Snapshot{}
 	if err := json.Unmarshal(data, snap); err != nil {
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			wrong.Field = findInvalidField(data)
+		}
 		return nil, fmt.Errorf("not a vipctl snapshot: %w", simplifyJSONError(err))
 	}
 	if snap.Earlier != nil && snap.Earlier.Earlier != nil {
@@ -61,9 +66,21 @@ func Parse(data []byte) (*Snapshot, error) {
 	return snap, nil
 }
 
+// findInvalidField returns the path of the first field of a snapshot that cannot be decoded, or "". The errors of
+// encoding/json omit the path to a Fact.
+func findInvalidField(data []byte) string {
+	err := jsonv2.Unmarshal(data, &Snapshot{}, json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
+	invalid, ok := errors.AsType[*jsonv2.SemanticError](err)
+	if !ok {
+		return ""
+	}
+	return strings.Join(slices.Collect(invalid.JSONPointer.Tokens()), ".")
+}
+
 // simplifyJSONError rewrites a decoding error so that it names no Go types.
 func simplifyJSONError(err error) error {
-	if strings.HasPrefix(err.Error(), "invalid character") { // the character may be part of a password
+	_, isSyntaxError := errors.AsType[*json.SyntaxError](err)
+	if isSyntaxError && !strings.HasPrefix(err.Error(), "unexpected end") { // the error quotes text, which may be part of a password
 		return errors.New("invalid JSON")
 	}
 	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)

@@ -40,7 +40,7 @@ var allowedLayers = map[string][]string{
 
 // purePackages lists the external packages that the domain and engine layers may import.
 var purePackages = strings.Fields(`bytes cmp context crypto/sha256 embed encoding/base64 encoding/binary encoding/csv
-	encoding/hex encoding/json errors fmt io iter maps math math/bits
+	encoding/hex encoding/json encoding/json/v2 errors fmt io iter maps math math/bits
 	net/netip net/url path reflect regexp slices sort strconv strings sync sync/atomic time unicode unicode/utf16 unicode/utf8
 	github.com/agnivade/levenshtein github.com/bmatcuk/doublestar/v4 github.com/mitchellh/go-wordwrap
 	github.com/blang/semver/v4 go.yaml.in/yaml/v4 golang.org/x/sync/errgroup
