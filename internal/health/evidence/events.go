@@ -51,8 +51,8 @@ var (
 	// aboutProcess matches the kernel's messages about one process, such as a segmentation fault.
 	aboutProcess     = text.LazyRegexp(`^(traps: )?\S+\[\d+\]`)
 	aboutNodeProcess = text.LazyRegexp(`^(traps: )?` + nodeProcesses)
-	// chatter matches what the kernel logs about the firmware, optical drives and the pods of a working node.
-	chatter = text.LazyRegexp(`^(ACPI (BIOS )?(Error|Warning)|perf: |audit: type=|overlayfs: .*in-use|cni\d|veth|lxc)|\bsr\d\b`)
+	// chatter matches what the kernel logs about the firmware, timers, optical drives and the pods of a working node.
+	chatter = text.LazyRegexp(`^(ACPI (BIOS )?(Error|Warning)|perf: |hrtimer: |audit: type=|overlayfs: .*in-use|cni\d|veth|lxc)|\bsr\d\b`)
 	// clientError matches the messages in which Talos reports the failure itself, or a request that failed because of it.
 	clientError = text.LazyRegexp(`^\[talos\] (service\[|task |phase |\w+ sequence|error running phase)|etcdserver: |` +
 		`k8s\.(Node(Apply|Status)|Endpoint|ManifestApply|KubeletStaticPod)Controller|kubeaccess\.|cluster\.Kubernetes|network\.Operator`)

@@ -87,6 +87,7 @@ func TestProblemOfUnknownCauseShowsRecentEvents(t *testing.T) {
 			changes: []snap.Change{kernelLog(2, logged("err", usb, before), logged("info", tcpMemory, before, onset, time.Minute))},
 			want:    []string{tcpMemory},
 		},
+		{name: "a late timer interrupt", changes: []snap.Change{kernelLog(2, logged("warning", "hrtimer: interrupt took 4183920 ns", before))}},
 		{name: "a crash of a user's process", changes: []snap.Change{kernelLog(2, logged("info", "php-fpm"+segfault, before))}},
 		{name: "a crash of a service", changes: []snap.Change{kernelLog(2, logged("info", "etcd"+segfault, before))}, want: []string{"etcd" + segfault}},
 		{name: "a kill within the limit of a user's pod", changes: []snap.Change{kernelLog(2, logged("err", podKill, repeatedly...))}},
