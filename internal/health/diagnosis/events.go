@@ -19,6 +19,10 @@ var FaultFixes = map[evidence.Fault][]string{
 	evidence.SlowSync:     {"Check what else uses the disks and CPUs of {nodes}, such as backups, other VMs or the node's pods."},
 	evidence.DiskFault:    {"Check the disks of {nodes}, and their cables or storage network."},
 	evidence.NetworkFault: {"Check the NIC, cable and switch port of {nodes}."},
+	evidence.FullTable: {
+		"Find what fills the table on {nodes}, and raise its limit in {sysctlSetting}: net.netfilter.nf_conntrack_max for " +
+			"connections, or net.ipv4.neigh.default.gc_thresh3 and its IPv6 equivalent for neighbors.",
+	},
 }
 
 // addEvents gives each problem without a known cause the recent events of its nodes, except those that a problem already quotes.

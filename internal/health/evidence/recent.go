@@ -26,6 +26,7 @@ var (
 	runtimeCrash        = text.LazyRegexp(runtimeCrashPattern)
 	pullFailure         = text.LazyRegexp(pullFailurePattern)
 	networkFault        = text.LazyRegexp(networkFaultPattern)
+	fullTable           = text.LazyRegexp(`nf_conntrack.*table full|neighbor table overflow`)
 	// failedRequest matches the messages of a kube-apiserver that each stand for a request which it did not serve.
 	failedRequest = text.LazyRegexp(`Unable to authenticate the request|failing closed|Timeout or abort while handling|Handler timeout|failed to decrypt`)
 	// routineDelay matches the warning about a request that took less than a second, which every etcd logs now and then.
@@ -129,6 +130,7 @@ const (
 	SlowSync       Fault = "slow disk syncs"
 	DiskFault      Fault = "a disk error"
 	NetworkFault   Fault = "a network fault"
+	FullTable      Fault = "a full network table"
 	OOMKill        Fault = "an OOM kill"
 	FatalError     Fault = "a fatal error"
 	FailedRequests Fault = "failed client requests"
@@ -137,6 +139,8 @@ const (
 // Fault returns the fault that the message shows, or "" if a healthy cluster could also log the message.
 func (g Group) Fault() Fault {
 	switch {
+	case fullTable().MatchString(g.Line):
+		return FullTable
 	case networkFault().MatchString(g.Line):
 		return NetworkFault
 	case g.Log == "kube-apiserver" && g.lastHourCount >= logline.ManyErrors && failedRequest().MatchString(g.Line):

@@ -48,6 +48,7 @@ func TestProblemOfUnknownCauseShowsRecentEvents(t *testing.T) {
 		linkDown  = "e1000e 0000:00:1f.6 eno1: NIC Link is Down"
 		tcpMemory = "TCP: out of memory -- consider tuning tcp_mem"
 		segfault  = "[88213]: segfault at 10 error 4"
+		neighbors = "neighbour: arp_cache: neighbor table overflow!"
 		podKill   = "Memory cgroup out of memory: Killed process 4406 (java) total-vm:9913040kB"
 		shimKill  = "Memory cgroup out of memory: Killed process 4406 (containerd) total-vm:9913040kB"
 		talosKill = "[talos] Sending SIGKILL to cgroup"
@@ -88,6 +89,10 @@ func TestProblemOfUnknownCauseShowsRecentEvents(t *testing.T) {
 			want:    []string{tcpMemory},
 		},
 		{name: "a late timer interrupt", changes: []snap.Change{kernelLog(2, logged("warning", "hrtimer: interrupt took 4183920 ns", before))}},
+		{
+			name: "a full kernel table is no fault of the NIC", changes: []snap.Change{kernelLog(2, logged("info", neighbors, before))},
+			want: []string{neighbors}, wantFix: "gc_thresh3",
+		},
 		{name: "a crash of a user's process", changes: []snap.Change{kernelLog(2, logged("info", "php-fpm"+segfault, before))}},
 		{name: "a crash of a service", changes: []snap.Change{kernelLog(2, logged("info", "etcd"+segfault, before))}, want: []string{"etcd" + segfault}},
 		{name: "a kill within the limit of a user's pod", changes: []snap.Change{kernelLog(2, logged("err", podKill, repeatedly...))}},
