@@ -132,3 +132,9 @@ func TestEditOfAnOlderNodeWarnsOfTalosctl(t *testing.T) {
 	expectText(t, "one document", needsEdit("v1.11.5", cluster.Got(cluster.ConfigLayout{})), "edit machineconfig", warning)
 	expectText(t, "a newer release", needsEdit("v1.12.0", withDocuments), "edit machineconfig", warning)
 }
+
+// The versions in the snapshot need not confirm the error.
+func TestOutdatedEtcdAlwaysHasAFix(t *testing.T) {
+	s := snap.Healthy(3, etcdStoppedAgo(time.Hour), snap.EtcdError(2, "invalid downgrade; server version is lower than determined cluster version"))
+	expectText(t, "equal Talos releases", s, "same Talos release and etcd image", "")
+}

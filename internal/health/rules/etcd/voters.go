@@ -304,6 +304,9 @@ func addRepair(d *diagnosis.Diagnosis, s *diagnosis.Symptom, n *cluster.Node) {
 		s.AddDataComparison()
 	case d.Etcd.IsDowngradedTooFar(n):
 		addReturnToNewerEtcd(s)
+	case s.Cause == analysis.Outdated && analysis.OverriddenEtcdVersion(n) == 0: // etcd-arguments has the fix for a pinned image
+		s.AddFix("Give {node} the same Talos release and etcd image as the other members.")
+		s.AddEtcdRestart()
 	case service.State == cluster.ServiceRunning:
 	case s.Cause == analysis.DataCorrupt, s.Cause == analysis.RemovedMemberData:
 		s.AddRejoin(remedy.ConfirmedBySnapshot())
