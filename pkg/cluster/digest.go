@@ -6,6 +6,9 @@ import "time"
 type LogDigest struct {
 	// Log names the log: a service or container such as etcd or kube-apiserver, or KernelLog.
 	Log string `json:"log"`
+	// Healthy is true if the log was read although its program was healthy. A snapshot then keeps only the frequent
+	// errors, and the messages that a failing instance of the program also logs.
+	Healthy bool `json:"healthy,omitempty"`
 	// From and To delimit the period that was read. They are zero if no line had a timestamp.
 	From time.Time `json:"from,omitzero"`
 	To   time.Time `json:"to,omitzero"`

@@ -36,7 +36,7 @@ type Source struct {
 	// RecoveredAt is when a program that is healthy now last restarted, or zero. Later messages are ignored, because a
 	// running program always logs some errors.
 	RecoveredAt time.Time
-	// IsHealthy is true if the program works and has not restarted. Only the errors that it logs ManyErrors times are kept.
+	// IsHealthy is true if the program works and has not restarted.
 	IsHealthy bool
 }
 
@@ -46,7 +46,7 @@ const ManyErrors = 20
 // Digest groups the warnings and errors of a log. The result includes the noise of the node's startup, which
 // DropNoise removes.
 func Digest(source Source, log string) cluster.LogDigest {
-	digest := cluster.LogDigest{Log: source.Name}
+	digest := cluster.LogDigest{Log: source.Name, Healthy: source.IsHealthy}
 	isKernel := source.Name == cluster.KernelLog
 	var entries []logparse.Entry
 	if isKernel {
@@ -66,11 +66,6 @@ func Digest(source Source, log string) cluster.LogDigest {
 		entries = slices.DeleteFunc(entries, func(e logparse.Entry) bool { return e.At.After(source.RecoveredAt) })
 	}
 	digest.Groups = groupEntries(entries, isKernel)
-	if source.IsHealthy {
-		digest.Groups = slices.DeleteFunc(digest.Groups, func(g cluster.LogGroup) bool {
-			return g.Count < ManyErrors || g.Level == cluster.LogWarning || g.Secondary
-		})
-	}
 	return limitGroups(digest, maxParsedGroups)
 }
 

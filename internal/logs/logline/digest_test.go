@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -373,6 +374,33 @@ func TestKubeletMessageWithAnErrorIsKeptAtAnyLevel(t *testing.T) {
 	} {
 		if got := describeGroups(Digest(Source{Name: "kubelet"}, "{"+fields+"}\n")); !slices.Equal(got, want) {
 			t.Errorf("%s: got %q; want %q", fields, got, want)
+		}
+	}
+}
+
+func TestDropNoiseKeepsRareMessagesOfAHealthyProgramOnlyForComparison(t *testing.T) {
+	const rejected, missing = "E1201 05:14:46.761948 1 a.go:1] invalid token\n", "W1201 05:14:47.761948 1 a.go:2] missing plugin\n"
+	newNode := func(isHealthy bool, log string) cluster.Node {
+		digest := Digest(Source{Name: "kube-apiserver", IsHealthy: isHealthy}, log)
+		return cluster.Node{Reachable: cluster.Got(true), Digests: []cluster.LogDigest{digest}}
+	}
+	for _, tt := range []struct {
+		name  string
+		nodes []cluster.Node
+		want  []string // the groups of the first node
+	}{
+		{name: "all are healthy", nodes: []cluster.Node{newNode(true, rejected), newNode(true, rejected)}},
+		{name: "many errors", nodes: []cluster.Node{newNode(true, strings.Repeat(rejected, ManyErrors))}, want: []string{"20x error invalid token"}},
+		{name: "many warnings", nodes: []cluster.Node{newNode(true, strings.Repeat(missing, ManyErrors))}},
+		{
+			name:  "a failing peer has one of the messages",
+			nodes: []cluster.Node{newNode(true, rejected+missing), newNode(false, rejected)},
+			want:  []string{"1x error invalid token"},
+		},
+	} {
+		DropNoise(&cluster.Snapshot{Nodes: tt.nodes})
+		if got := describeGroups(tt.nodes[0].Digests...); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %q; want %q", tt.name, got, tt.want)
 		}
 	}
 }

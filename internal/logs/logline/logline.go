@@ -9,6 +9,7 @@
 //   - On healthy nodes, the messages around a successful reboot of any node or a requested restart of etcd, the kubelet
 //     or the kube-apiserver, except fatal errors and the messages of the kernel itself.
 //   - The messages of a program since its last restart, if the program is healthy now.
+//   - The warnings and rare errors of a healthy kube-apiserver, unless a failing kube-apiserver logs them too.
 //
 // Disk errors, reset reasons and slow etcd disk syncs are always kept. Only the last boot of each node is known, so messages about
 // earlier reboots can remain.

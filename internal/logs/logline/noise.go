@@ -123,11 +123,40 @@ func DropNoise(snap *cluster.Snapshot) {
 			}
 		}
 	}
+	dropMessagesOfHealthyPrograms(snap)
 	filter := NewNoiseFilter(snap)
 	for _, n := range snap.Each() {
 		for i, d := range n.Digests {
 			d.Groups = filter.Groups(n, d)
 			n.Digests[i] = limitGroups(d, maxGroups)
+		}
+	}
+}
+
+// dropMessagesOfHealthyPrograms keeps only the frequent errors of a healthy program, and the messages that a failing
+// instance also logs. Those messages show which errors of the failing instance are unrelated to its failure.
+func dropMessagesOfHealthyPrograms(snap *cluster.Snapshot) {
+	type message struct{ log, key string }
+	isLoggedWhileFailing := map[message]bool{}
+	for _, n := range snap.Each() {
+		for _, d := range n.Digests {
+			if d.Healthy || isHealthy(n) {
+				continue
+			}
+			for _, g := range d.Groups {
+				isLoggedWhileFailing[message{log: d.Log, key: g.Key}] = true
+			}
+		}
+	}
+	for _, n := range snap.Each() {
+		for i, d := range n.Digests {
+			if !d.Healthy {
+				continue
+			}
+			n.Digests[i].Groups = slices.DeleteFunc(slices.Clone(d.Groups), func(g cluster.LogGroup) bool {
+				isFrequentError := g.Count >= ManyErrors && g.Level != cluster.LogWarning && !g.Secondary
+				return !isFrequentError && !isLoggedWhileFailing[message{log: d.Log, key: g.Key}]
+			})
 		}
 	}
 }
