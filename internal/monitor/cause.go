@@ -12,7 +12,7 @@ import (
 // Cause classifies why a VIP was down or moved.
 type Cause string
 
-// The values of Cause.
+// These are the possible values of [Cause].
 const (
 	Rebooted     Cause = "rebooted"     // the owner released the VIP and rebooted
 	ShutDown     Cause = "shutDown"     // the owner released the VIP and then became unreachable

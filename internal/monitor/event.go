@@ -58,7 +58,7 @@ type Event struct {
 // Type is the type of an event.
 type Type string
 
-// The types of Event.
+// These are the possible values of [Type].
 const (
 	Watching    Type = "watching"   // monitoring of a VIP has started, and NewOwner is its owner
 	Down        Type = "down"       // the VIP has been down for several seconds and has not recovered yet

@@ -30,7 +30,7 @@ const (
 // Kind is the type of an Event.
 type Kind string
 
-// The event types.
+// These are the possible values of [Kind].
 const (
 	KindPhase       Kind = "phase"       // the drill entered Phase
 	KindArranged    Kind = "arranged"    // etcd leadership was transferred as Drill.Leader requires

@@ -79,7 +79,7 @@ type AgentMove struct {
 // open connections to the VIP or to a failed node, so those still stall. The zero value means unknown.
 type KubePrism string
 
-// The values of KubePrism.
+// These are the possible values of [KubePrism].
 const (
 	KubePrismOn  KubePrism = "on"  // enabled on every control plane node
 	KubePrismOff KubePrism = "off" // disabled on at least one control plane node
@@ -127,7 +127,7 @@ func vipProbes(probes []Probe) (tcp, readyz Probe) {
 // Length classifies the measured downtime relative to the prediction. The zero value means unknown.
 type Length string
 
-// The values of Length.
+// These are the possible values of [Length].
 const (
 	AsExpected Length = "asExpected"
 	Shorter    Length = "shorter"

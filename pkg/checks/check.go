@@ -23,7 +23,7 @@ import (
 // Status is the outcome of a check.
 type Status string
 
-// The statuses.
+// These are the possible values of [Status].
 const (
 	Pass    Status = "pass"    // the check's title is true
 	Warn    Status = "warn"    // the cluster works, but needs fixing

@@ -122,7 +122,7 @@ const (
 // follow the names of the constants, such as "noLeader" for StateNoLeader.
 type MemberState string
 
-// The states of a member.
+// These are the possible values of [MemberState].
 const (
 	StateHealthy      = MemberState(analysis.Healthy)
 	StateSilent       = MemberState(analysis.Unknown)      // the member's status is unknown

@@ -55,7 +55,7 @@ type VIP struct {
 // APIState is whether the Kubernetes API is up at a VIP.
 type APIState string
 
-// The values of APIState.
+// These are the possible values of [APIState].
 const (
 	APIServing APIState = "serving"
 	APIFailing APIState = "failing"

@@ -7,7 +7,7 @@ import (
 // Procedure is the way in which an action is carried out: [Manual] (the zero value), [Drill] or [Roll].
 type Procedure = safety.Procedure
 
-// The procedures.
+// The procedure determines which blockers apply to an action.
 const (
 	// Manual is an action that the user carries out, as with can-i and power.
 	Manual = safety.Manual

@@ -5,7 +5,7 @@ import "strings"
 // ConditionName identifies a readiness condition of a Talos machine.
 type ConditionName string
 
-// The readiness conditions.
+// These are the possible values of [ConditionName].
 const (
 	ConditionTime       ConditionName = "time"
 	ConditionNetwork    ConditionName = "network"

@@ -9,7 +9,7 @@ import (
 // request whose response was not awaited. Programs should compare the Reason, not the accompanying text.
 type Reason string
 
-// The reasons.
+// These are the possible values of [Reason].
 const (
 	NotAsked         Reason = ""
 	Known            Reason = "known"            // the fact has a value

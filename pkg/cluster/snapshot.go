@@ -378,7 +378,7 @@ type Event struct {
 // EventKind is the type of an Event.
 type EventKind string
 
-// The event types.
+// These are the possible values of [EventKind].
 const (
 	PeerLost   EventKind = "peerLost"   // another member was unreachable; logged up to 30s late
 	LeaderLost EventKind = "leaderLost" // the member lost its leader

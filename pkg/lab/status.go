@@ -5,7 +5,7 @@ import "cmp"
 // PowerState is the state of a node's power.
 type PowerState string
 
-// The power states.
+// These are the possible values of [PowerState].
 const (
 	PowerOn      PowerState = "on"      // the node's processes are running
 	PowerBooting PowerState = "booting" // powered on, but still in the firmware delay

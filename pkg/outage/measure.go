@@ -24,7 +24,7 @@ type Config struct {
 // State is the overall result of a measurement. Its values appear in text and JSON output.
 type State string
 
-// The states of a measurement.
+// These are the possible values of [State].
 const (
 	// Inconclusive means that there are no samples, that no good sample precedes the outage, or that the run
 	// ended before the service had been up for the settle time.

@@ -61,7 +61,7 @@ func confidenceRank(n int) int {
 // Change is the result of comparing the downtime of two sets of rounds.
 type Change string
 
-// The values of Change.
+// These are the possible values of [Change].
 const (
 	Better  Change = "better"
 	Same    Change = "same"

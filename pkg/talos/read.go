@@ -20,7 +20,7 @@ import (
 // Facts selects the facts to read from a node. The numeric values have no meaningful order.
 type Facts int
 
-// The sets of facts.
+// These are the possible values of [Facts].
 const (
 	// Ownership identifies the control plane nodes and the owner of each VIP. It includes the etcd member
 	// list, which names the nodes, and the etcd status, because an alarm prevents the VIP from moving.

@@ -3,7 +3,7 @@ package vip
 // Ownership is the ownership state of a VIP. The zero value is not a valid state.
 type Ownership string
 
-// The ownership states.
+// These are the possible values of [Ownership].
 const (
 	Owned      Ownership = "owned"      // one node has the address, and no source contradicts
 	Unowned    Ownership = "unowned"    // every node responded, and none has the address

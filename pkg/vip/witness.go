@@ -62,7 +62,7 @@ type Witness struct {
 // Origin is how a node got an address. The zero value means that the origin is unknown.
 type Origin string
 
-// The origins of an address.
+// These are the possible values of [Origin].
 const (
 	ByElection Origin = "election"      // the VIP operator assigned the address
 	ByConfig   Origin = "configuration" // the machine configuration, the kernel command line or DHCP assigned the address

@@ -12,7 +12,7 @@ import (
 // MemberState is the state of an etcd member, or of a control plane node that is not a member.
 type MemberState string
 
-// The states of a member.
+// These are the possible values of [MemberState].
 const (
 	Healthy      MemberState = "healthy"
 	Unknown      MemberState = "silent"       // the member's status is unknown

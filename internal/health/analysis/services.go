@@ -15,7 +15,7 @@ import (
 // FailureCause is the reason why a Talos service is not running, or why other members reject an etcd member.
 type FailureCause string
 
-// The failure causes.
+// These are the possible values of [FailureCause].
 const (
 	OtherService       FailureCause = "otherService" // the service is waiting for another service (see AwaitedService)
 	DiskError          FailureCause = "diskFails"    // the disk or its file system reports errors

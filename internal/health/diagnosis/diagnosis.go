@@ -29,7 +29,7 @@ type Diagnosis struct {
 // Status is the severity of a symptom, or the outcome of a check or prediction.
 type Status string
 
-// The statuses.
+// These are the possible values of [Status].
 const (
 	Pass    Status = "pass"
 	Skip    Status = "skip" // the check does not apply

@@ -12,7 +12,7 @@ import (
 // Killer is what ends a process for lack of memory.
 type Killer int
 
-// The killers.
+// These are the possible values of [Killer].
 const (
 	Kernel        Killer = iota // the node had no memory left
 	CgroupLimit                 // the kernel enforced a memory limit

@@ -26,7 +26,7 @@ type Source struct {
 
 var kernelLog = []string{cluster.KernelLog}
 
-// The sources.
+// Each source selects the log lines about one component.
 var (
 	Etcd         = &Source{logs: []string{"etcd"}, mentionedIn: kernelLog, mention: text.LazyRegexp(`\betcd|error adding member`)}
 	EtcdImage    = &Source{mentionedIn: kernelLog, mention: text.LazyRegexp(`(failed to pull image |fetch failed.* image=)\S*etcd`)}

@@ -8,7 +8,7 @@ import "slices"
 // is unknown.
 type VoteResult int8
 
-// The vote results.
+// These are the possible values of [VoteResult].
 const (
 	Pending VoteResult = iota // the outcome depends on voters whose state is unknown
 	Won

@@ -17,7 +17,7 @@ import (
 // State is the result of copying the etcd data of one node.
 type State string
 
-// The states of a copy.
+// These are the possible values of [State].
 const (
 	Valid       State = "valid"
 	Corrupt     State = "corrupt" // the copy is complete, but the data is damaged

@@ -36,7 +36,7 @@ var (
 // Procedure is the way in which an action is carried out.
 type Procedure int
 
-// The procedures.
+// The procedure determines which blockers apply to an action.
 const (
 	// Manual is an action that the user carries out, as with can-i and power.
 	Manual Procedure = iota

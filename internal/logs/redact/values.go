@@ -10,7 +10,7 @@ import (
 // credentialWords lists the words that end the name of a credential.
 const credentialWords = `pass(?:w(?:or)?d|phrase|code)?|pwd?|psk|token|secret|key|auth|bearer|cred(?:ential)?s?|cookie`
 
-// The kinds of names.
+// These patterns classify a value by its name.
 var (
 	credentialName = text.LazyRegexp(`(?i)(authorization|` + credentialWords + `)([_.-]?(id|data|hash|b64|base64|\d+))?$|(^|[_.-])(pin|otp|basic)$`)
 	// payloadName names text that a program has copied from elsewhere.

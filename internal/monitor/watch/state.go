@@ -76,7 +76,7 @@ func (v VIP) IsDown() bool { return !v.DownSince.IsZero() || v.Reachability == D
 // Reachability describes whether a VIP responds to probes. The zero value means unknown.
 type Reachability string
 
-// The values of Reachability.
+// These are the possible values of [Reachability].
 const (
 	Up        Reachability = "yes"
 	Down      Reachability = "no"

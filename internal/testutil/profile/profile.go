@@ -14,7 +14,7 @@ import (
 // Area groups profiles.
 type Area string
 
-// The areas.
+// These are the possible values of [Area].
 const (
 	Access     Area = "access" // what vipctl can reach and read
 	Shape      Area = "shape"

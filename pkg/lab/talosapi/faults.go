@@ -17,7 +17,7 @@ import (
 // Stage is the point in a connection's lifetime at which a fault takes effect.
 type Stage int
 
-// The stages of a connection.
+// These are the possible values of [Stage].
 const (
 	FromAccept    Stage = iota // before the TLS handshake, so that no handshake succeeds
 	FromHandshake              // after the TLS handshake

@@ -29,7 +29,7 @@ func CountCommonSegments(a, b, separator string) (n int) {
 	}
 }
 
-// The machine types.
+// These are the values of machine.type that lint distinguishes.
 const (
 	ControlPlane = "controlplane"
 	Worker       = "worker"
