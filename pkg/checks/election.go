@@ -122,7 +122,7 @@ func newElection(a *Assessment, v *analysis.VIP, views []cluster.ElectionView) *
 		return e
 	}
 	e.predict(a, next, a.TimingOf(v.Addr))
-	for _, successor := range vips.PredictMove(a.diagnosis, v, v.Queue[0].Node).To {
+	for _, successor := range vips.PredictSuccession(a.diagnosis, v, v.Queue[0].Node).To {
 		if next >= 0 && v.Queue[next].Node == successor.Node && successor.Serves == diagnosis.Fail {
 			e.Notes = append(e.Notes, successor.Node+" is next, "+successor.Why)
 		}

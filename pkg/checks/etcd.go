@@ -316,7 +316,7 @@ func (a *Assessment) Without(query ...string) (*EtcdLoss, error) {
 				leads = vip.OwnerLeads
 			}
 			lost.Predicted = new(NewPrediction(a.TimingOf(v.Addr).Crash(leads)))
-			_, lost.Doubt = vips.PredictMove(a.diagnosis, v, loss.Nodes...).Verdict()
+			_, lost.Doubt = vips.PredictSuccession(a.diagnosis, v, loss.Nodes...).Verdict()
 		}
 		loss.VIPs = append(loss.VIPs, lost)
 	}

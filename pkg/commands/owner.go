@@ -111,12 +111,12 @@ func (opts *ownerOptions) validate(cmd *cobra.Command) error {
 
 // run determines the VIP owners of one cluster.
 func (opts *ownerOptions) run(ctx context.Context, f *factory.Factory) (*report.Ownership, cli.ExitCode, error) {
-	q := observer.CollectOptions{Facts: talos.Elections, StopEarly: opts.Save == ""}
+	query := observer.CollectOptions{Facts: talos.Elections, StopEarly: opts.Save == ""}
 	if opts.Election {
 		// The predicted downtime depends on the agents. The queue is required even if all other sources agree.
-		q = observer.CollectOptions{Facts: talos.Forecast, Queue: true}
+		query = observer.CollectOptions{Facts: talos.Forecast, Queue: true}
 	}
-	assessment, _, err := opts.collectOrLoad(ctx, f, q)
+	assessment, _, err := opts.collectOrLoad(ctx, f, query)
 	if assessment == nil {
 		return nil, 0, err
 	}

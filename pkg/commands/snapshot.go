@@ -74,10 +74,10 @@ func (s *snapshotFlags) validate(cmd *cobra.Command) error {
 // An error comes with a non-nil assessment in two cases: saving failed, or every Talos
 // node is unreachable and AllowUnreachable is set.
 func (s *snapshotFlags) collectOrLoad(
-	ctx context.Context, f *factory.Factory, q observer.CollectOptions,
+	ctx context.Context, f *factory.Factory, query observer.CollectOptions,
 ) (assessment *checks.Assessment, o *observer.Observer, err error) {
 	if s.From == "" {
-		if o, err = f.NewObserver(q); err == nil {
+		if o, err = f.NewObserver(query); err == nil {
 			assessment, err = o.CollectAndConfirm(ctx)
 		}
 	} else {

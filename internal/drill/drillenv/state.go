@@ -89,7 +89,7 @@ func (e *Env) CheckRecovered(ctx context.Context, before chaos.State, target str
 	assessment := checks.Assess(now.Snapshot)
 	aim := checks.DrillTarget{VIP: e.VIP, Target: target, Accept: e.Options.Accept, MayChangeMembers: e.MayChangeMembers}
 	if err := assessment.Recovered(cmp.Or(before.Snapshot, now.Snapshot), aim, rebooted); err != nil {
-		return now, withStage(err, assessment, before.Snapshot, target, rebooted)
+		return now, labelWithRebootStage(err, assessment, before.Snapshot, target, rebooted)
 	}
 	return now, e.checkOtherVIPs(checks.Assess(cmp.Or(before.Snapshot, now.Snapshot)), assessment)
 }
@@ -111,8 +111,8 @@ func (e *Env) checkOtherVIPs(before, now *checks.Assessment) error {
 	return nil
 }
 
-// withStage labels err with the stage of the target's reboot. The checks would diagnose a booting node as a faulty one.
-func withStage(err error, now *checks.Assessment, before *cluster.Snapshot, target string, rebooted bool) error {
+// labelWithRebootStage labels err with the stage of the target's reboot. The checks would diagnose a booting node as a faulty one.
+func labelWithRebootStage(err error, now *checks.Assessment, before *cluster.Snapshot, target string, rebooted bool) error {
 	if before == nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func rollRandomChange(ctx context.Context, t *testing.T, c *simulation, random *
 		return nil
 	}
 	r := c.newSlowRoll(patch)
-	r.Env.MoveVIP = func(ctx context.Context, s *cluster.Snapshot, m Move) error {
+	r.Env.MoveVIP = func(ctx context.Context, s *cluster.Snapshot, m Resignation) error {
 		if m.VIP != snap.TestVIP { // the VIPs of a profile follow the first VIP
 			return nil
 		}

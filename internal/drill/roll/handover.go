@@ -29,8 +29,8 @@ const (
 	undoLimit = 5 * time.Second
 )
 
-// Move is a request to make the owner of a VIP resign from its election.
-type Move struct {
+// Resignation is a request to make the owner of a VIP resign from its election.
+type Resignation struct {
 	VIP    netip.Addr
 	Target string
 	// IsUndo moves the VIP away from any owner but Target, instead of away from Target.
@@ -49,7 +49,7 @@ type handover struct {
 
 // transfer is the progress of one VIP.
 type transfer struct {
-	Move // the latest request
+	Resignation // the latest request
 	// retryAt is when the handover gives up on the current owner. It is zero while the request is in progress.
 	retryAt      time.Time
 	err          error  // the result of the latest request
@@ -105,8 +105,8 @@ func (h *handover) start(now time.Time, vips []netip.Addr, fx *effects) {
 			fx.messages = append(fx.messages, h.describeMiss(addr, "Too little of --node-timeout remains to move it"))
 			continue
 		}
-		move := Move{VIP: addr, Target: h.target}
-		h.hasStarted, h.transfers = true, append(slices.Clip(h.transfers), transfer{Move: move})
+		move := Resignation{VIP: addr, Target: h.target}
+		h.hasStarted, h.transfers = true, append(slices.Clip(h.transfers), transfer{Resignation: move})
 		fx.moves = append(fx.moves, move)
 	}
 }
@@ -169,7 +169,7 @@ func (v *transfer) undo(fx *effects) {
 	owner := cmp.Or(v.owner, "the elected node")
 	v.IsUndo, v.retryAt, v.owner = true, time.Time{}, ""
 	v.failedOwners = text.AppendUnique(slices.Clip(v.failedOwners), owner)
-	fx.moves = append(fx.moves, v.Move)
+	fx.moves = append(fx.moves, v.Resignation)
 	fx.messages = append(fx.messages, fmt.Sprintf("%s does not respond on %s. Undoing the move", v.VIP, owner))
 }
 

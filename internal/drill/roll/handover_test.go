@@ -35,7 +35,7 @@ func (e *election) owner() int {
 	return e.moves%e.size + 1
 }
 
-func (e *election) move(context.Context, *cluster.Snapshot, Move) error {
+func (e *election) move(context.Context, *cluster.Snapshot, Resignation) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.acted = append(e.acted, "move")
@@ -141,7 +141,7 @@ func TestInterruptDuringHandover(t *testing.T) {
 		r := e.newRestartingRoll(c)
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
-		r.Env.MoveVIP = func(ctx context.Context, s *cluster.Snapshot, m Move) error {
+		r.Env.MoveVIP = func(ctx context.Context, s *cluster.Snapshot, m Resignation) error {
 			interrupt()
 			return e.move(ctx, s, m)
 		}
@@ -179,7 +179,7 @@ func TestInterruptDuringHandover(t *testing.T) {
 	simulate(t, "a second Ctrl-C does not wait for the request", func(t *testing.T, c *simulation) {
 		r, abandon := new(election).newRestartingRoll(c), make(chan struct{})
 		r.Env.Abandon = abandon
-		r.Env.MoveVIP = func(ctx context.Context, _ *cluster.Snapshot, _ Move) error {
+		r.Env.MoveVIP = func(ctx context.Context, _ *cluster.Snapshot, _ Resignation) error {
 			close(abandon)
 			<-ctx.Done()
 			return ctx.Err()
@@ -210,7 +210,7 @@ func TestFaultDuringHandoverEndsTheRoll(t *testing.T) {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			e := &election{delay: 13 * time.Second}
 			r := e.newRestartingRoll(c)
-			r.Env.MoveVIP = func(ctx context.Context, s *cluster.Snapshot, m Move) error {
+			r.Env.MoveVIP = func(ctx context.Context, s *cluster.Snapshot, m Resignation) error {
 				c.mu.Lock()
 				c.during(0, tt.duration, tt.fault)
 				c.mu.Unlock()

@@ -69,7 +69,7 @@ type Env struct {
 	// Confirm reports new problems, and returns ErrDeclined if the user does not want to continue with the next node.
 	Confirm func(ctx context.Context, next string, problems []regression.Problem) error
 	// MoveVIP makes the owner of a VIP in the snapshot resign, without disrupting that node or waiting for the next owner.
-	MoveVIP func(context.Context, *cluster.Snapshot, Move) error
+	MoveVIP func(context.Context, *cluster.Snapshot, Resignation) error
 	// StartCommand starts the command for a node, and terminates the command when ctx is done.
 	StartCommand func(ctx context.Context, node cluster.Node) (exited <-chan error, err error)
 	// SuspendCommand pauses or resumes the running command. It returns false if that is not possible.

@@ -268,7 +268,7 @@ func (c *simulation) env() Env {
 		ReadLayout: func(context.Context, cluster.Node) (cluster.ConfigLayout, error) {
 			return cluster.ConfigLayout{}, errors.New("permission denied")
 		},
-		MoveVIP: func(context.Context, *cluster.Snapshot, Move) error {
+		MoveVIP: func(context.Context, *cluster.Snapshot, Resignation) error {
 			return errors.New("etcd is unreachable")
 		},
 		ProbeEndpoint: func(_ context.Context, _ *cluster.Snapshot, endpoint string) regression.EndpointProbe {

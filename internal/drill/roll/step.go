@@ -190,7 +190,7 @@ func (s *step) send(ctx context.Context, e event) {
 }
 
 // startMove sends a request of the handover in the background. The downtime is measured from the first disruption.
-func (s *step) startMove(ctx context.Context, move Move) {
+func (s *step) startMove(ctx context.Context, move Resignation) {
 	s.out.FaultAt = cmp.Or(s.out.FaultAt, s.elapsed())
 	snapshot := s.turn.latest.Snapshot
 	go func() { s.moved <- moved{vip: move.VIP, err: s.Env.MoveVIP(ctx, snapshot, move)} }()

@@ -109,9 +109,9 @@ type (
 // effects are what the caller of next must do. The caller also suspends the command while the phase is paused, and
 // terminates the command when the turn has ended.
 type effects struct {
-	start     bool   // start the action, and send started as the next event
-	terminate bool   // terminate the command
-	moves     []Move // start these requests, and send moved when each has finished
+	start     bool          // start the action, and send started as the next event
+	terminate bool          // terminate the command
+	moves     []Resignation // start these requests, and send moved when each has finished
 	verdicts  []verdict
 	messages  []string // progress messages
 }

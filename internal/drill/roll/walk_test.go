@@ -41,7 +41,7 @@ type walk struct {
 	undecided   map[*PendingCall]bool
 	isFirstNode bool // the restart of the kube-apiserver is certain only after the command
 	mustStart   bool
-	moves       []Move // the requests without a result
+	moves       []Resignation // the requests without a result
 	lostQuorum  bool
 	hasDropped  bool // a call never finished
 	// hasSplitBrain is true once a query has found a split brain after the turn began to act.

@@ -39,7 +39,7 @@ func HandBack(ctx context.Context, o *observer.Observer, snapshot *cluster.Snaps
 }
 
 // planHandover returns a move even if the safety policy refuses it, but not if the VIP is unknown.
-func planHandover(o *observer.Observer, snapshot *cluster.Snapshot, vip netip.Addr) (*Move, error) {
+func planHandover(o *observer.Observer, snapshot *cluster.Snapshot, vip netip.Addr) (*PlannedMove, error) {
 	assessment := checks.Assess(snapshot)
 	v, err := drillenv.FindVIP(assessment, vip)
 	if err != nil {
@@ -49,7 +49,7 @@ func planHandover(o *observer.Observer, snapshot *cluster.Snapshot, vip netip.Ad
 }
 
 // resign revokes the owner's leases through its own etcd member, which ensures that the owner notices.
-func (m *Move) resign(ctx context.Context) error {
+func (m *PlannedMove) resign(ctx context.Context) error {
 	if m.owner == nil || len(m.leases) == 0 {
 		return errors.New(m.whyLeaseIsUnknown())
 	}

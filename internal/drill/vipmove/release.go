@@ -16,7 +16,7 @@ import (
 )
 
 // forceRelease makes the current owner release the VIP, by revoking its leases or restarting its kubelet.
-func (m *Move) forceRelease(ctx context.Context, logf func(string, ...any)) error {
+func (m *PlannedMove) forceRelease(ctx context.Context, logf func(string, ...any)) error {
 	if len(m.leases) == 0 {
 		logf("Restarting the kubelet on %s, because its etcd lease is unknown: %s", m.From, m.whyLeaseIsUnknown())
 		return kubelet.Restart(ctx, m.Observer, *m.owner, logf)
@@ -43,7 +43,7 @@ func (m *Move) forceRelease(ctx context.Context, logf func(string, ...any)) erro
 }
 
 // whyLeaseIsUnknown explains why the election of the VIP could not be read.
-func (m *Move) whyLeaseIsUnknown() string {
+func (m *PlannedMove) whyLeaseIsUnknown() string {
 	if m.snapshot.Forwarded {
 		return "etcd is unreachable through a proxy"
 	}
@@ -55,7 +55,7 @@ func (m *Move) whyLeaseIsUnknown() string {
 }
 
 // revokeLeasesViaNode revokes the owner's leases through the etcd member on the given node.
-func (m *Move) revokeLeasesViaNode(ctx context.Context, through cluster.Node) error {
+func (m *PlannedMove) revokeLeasesViaNode(ctx context.Context, through cluster.Node) error {
 	ctx, cancel := stall.WithTimeout(ctx, m.Talosconfig.Timeout)
 	defer cancel()
 	conn, err := m.Etcd().Open(ctx, through.Addr)
@@ -72,7 +72,7 @@ func (m *Move) revokeLeasesViaNode(ctx context.Context, through cluster.Node) er
 
 // revokeLeases revokes stale leases, which would delay the election, and then the owner's leases until
 // another node is elected.
-func (m *Move) revokeLeases(ctx context.Context, conn *etcd.Conn) error {
+func (m *PlannedMove) revokeLeases(ctx context.Context, conn *etcd.Conn) error {
 	for ; ; _ = pause.For(ctx, 20*time.Millisecond) { // the pause lets the owner notice that its next lease has won
 		queue, err := conn.Queue(ctx, m.VIP.Addr())
 		if err != nil {

@@ -25,8 +25,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/talos"
 )
 
-// Move is a planned move of one VIP.
-type Move struct {
+// PlannedMove is a move of one VIP that Plan has prepared.
+type PlannedMove struct {
 	*observer.Observer
 	VIP      netip.AddrPort
 	From, To string            // the current and next owner; To is "" if unknown
@@ -61,8 +61,8 @@ type Result struct {
 
 // Plan plans a move for each VIP selected by --vip. Without the flag, it plans a move for every VIP and
 // requires all VIPs to have the same owner.
-func Plan(o *observer.Observer, assessment *checks.Assessment) ([]*Move, error) {
-	var moves []*Move
+func Plan(o *observer.Observer, assessment *checks.Assessment) ([]*PlannedMove, error) {
+	var moves []*PlannedMove
 	for _, v := range assessment.VIPs {
 		if len(o.NamedVIPs) > 0 && !slices.Contains(o.NamedVIPs, v.Addr) {
 			continue
@@ -82,8 +82,8 @@ func Plan(o *observer.Observer, assessment *checks.Assessment) ([]*Move, error) 
 
 // planMove determines the current and next owner of a VIP. It returns an error if the preflight checks block
 // the move.
-func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP) (*Move, error) {
-	m := &Move{Observer: o, VIP: netip.AddrPortFrom(v.Addr, cluster.APIServerPort(assessment.Snapshot.Nodes, v.Addr)), From: v.Owner}
+func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP) (*PlannedMove, error) {
+	m := &PlannedMove{Observer: o, VIP: netip.AddrPortFrom(v.Addr, cluster.APIServerPort(assessment.Snapshot.Nodes, v.Addr)), From: v.Owner}
 	m.snapshot = assessment.Snapshot
 	queue := liveCandidates(assessment.Snapshot.VIP(v.Addr).Elections, assessment.Snapshot.TakenAt)
 	for _, c := range queue {
@@ -111,7 +111,7 @@ func planMove(o *observer.Observer, assessment *checks.Assessment, v checks.VIP)
 // RecheckAndExecute plans the move again, because the cluster may have changed during the prompt or an earlier move. It
 // executes the move only if the plan is still safe and names the same nodes. An earlier move may have moved this VIP too,
 // because a kubelet restart releases all VIPs.
-func (m *Move) RecheckAndExecute(ctx context.Context, opts Options, followsMove bool) (Result, error) {
+func (m *PlannedMove) RecheckAndExecute(ctx context.Context, opts Options, followsMove bool) (Result, error) {
 	assessment, err := m.Collect(ctx)
 	if err != nil {
 		return Result{}, err
@@ -135,7 +135,7 @@ func (m *Move) RecheckAndExecute(ctx context.Context, opts Options, followsMove 
 }
 
 // preflight refuses the move if the safety policy reports a blocker.
-func (m *Move) preflight(assessment *checks.Assessment) error {
+func (m *PlannedMove) preflight(assessment *checks.Assessment) error {
 	blockers := assessment.Blockers(checks.Request{
 		Action:    checks.Failover,
 		Node:      m.From,
@@ -175,7 +175,7 @@ const (
 )
 
 // Execute moves the VIP. Once it has begun to change a node, it finishes the move and returns its result even if ctx is canceled.
-func (m *Move) Execute(ctx context.Context, opts Options) (Result, error) {
+func (m *PlannedMove) Execute(ctx context.Context, opts Options) (Result, error) {
 	moving, cancel := detach.Until(ctx, opts.Abandon)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { opts.Logf("Interrupted. Waiting for %s to finish (press Ctrl-C again to exit now)", m.From) })()
@@ -202,7 +202,7 @@ func (m *Move) Execute(ctx context.Context, opts Options) (Result, error) {
 
 // measure calls release, waits until the VIP is reachable on another node, and measures the downtime. If this
 // machine has no path to the VIP, measure waits only for the new owner.
-func (m *Move) measure(ctx context.Context, release func() error) (done Result, err error) {
+func (m *PlannedMove) measure(ctx context.Context, release func() error) (done Result, err error) {
 	pacer := m.AdaptPacer(ctx, probe.Pacer{Interval: 10 * time.Millisecond, Timeout: timeout.Connect}, m.snapshot, m.VIP.Addr())
 	probing, stopProbing := context.WithCancel(ctx)
 	defer stopProbing()
@@ -247,7 +247,7 @@ func (m *Move) measure(ctx context.Context, release func() error) (done Result, 
 }
 
 // nextOwner returns the new owner of the VIP, or "" if the VIP has not moved yet or the owner is unknown.
-func (m *Move) nextOwner(ctx context.Context) string {
+func (m *PlannedMove) nextOwner(ctx context.Context) string {
 	if m.etcdConn != nil {
 		ctx, cancel := context.WithTimeout(ctx, m.Talosconfig.Timeout)
 		defer cancel()

@@ -45,9 +45,9 @@ func (d *Diagnosis) RecurrenceOf(times []time.Time) (r Recurrence) {
 	return r
 }
 
-// RecurrenceUpTo returns the recurrence of an event of which only the count and the last time are known, as for a container's
+// WorstCaseRecurrence returns the recurrence of an event of which only the count and the last time are known, as for a container's
 // restarts. It assumes the worst: if the last event is recent, all are.
-func (d *Diagnosis) RecurrenceUpTo(count int, last time.Time) Recurrence {
+func (d *Diagnosis) WorstCaseRecurrence(count int, last time.Time) Recurrence {
 	r := Recurrence{Count: count, Last: last}
 	if d.Snapshot.TakenAt.Sub(last) < RecurrencePeriod {
 		r.RecentCount = count

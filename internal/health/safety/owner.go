@@ -50,9 +50,9 @@ func (p *Policy) checkHandover(v *analysis.VIP, node string) []Blocker {
 
 // checkMoveWithMultipleOwners is checkMove for a node that shares a VIP with other nodes. The node that was not elected must go down
 // first: if Talos elects that node next, it does not announce an address that it already has.
-func (p *Policy) checkMoveWithMultipleOwners(v *analysis.VIP, node string) (*Move, []Blocker) {
+func (p *Policy) checkMoveWithMultipleOwners(v *analysis.VIP, node string) (*ExpectedFailover, []Blocker) {
 	others := text.Without(v.Owners, node)
-	moved := &Move{VIP: v.Addr, To: others}
+	moved := &ExpectedFailover{VIP: v.Addr, To: others}
 	wrong := vips.WrongOwners(p.diagnosis, v)
 	if len(wrong) == len(v.Owners) {
 		return moved, []Blocker{uncertainBlocker(BlockerOwner,

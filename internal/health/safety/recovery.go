@@ -51,7 +51,7 @@ func (p *Policy) CheckNextDrill(addr netip.Addr) (blockers []Blocker) {
 func (p *Policy) CheckOwnersAsSuccessors() (blockers []Blocker) {
 	for i := range p.diagnosis.VIPs {
 		v := &p.diagnosis.VIPs[i]
-		if owner := v.SoleOwner(); slices.Contains(notServing(vips.PredictMove(p.diagnosis, v)), owner) {
+		if owner := v.SoleOwner(); slices.Contains(notServing(vips.PredictSuccession(p.diagnosis, v)), owner) {
 			blockers = append(blockers, certainBlocker(BlockerSuccessor, "%s may not serve %s", owner, v.Addr).causedBy(owner))
 		}
 	}

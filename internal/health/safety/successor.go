@@ -12,8 +12,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/cluster"
 )
 
-// Move is the expected failover of a VIP whose owner goes down.
-type Move struct {
+// ExpectedFailover is the expected failover of a VIP whose owner goes down.
+type ExpectedFailover struct {
 	VIP netip.Addr
 	// To are the nodes that can acquire the VIP.
 	To []string
@@ -22,8 +22,8 @@ type Move struct {
 }
 
 // ExpectedFailovers returns the expected failover of each VIP that the node owns.
-func (p *Policy) ExpectedFailovers(node string) []Move {
-	var moves []Move
+func (p *Policy) ExpectedFailovers(node string) []ExpectedFailover {
+	var moves []ExpectedFailover
 	applicable := p.ForTarget(node)
 	for i := range applicable.diagnosis.VIPs {
 		if move, _ := applicable.checkMove(&applicable.diagnosis.VIPs[i], node); move != nil {
@@ -35,7 +35,7 @@ func (p *Policy) ExpectedFailovers(node string) []Move {
 
 // checkMove returns the reasons why a VIP could not move away from the node. If the node owns the VIP, checkMove also
 // returns the expected move.
-func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
+func (p *Policy) checkMove(v *analysis.VIP, node string) (*ExpectedFailover, []Blocker) {
 	if len(v.Owners) > 1 && slices.Contains(v.Owners, node) {
 		return p.checkMoveWithMultipleOwners(v, node)
 	}
@@ -47,7 +47,7 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 	if !mayOwn {
 		return nil, nil
 	}
-	next := vips.PredictMove(p.diagnosis, v, node)
+	next := vips.PredictSuccession(p.diagnosis, v, node)
 	if served, why := next.Verdict(); served != diagnosis.Pass {
 		b := uncertainBlocker(BlockerSuccessor, "%s may own %s, and a failover may not succeed: %s", node, v.Addr, why)
 		return nil, []Blocker{b.causedBy(notServing(next)...)}
@@ -56,10 +56,10 @@ func (p *Policy) checkMove(v *analysis.VIP, node string) (*Move, []Blocker) {
 }
 
 // checkMoveFromOwner is checkMove for the only owner of a VIP.
-func (p *Policy) checkMoveFromOwner(v *analysis.VIP, node string) (*Move, []Blocker) {
-	next := vips.PredictMove(p.diagnosis, v, node)
+func (p *Policy) checkMoveFromOwner(v *analysis.VIP, node string) (*ExpectedFailover, []Blocker) {
+	next := vips.PredictSuccession(p.diagnosis, v, node)
 	served, why := next.Verdict()
-	moved := &Move{VIP: v.Addr, To: next.SuccessorNames()}
+	moved := &ExpectedFailover{VIP: v.Addr, To: next.SuccessorNames()}
 	if p.nodes.IsExternallyManaged(v) {
 		return moved, []Blocker{uncertainBlocker(BlockerSuccessor, "the next owner of %s is unknown because Talos does not manage this VIP", v.Addr)}
 	}
@@ -89,7 +89,7 @@ func (p *Policy) checkMoveFromOwner(v *analysis.VIP, node string) (*Move, []Bloc
 }
 
 // notServing returns the possible successors that are not known to serve clients.
-func notServing(move vips.Move) []string {
+func notServing(move vips.Succession) []string {
 	var nodes []string
 	for _, successor := range move.To {
 		if successor.Serves != diagnosis.Pass {
@@ -117,7 +117,7 @@ func (p *Policy) checkFailoverSuccessor(r Request, v *analysis.VIP) []Blocker {
 	}
 	var blockers []Blocker
 	anyResponds := false
-	for _, successor := range vips.PredictMove(p.diagnosis, v).To {
+	for _, successor := range vips.PredictSuccession(p.diagnosis, v).To {
 		n := p.snapshot.Node(successor.Node)
 		isNext := r.Successor == "" || hasNameOrHostname(n, r.Successor)
 		if !isNext || hasNameOrHostname(n, r.Node) {

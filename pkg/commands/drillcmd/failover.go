@@ -122,7 +122,7 @@ func moveVIPs(ctx context.Context, f *factory.Factory, yes, dryRun bool) error {
 }
 
 // executeMoves prompts for confirmation unless yes is set, and then moves each VIP.
-func executeMoves(ctx context.Context, f *factory.Factory, moves []*vipmove.Move, yes bool) (err error) {
+func executeMoves(ctx context.Context, f *factory.Factory, moves []*vipmove.PlannedMove, yes bool) (err error) {
 	if !yes {
 		answer, err := promptLine(ctx, f.Streams, "Continue? [y/N] ")
 		if err != nil {

@@ -105,7 +105,7 @@ func (o *rollOptions) connect(ctx context.Context, d *session, command *roll.Com
 			}
 			return runstate.ReleaseBeforeUpgrade(n)
 		},
-		MoveVIP: func(ctx context.Context, snapshot *cluster.Snapshot, move roll.Move) error {
+		MoveVIP: func(ctx context.Context, snapshot *cluster.Snapshot, move roll.Resignation) error {
 			if move.IsUndo {
 				return vipmove.HandBack(ctx, d.env.Observer, snapshot, move.VIP, move.Target)
 			}

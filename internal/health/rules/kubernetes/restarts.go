@@ -71,7 +71,7 @@ func checkRestarts(d *diagnosis.Diagnosis, found *diagnosis.Report) {
 // isOOMKilled reports whether the node's kube-apiserver is down after an OOM kill, or was killed repeatedly.
 func isOOMKilled(d *diagnosis.Diagnosis, n *cluster.Node) bool {
 	pod := n.StaticPod.Value
-	isRepeated := d.RecurrenceUpTo(pod.Restarts, d.Nodes.Clocks.ToLocalTime(n, pod.Ended.At)).IsOngoing(d.Snapshot.TakenAt)
+	isRepeated := d.WorstCaseRecurrence(pod.Restarts, d.Nodes.Clocks.ToLocalTime(n, pod.Ended.At)).IsOngoing(d.Snapshot.TakenAt)
 	if kill := d.LastKill(n, "kube-apiserver"); kill != nil && pod.Ended.Reason != cluster.ContainerOOMKilled {
 		return (!pod.Ready && kill.IsCurrent) || (isRepeated && kill.Line.Count > 1)
 	}

@@ -145,7 +145,7 @@ func describeOutage(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VI
 		return
 	}
 	// Only the lease of an owner that is still unreachable is known to be about to expire.
-	if served, _ := PredictMove(d, v, v.LastOwner).Verdict(); served == diagnosis.Pass && len(v.Silent) > 0 {
+	if served, _ := PredictSuccession(d, v, v.LastOwner).Verdict(); served == diagnosis.Pass && len(v.Silent) > 0 {
 		s.With("within", text.Seconds(d.Nodes.TimingOf(v.Addr).Crash(vip.LeadershipUnknown).Upper.Truncate(time.Second)))
 		s.Loss = strings.TrimSuffix(apiDownLoss, ".") + " (failover: up to {within})."
 	}

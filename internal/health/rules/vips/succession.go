@@ -16,8 +16,8 @@ import (
 	"github.com/vipctl/vipctl/pkg/vip"
 )
 
-// Move predicts where a VIP goes if some nodes go down.
-type Move struct {
+// Succession predicts where a VIP goes if some nodes go down.
+type Succession struct {
 	vip *analysis.VIP
 	To  []Successor
 }
@@ -34,9 +34,9 @@ type Successor struct {
 	isUnconfirmed bool
 }
 
-// PredictMove predicts where a VIP goes if the given nodes go down.
-func PredictMove(d *diagnosis.Diagnosis, v *analysis.VIP, down ...string) Move {
-	move, usualSubnet := Move{vip: v}, mostCommonSubnet(d, v.Addr)
+// PredictSuccession predicts where a VIP goes if the given nodes go down.
+func PredictSuccession(d *diagnosis.Diagnosis, v *analysis.VIP, down ...string) Succession {
+	succession, usualSubnet := Succession{vip: v}, mostCommonSubnet(d, v.Addr)
 	for _, n := range d.Nodes.Each() {
 		if slices.Contains(down, n.Name) || !mayBeCandidate(d, n, v) {
 			continue
@@ -52,9 +52,9 @@ func PredictMove(d *diagnosis.Diagnosis, v *analysis.VIP, down ...string) Move {
 			serves, why = diagnosis.Unknown, "whose VIP election status is unknown"
 		}
 		isUnconfirmed := IsCandidacyUnconfirmed(d, n, v.Addr)
-		move.To = append(move.To, Successor{Node: n.Name, Serves: serves, Why: why, isUnconfirmed: isUnconfirmed})
+		succession.To = append(succession.To, Successor{Node: n.Name, Serves: serves, Why: why, isUnconfirmed: isUnconfirmed})
 	}
-	return move
+	return succession
 }
 
 func hasElectionFacts(n *cluster.Node) bool { return n.Campaigns.Known() && n.VIPs.Known() }
@@ -104,33 +104,33 @@ func wouldServeAsOwner(d *diagnosis.Diagnosis, n *cluster.Node, addr netip.Addr,
 }
 
 // Verdict reports whether every possible successor would serve clients, and if not, why.
-func (m Move) Verdict() (diagnosis.Status, string) {
-	if len(m.To) == 0 {
-		return diagnosis.Fail, fmt.Sprintf("no other node can take over %s", m.vip.Addr)
+func (s Succession) Verdict() (diagnosis.Status, string) {
+	if len(s.To) == 0 {
+		return diagnosis.Fail, fmt.Sprintf("no other node can take over %s", s.vip.Addr)
 	}
 	for _, status := range []diagnosis.Status{diagnosis.Fail, diagnosis.Unknown} {
-		for _, successor := range m.To {
+		for _, successor := range s.To {
 			if successor.Serves == status {
-				return status, fmt.Sprintf("%s may move to %s, %s", m.vip.Addr, successor.Node, successor.Why)
+				return status, fmt.Sprintf("%s may move to %s, %s", s.vip.Addr, successor.Node, successor.Why)
 			}
 		}
 	}
-	if !slices.ContainsFunc(m.To, func(s Successor) bool { return !s.isUnconfirmed }) {
-		return diagnosis.Unknown, fmt.Sprintf("cannot confirm that %s is in the election for %s", m.To[0].Node, m.vip.Addr)
+	if !slices.ContainsFunc(s.To, func(next Successor) bool { return !next.isUnconfirmed }) {
+		return diagnosis.Unknown, fmt.Sprintf("cannot confirm that %s is in the election for %s", s.To[0].Node, s.vip.Addr)
 	}
-	for _, finding := range m.vip.Findings {
-		isStaleKeyAhead := finding.Kind == vip.GhostKey && m.vip.IsBlockedByStaleKey()
+	for _, finding := range s.vip.Findings {
+		isStaleKeyAhead := finding.Kind == vip.GhostKey && s.vip.IsBlockedByStaleKey()
 		if isStaleKeyAhead || slices.Contains(persistentFindings, finding.Kind) {
-			return diagnosis.Unknown, fmt.Sprintf("%s may be unreachable after it has moved: %s", m.vip.Addr, finding.Text)
+			return diagnosis.Unknown, fmt.Sprintf("%s may be unreachable after it has moved: %s", s.vip.Addr, finding.Text)
 		}
 	}
 	return diagnosis.Pass, ""
 }
 
 // SuccessorNames returns the names of the possible successors.
-func (m Move) SuccessorNames() []string {
+func (s Succession) SuccessorNames() []string {
 	names := []string{}
-	for _, successor := range m.To {
+	for _, successor := range s.To {
 		names = append(names, successor.Node)
 	}
 	return names
@@ -143,7 +143,7 @@ func (m Move) SuccessorNames() []string {
 // A kubelet restart sends only the owner to the end of the election. A waiting candidate keeps its place.
 func handoverSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP) []remedy.Step {
 	owner, failing := v.SoleOwner(), failingSuccessors(d, v)
-	successorsServe, _ := PredictMove(d, v, slices.Concat(failing, []string{owner})...).Verdict()
+	successorsServe, _ := PredictSuccession(d, v, slices.Concat(failing, []string{owner})...).Verdict()
 	if successorsServe != diagnosis.Pass || d.Etcd.Quorum.SurvivesWithout(owner) != quorum.Won {
 		return nil
 	}
@@ -174,7 +174,7 @@ func handoverSteps(d *diagnosis.Diagnosis, s *diagnosis.Symptom, v *analysis.VIP
 
 // failingSuccessors returns the possible successors whose kube-apiserver has failed, and that could release the VIP again.
 func failingSuccessors(d *diagnosis.Diagnosis, v *analysis.VIP) (names []string) {
-	for _, successor := range PredictMove(d, v, v.SoleOwner()).To {
+	for _, successor := range PredictSuccession(d, v, v.SoleOwner()).To {
 		n := d.Nodes.Node(successor.Node)
 		canResign, _ := CanResign(d, n.Name)
 		if d.Nodes.APIServers.HasFailed(n) && canResign == diagnosis.Pass && !hasCrashingKubelet(d, n) {
