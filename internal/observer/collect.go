@@ -96,14 +96,13 @@ func (o *Observer) Collect(ctx context.Context) (*checks.Assessment, error) {
 func (o *Observer) collectorOptions() collect.Options {
 	opts := collect.Options{Facts: o.Facts, VIPs: o.knownVIPs, Sources: o.sources(), MembersOnly: o.MembersOnly}
 	if o.StopEarly {
-		opts.Enough = func(s *cluster.Snapshot) bool { return checks.IsConclusive(s) && checks.Assess(s).AreVIPsHealthy() }
+		opts.StopEarly = func(s *cluster.Snapshot) bool { return checks.IsConclusive(s) && checks.Assess(s).AreVIPsHealthy() }
 	}
 	if o.Facts == talos.EtcdHealth {
-		opts.Enough = isEtcdConclusivelyHealthy
+		opts.StopEarly = isEtcdConclusivelyHealthy
 	}
-	opts.Sparing = opts.Enough != nil
 	if !o.ResampleOnlyIfNeeded {
-		opts.Again = o.EtcdResampleDelay
+		opts.EtcdResampleDelay = o.EtcdResampleDelay
 	}
 	return opts
 }

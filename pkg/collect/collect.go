@@ -12,6 +12,7 @@
 package collect
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -37,18 +38,28 @@ type Options struct {
 	// nodes.
 	VIPs    []netip.Addr
 	Sources []Source
-	// Enough is an optional condition for stopping early. It is called after the nodes have responded. If it
-	// returns true, the pending sources are canceled.
-	Enough func(*cluster.Snapshot) bool
-	// Sparing defers all Facts beyond talos.Ownership, or those that talos.EtcdHealth describes. The deferred facts
-	// are queried only if Enough returns false or a node does not respond in time.
-	Sparing bool
-	// Again is the delay before a second sample of each etcd member's status. Zero disables the second
-	// sample.
-	Again time.Duration
+	// StopEarly is an optional condition that is evaluated after the nodes have responded. If it returns true, the
+	// pending sources are canceled. Facts beyond talos.Ownership, or those that talos.EtcdHealth describes, are
+	// queried only if it returns false or a node does not respond in time.
+	StopEarly func(*cluster.Snapshot) bool
+	// EtcdResampleDelay is the delay before a second sample of each etcd member's status. Zero disables that sample.
+	EtcdResampleDelay time.Duration
 	// MembersOnly does not wait for the endpoints that the first etcd member list omits. The snapshot can then
 	// miss a second cluster that owns the same VIP, so it must not be used for a verdict.
 	MembersOnly bool
+
+	// Enough is like StopEarly, but defers facts only if Sparing is set.
+	//
+	// Deprecated: Use StopEarly.
+	Enough func(*cluster.Snapshot) bool
+	// Sparing defers facts as StopEarly does.
+	//
+	// Deprecated: Use StopEarly.
+	Sparing bool
+	// Again applies if EtcdResampleDelay is zero.
+	//
+	// Deprecated: Use EtcdResampleDelay.
+	Again time.Duration
 }
 
 // Collect discovers the control plane nodes and VIPs, and queries the selected facts. Unreachable nodes are
@@ -58,11 +69,17 @@ type Options struct {
 // The error is a *NoNodeAvailableError if no node responded, or the error of ctx. In both cases, the snapshot
 // holds the data collected so far.
 func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts Options) (*cluster.Snapshot, error) {
+	defersFacts := opts.StopEarly != nil || opts.Sparing
+	if opts.StopEarly == nil {
+		opts.StopEarly = opts.Enough
+	}
+	opts.EtcdResampleDelay = cmp.Or(opts.EtcdResampleDelay, opts.Again)
+
 	c := &collector{
 		client: client, cfg: cfg, opts: opts, started: time.Now(),
 		updates: make(chan func()), finished: make(chan struct{}),
 	}
-	if opts.Sparing {
+	if defersFacts {
 		c.resume = make(chan struct{})
 	}
 	defer close(c.finished)
@@ -85,13 +102,13 @@ func Collect(ctx context.Context, client *talos.Client, cfg *talos.Config, opts 
 		c.queryNodes(requestCtx)
 		c.querySources(sourceCtx)
 		if c.canStopWaitingForNodes() {
-			isEnough := opts.Enough != nil && opts.Enough(c.snapshot())
+			canStopEarly := opts.StopEarly != nil && opts.StopEarly(c.snapshot())
 			switch {
-			case c.pendingSources == 0 && (isEnough || !c.hasDeferredFacts()):
+			case c.pendingSources == 0 && (canStopEarly || !c.hasDeferredFacts()):
 				return c.snapshotAndError(ctx)
 			case c.pendingSources == 0:
 				c.requestDeferredFacts()
-			case isEnough:
+			case canStopEarly:
 				cancelSources() // the sources return their partial results
 			default:
 				c.stopWaitingForUnownedVIPs()

@@ -951,14 +951,14 @@ func TestEnoughCancelsSources(t *testing.T) {
 	}
 }
 
-// If Enough returns true, the deferred facts are never queried.
-func TestSparingDefersFacts(t *testing.T) {
+// If StopEarly returns true, the deferred facts are never queried.
+func TestStopEarlyDefersFacts(t *testing.T) {
 	for name, tt := range map[string]struct {
-		isEnough, wantAll bool
-		change            func(*fixture)
+		stopsEarly, wantAll bool
+		change              func(*fixture)
 	}{
-		"Enough returns true":  {isEnough: true, wantAll: false, change: func(*fixture) {}},
-		"Enough returns false": {wantAll: true, change: func(*fixture) {}},
+		"StopEarly returns true":  {stopsEarly: true, wantAll: false, change: func(*fixture) {}},
+		"StopEarly returns false": {wantAll: true, change: func(*fixture) {}},
 		"a node is powered off": {
 			wantAll: true,
 			change:  func(l *fixture) { l.SetDialer("10.5.0.4:50000", talostest.DialBlackhole) },
@@ -971,7 +971,7 @@ func TestSparingDefersFacts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runWithCluster(t, func(t *testing.T, l *fixture) {
 				tt.change(l)
-				l.opts = Options{Facts: talos.Elections, Sparing: true, Enough: func(*cluster.Snapshot) bool { return tt.isEnough }}
+				l.opts = Options{Facts: talos.Elections, StopEarly: func(*cluster.Snapshot) bool { return tt.stopsEarly }}
 				snap, err := l.collect(t.Context(), "10.5.0.2")
 				for _, n := range snap.Nodes[:2] {
 					if err != nil || !n.Addresses.Known() || n.Services.Known() != tt.wantAll {

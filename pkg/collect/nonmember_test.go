@@ -17,7 +17,7 @@ import (
 
 // commandOptions are the options with which the commands collect a snapshot.
 var commandOptions = map[string]Options{
-	"owner":             {Facts: talos.Elections, Sparing: true, Enough: func(*cluster.Snapshot) bool { return true }},
+	"owner":             {Facts: talos.Elections, StopEarly: func(*cluster.Snapshot) bool { return true }},
 	"owner --watch":     {Facts: talos.Ownership},
 	"status and drills": {Facts: talos.Agents},
 }

@@ -145,15 +145,15 @@ func (c *collector) startCall(ctx context.Context, call *call) *call {
 	c.setAfter(c.cfg.Timeout/3, &call.overdue)
 	call.isRelayed = c.cfg.IsRelayed(call.route)
 	ctx = talos.WithAcceptHook(ctx, func() { go c.update(func() { call.accepted = true }) })
-	go c.client.ReadInTurn(ctx, call.route, c.opts.Facts, c.resume, c.opts.Again, func(r talos.Reading) {
+	go c.client.ReadInTurn(ctx, call.route, c.opts.Facts, c.resume, c.opts.EtcdResampleDelay, func(r talos.Reading) {
 		c.update(func() { call.reading = r })
 	})
 	return call
 }
 
-// requestDeferredFacts makes the calls query the facts that Options.Sparing deferred.
+// requestDeferredFacts makes the calls query the facts that Options.StopEarly deferred.
 func (c *collector) requestDeferredFacts() {
-	if c.opts.Sparing && !c.deferredRequested {
+	if c.resume != nil && !c.deferredRequested {
 		c.deferredRequested = true
 		close(c.resume)
 	}

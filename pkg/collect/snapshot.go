@@ -16,7 +16,7 @@ func (c *collector) snapshot() *cluster.Snapshot {
 		Context: c.cfg.Context, Forwarded: c.cfg.Forwarded, TalosProxy: c.cfg.HasProxyURL(),
 		Roles:             c.cfg.Roles(),
 		CredentialsExpire: c.cfg.LastsUntil(),
-		EtcdLaterAfter:    c.opts.Again.Seconds(), Endpoints: []cluster.Endpoint{}, Nodes: []cluster.Node{}, VIPs: []cluster.VIP{},
+		EtcdLaterAfter:    c.opts.EtcdResampleDelay.Seconds(), Endpoints: []cluster.Endpoint{}, Nodes: []cluster.Node{}, VIPs: []cluster.VIP{},
 	}
 	for _, e := range c.endpoints {
 		snap.Endpoints = append(snap.Endpoints, cluster.Endpoint{Name: e.Name, Addresses: e.Addresses, Error: e.failureDetail()})
