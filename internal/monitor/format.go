@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
@@ -112,7 +113,7 @@ func (e Event) displayReason() string {
 }
 
 func (e Event) formatAgentDowntime() string {
-	return text.Estimate(secondsToDuration(*e.MovedByAgentAfterSeconds)).String()
+	return downtime.Estimate(secondsToDuration(*e.MovedByAgentAfterSeconds)).String()
 }
 
 // ByAgent describes how fast an agent moved the VIP. It returns "" if no agent is known to have moved it.
@@ -168,13 +169,13 @@ func (e Event) Length() string { return e.LengthBy(e.At) }
 // LengthBy is like Length, but measures an ongoing outage up to now.
 func (e Event) LengthBy(now time.Time) string {
 	if e.Seconds == nil {
-		return text.Estimate(max(0, now.Sub(*e.StartedAt))).String() + " so far"
+		return downtime.Estimate(max(0, now.Sub(*e.StartedAt))).String() + " so far"
 	}
-	downtime := text.NewDowntime(e.Seconds, *e.LowerSeconds, e.UpperSeconds)
-	if downtime.IsUnknown() {
+	length := downtime.FromSeconds(e.Seconds, *e.LowerSeconds, e.UpperSeconds)
+	if length.IsUnknown() {
 		return "an unknown time"
 	}
-	return downtime.String()
+	return length.String()
 }
 
 // Answered formats the availability as a percentage, with more decimals as it approaches 100%.

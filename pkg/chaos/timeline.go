@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -116,7 +117,7 @@ const lateDiscoveryThreshold = 500 * time.Millisecond
 func (o Outcome) Cause() string {
 	if o.Agent != nil && o.Length() != Longer {
 		return fmt.Sprintf("The agent on %s moved the VIP without waiting for the etcd lease of %s to expire. The agent logged %s of downtime (%s).",
-			o.Agent.Node, o.Owner, text.Estimate(o.Agent.Gone), o.Agent.Reason)
+			o.Agent.Node, o.Owner, downtime.Estimate(o.Agent.Gone), o.Agent.Reason)
 	}
 	return o.describeARPDelay()
 }

@@ -61,8 +61,8 @@ func NewAnalysis(r *DrillReport, samples func(drill int, probe string) []outage.
 				a.Differences = append(a.Differences, Difference{Drill: i + 1, Probe: p.Name, Was: reported, Is: recalculated})
 			}
 		}
-		recalculated := newDowntime(chaos.Outcome{Probes: probes, Resolution: cfg.Interval + cfg.Timeout}).outage()
-		if reported := d.Downtime.outage(); reported != nil && reported.String() != recalculated.String() {
+		recalculated := newDowntime(chaos.Outcome{Probes: probes, Resolution: cfg.Interval + cfg.Timeout}).toOutage()
+		if reported := d.Downtime.toOutage(); reported != nil && reported.String() != recalculated.String() {
 			a.Differences = append(a.Differences, Difference{Drill: i + 1, Probe: "downtime", Was: reported, Is: recalculated})
 		}
 	}

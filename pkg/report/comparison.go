@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -48,16 +49,19 @@ type Typical struct {
 func NewComparison(before, after *DrillReport) *Comparison {
 	c := &Comparison{Meta: newMeta(KindComparison), Before: before.RunID, After: after.RunID, Modes: []ModeChange{}}
 	for _, mode := range text.AppendUnique(modesOf(before.Drills), modesOf(after.Drills)...) {
-		outagesBefore, outagesAfter := before.sortedMeasuredOutages(mode, downtimeOf), after.sortedMeasuredOutages(mode, downtimeOf)
-		switch {
-		case len(outagesBefore)+len(outagesAfter) == 0:
-		case len(outagesBefore) == 0 || len(outagesAfter) == 0:
-			c.Missing = append(c.Missing, mode)
-		default:
+		switch wasMeasured, isMeasured := before.isComparable(mode), after.isComparable(mode); {
+		case wasMeasured && isMeasured:
 			c.Modes = append(c.Modes, compareMode(before, after, mode))
+		case wasMeasured || isMeasured:
+			c.Missing = append(c.Missing, mode)
 		}
 	}
 	return c
+}
+
+// isComparable reports whether a mode has a measured round. The steps of a roll are not rounds.
+func (r *DrillReport) isComparable(mode string) bool {
+	return r.Roll == nil && len(r.measuredRounds(mode)) > 0
 }
 
 // compareMode compares a mode that has measured rounds in both runs. Overlapping confidence intervals do not show that the
@@ -86,7 +90,8 @@ func (c *Comparison) ApplyLimit(percent float64) {
 
 // typical summarizes a mode that has at least one measured round.
 func (r *DrillReport) typical(mode string) Typical {
-	bounds, downtimes := r.estimateTypicalDowntime(mode), r.sortedMeasuredOutages(mode, downtimeOf)
+	bounds := r.estimateTypicalDowntime(mode)
+	downtimes := r.sortedMeasuredOutages(mode, func(d Drill) *Outage { return d.downtimeRecord().toOutage() })
 	t := Typical{Rounds: len(downtimes), Downtime: medianOutage(downtimes), LowerSeconds: bounds.Lower.Seconds(), UpperSeconds: bounds.Upper.Seconds()}
 	t.Median = t.Downtime
 	if outages := r.sortedMeasuredOutages(mode, func(d Drill) *Outage { return d.Outage }); len(outages) > 0 {
@@ -95,11 +100,9 @@ func (r *DrillReport) typical(mode string) Typical {
 	return t
 }
 
-func downtimeOf(d Drill) *Outage { return d.downtime().outage() }
-
 // hasUnmeasuredRound reports whether the downtime of a round is unknown. That round may have been the slowest.
 func (r *DrillReport) hasUnmeasuredRound(mode string) bool {
-	return slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.Mode == mode && d.faultInjected() && !downtimeOf(d).isMeasured() })
+	return slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.Mode == mode && d.faultInjected() && !d.downtime().IsMeasured() })
 }
 
 // WorseBy reports whether the failover time of any mode increased by more than percent.
@@ -137,7 +140,7 @@ func (c *Comparison) Grids(wide bool) []Grid {
 }
 
 func (t Typical) String() string {
-	return text.NewDowntime(nil, t.LowerSeconds, &t.UpperSeconds).String()
+	return downtime.FromSeconds(nil, t.LowerSeconds, &t.UpperSeconds).String()
 }
 
 func modesOf(drills []Drill) (names []string) {
@@ -147,13 +150,10 @@ func modesOf(drills []Drill) (names []string) {
 	return names
 }
 
-// isMeasured reports whether the duration of the outage and its upper bound are known.
-func (o *Outage) isMeasured() bool { return o != nil && o.Seconds != nil && o.UpperSeconds != nil }
-
 // sortedMeasuredOutages returns the measured outages of a mode, shortest first. It returns nil for a roll.
 func (r *DrillReport) sortedMeasuredOutages(mode string, outageOf func(Drill) *Outage) (all []*Outage) {
 	for _, d := range r.Drills {
-		if o := outageOf(d); d.Mode == mode && r.Roll == nil && o.isMeasured() {
+		if o := outageOf(d); d.Mode == mode && r.Roll == nil && o.duration().IsMeasured() {
 			all = append(all, o)
 		}
 	}
@@ -181,8 +181,8 @@ func (r *DrillReport) estimateTypicalDowntime(mode string) outage.Typical {
 	var rounds []outage.Bounds
 	var expected outage.Bounds
 	for _, d := range r.Drills {
-		if o := downtimeOf(d); d.Mode == mode && o.isMeasured() {
-			rounds = append(rounds, outage.Bounds{Lower: toDuration(o.LowerSeconds), Upper: toDuration(*o.UpperSeconds)})
+		if length := d.downtime(); d.Mode == mode && length.IsMeasured() {
+			rounds = append(rounds, outage.Bounds{Lower: length.Lower, Upper: length.Upper})
 			expected = outage.Bounds{Lower: toDuration(d.Predicted.LowerSeconds), Upper: toDuration(d.Predicted.UpperSeconds)}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -79,7 +80,7 @@ func (r *DrillReport) concludeNormal() conclusion {
 	if r.certificateAdvice() == "" {
 		c.advice = "No fix is needed."
 	}
-	if slices.ContainsFunc(r.Drills, Drill.exceedsPredictionWithinMargin) {
+	if slices.ContainsFunc(r.Drills, func(d Drill) bool { return d.downtimeRating() == downtime.WithinMargin }) {
 		const reason = " The excess over the expected downtime is within the margin of error."
 		c.answer, c.briefAnswer = c.answer+reason, c.briefAnswer+reason
 	}

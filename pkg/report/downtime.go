@@ -2,11 +2,10 @@ package report
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -73,8 +72,21 @@ func newDowntime(o chaos.Outcome) *Downtime {
 	return d
 }
 
-// downtime returns d.Downtime. For a report of an earlier release, it derives the downtime from the stored outages.
-func (d Drill) downtime() *Downtime {
+func (d Drill) downtime() downtime.Duration { return d.downtimeRecord().duration() }
+
+// durationsOf returns a duration of each drill that disrupted a node. It includes unknown durations, because
+// omitting them could improve a statistic.
+func durationsOf(drills []Drill, durationOf func(Drill) downtime.Duration) (all []downtime.Duration) {
+	for _, d := range drills {
+		if d.faultInjected() {
+			all = append(all, durationOf(d))
+		}
+	}
+	return all
+}
+
+// downtimeRecord returns d.Downtime. For a report of an earlier release, it derives the downtime from the stored outages.
+func (d Drill) downtimeRecord() *Downtime {
 	if d.Outage == nil {
 		return nil
 	}
@@ -109,8 +121,8 @@ func (o *Outage) measurement() outage.Measurement {
 	return m
 }
 
-// outage returns the figure and its bounds as an Outage, which formats them. d may be nil.
-func (d *Downtime) outage() *Outage {
+// toOutage converts the figure and its bounds for the JSON documents that have an Outage in their place. d may be nil.
+func (d *Downtime) toOutage() *Outage {
 	if d == nil {
 		return nil
 	}
@@ -126,16 +138,21 @@ func (d *Downtime) outage() *Outage {
 	return &Outage{State: string(state), Seconds: d.Seconds, LowerSeconds: d.LowerSeconds, UpperSeconds: d.UpperSeconds, Windows: []Window{}}
 }
 
-// worstSeconds returns the downtime as one number: the measured duration, or else the highest known bound. d may be nil.
-func (d *Downtime) worstSeconds() float64 {
+// duration returns the figure and its bounds. They are unknown if d is nil.
+func (d *Downtime) duration() downtime.Duration {
 	if d == nil {
-		return 0
+		return downtime.AtLeast(0)
 	}
-	return *cmp.Or(d.Seconds, d.UpperSeconds, &d.LowerSeconds)
+	return downtime.FromSeconds(d.Seconds, d.LowerSeconds, d.UpperSeconds)
 }
 
 // String formats the downtime with its bounds, as in the result of a drill.
-func (d *Downtime) String() string { return d.outage().String() }
+func (d *Downtime) String() string {
+	if d == nil {
+		return "not measured"
+	}
+	return d.duration().String()
+}
 
 // DowntimeAt formats the downtime of the drill whose longest outage was in progress at the given time, give or take a
 // second. It returns "" if there is no such drill.
@@ -160,63 +177,41 @@ func (d Drill) formatDowntime() string {
 	if d.isUndisrupted() {
 		return "none"
 	}
-	return d.downtime().String()
+	return d.downtimeRecord().String()
 }
 
 // isUndisrupted reports whether the VIP stayed on its owner, and the API was seen to stay up.
 func (d Drill) isUndisrupted() bool {
-	downtime := d.downtime()
-	return d.NewOwner == d.OldOwner && downtime != nil && downtime.Seconds != nil && len(downtime.Down) == 0
+	record := d.downtimeRecord()
+	return d.NewOwner == d.OldOwner && record != nil && record.Seconds != nil && len(record.Down) == 0
 }
 
-// isSlowerThanExpected reports whether even the lower bound of the downtime exceeds the prediction.
-func (d Drill) isSlowerThanExpected() bool {
-	downtime := d.downtime()
-	return downtime != nil && d.Predicted.Basis != "" && downtime.LowerSeconds > d.Predicted.UpperSeconds
-}
-
-// isFarSlowerThanExpected reports whether the downtime exceeded the prediction by a quarter, plus a second.
-func (d Drill) isFarSlowerThanExpected() bool {
-	return d.isSlowerThanExpected() && d.downtime().LowerSeconds > d.farSlowerSeconds()
-}
-
-func (d Drill) farSlowerSeconds() float64 { return 1.25*d.Predicted.UpperSeconds + 1 }
-
-// mayBeSlowerThanExpected reports whether the bounds exceed the prediction by more than an ordinary margin of error.
-func (d Drill) mayBeSlowerThanExpected() bool {
-	downtime := d.downtime()
-	if downtime == nil || downtime.UpperSeconds == nil {
-		return true
+// downtimeRating compares the downtime with the prediction.
+func (d Drill) downtimeRating() downtime.Rating {
+	if d.Predicted.Basis == "" {
+		return downtime.Unrated
 	}
-	if downtime.Seconds == nil {
-		return *downtime.UpperSeconds > d.Predicted.UpperSeconds
-	}
-	return *downtime.UpperSeconds > d.farSlowerSeconds()
-}
-
-// exceedsPredictionWithinMargin reports whether the measured downtime exceeds the prediction, but its lower bound does not.
-func (d Drill) exceedsPredictionWithinMargin() bool {
-	return d.downtime().worstSeconds() > d.Predicted.UpperSeconds && !d.isSlowerThanExpected()
+	return d.downtime().Rate(toDuration(d.Predicted.UpperSeconds))
 }
 
 // hasFurtherOutages reports whether other outages add at least a second to the longest.
 func (d Drill) hasFurtherOutages() bool {
-	spans := d.downtime().outages()
+	spans := d.downtimeRecord().outages()
 	return spans.Total()-spans.Longest().Length() >= outage.Apart
 }
 
 // withLongestDowntime returns the drill with the longest downtime. An open outage may be the longest. drills must not
 // be empty.
 func withLongestDowntime(drills []Drill) Drill {
-	longest := func(d Drill) float64 {
-		downtime := d.downtime()
-		if downtime == nil {
+	longest := func(d Drill) time.Duration {
+		switch {
+		case d.downtimeRecord() == nil:
 			return -1
+		case d.downtime().Upper == downtime.Unbounded:
+			return downtime.Unbounded
+		default:
+			return d.downtime().Worst()
 		}
-		if downtime.UpperSeconds == nil {
-			return math.Inf(1)
-		}
-		return downtime.worstSeconds()
 	}
 	last := drills[len(drills)-1] // wins a tie, because the last node of a roll is the VIP owner
 	return slices.MaxFunc(append([]Drill{last}, drills...), func(a, b Drill) int { return cmp.Compare(longest(a), longest(b)) })
@@ -227,13 +222,13 @@ func (o *Outage) String() string {
 	if o == nil {
 		return "not measured"
 	}
-	return o.bounds().String()
+	return o.duration().String()
 }
 
-// bounds returns the duration of the outage with its bounds. It is unknown if o is nil.
-func (o *Outage) bounds() text.Downtime {
+// duration returns the duration of the outage with its bounds. It is unknown if o is nil.
+func (o *Outage) duration() downtime.Duration {
 	if o == nil {
-		return text.AtLeast(0)
+		return downtime.AtLeast(0)
 	}
-	return text.NewDowntime(o.Seconds, o.LowerSeconds, o.UpperSeconds)
+	return downtime.FromSeconds(o.Seconds, o.LowerSeconds, o.UpperSeconds)
 }

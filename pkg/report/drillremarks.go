@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -230,7 +231,7 @@ func (d Drill) outageLines() []string {
 	if !d.hasFurtherOutages() {
 		return lines
 	}
-	if spans := d.downtime().outages(); len(spans) >= 3 {
+	if spans := d.downtimeRecord().outages(); len(spans) >= 3 {
 		return append(lines, describeSpans("The Kubernetes API was down", spans)...)
 	}
 	return append(lines, d.describeOtherOutages()...)
@@ -246,7 +247,7 @@ func (d Drill) briefOutageLines() []string {
 
 // describeOtherOutages reports the outages other than the longest and the failover.
 func (d Drill) describeOtherOutages() []string {
-	spans := d.downtime().outages()
+	spans := d.downtimeRecord().outages()
 	longest := spans.Longest()
 	hasFailoverSentence := d.describeDowntimeBeyondFailover() != "" || d.hasHiddenFailover()
 	return describeSpans("The Kubernetes API was also down", slices.DeleteFunc(spans, func(s outage.Span) bool {
@@ -256,14 +257,14 @@ func (d Drill) describeOtherOutages() []string {
 
 // describeDowntimeBeyondFailover returns one sentence if the downtime is more than the time that the VIP took to move.
 func (d Drill) describeDowntimeBeyondFailover() string {
-	downtime := d.downtime()
-	if downtime == nil {
+	record := d.downtimeRecord()
+	if record == nil {
 		return ""
 	}
-	longest, hasOnlyBounds := downtime.outages().Longest(), downtime.Seconds == nil
-	failed := fmt.Sprintf("to the Kubernetes API failed for %s at %s.", text.Estimate(longest.Length()), formatOffset(longest.From.Seconds()))
+	longest, hasOnlyBounds := record.outages().Longest(), record.Seconds == nil
+	failed := fmt.Sprintf("to the Kubernetes API failed for %s at %s.", downtime.Estimate(longest.Length()), formatOffset(longest.From.Seconds()))
 	if !d.hasMeasuredFailover() {
-		if hasOnlyBounds && downtime.UpperSeconds != nil && longest.Length() > 0 {
+		if hasOnlyBounds && record.UpperSeconds != nil && longest.Length() > 0 {
 			return "Requests " + failed
 		}
 		return ""
@@ -277,16 +278,18 @@ func (d Drill) describeDowntimeBeyondFailover() string {
 	case !d.includesFailover(longest):
 		return failover + ", and the longest outage began separately at " + formatOffset(longest.From.Seconds()) + "."
 	default:
-		rest := text.Estimate(toDuration(*downtime.Seconds - *d.Outage.Seconds))
+		rest := downtime.Estimate(toDuration(*record.Seconds - *d.Outage.Seconds))
 		return fmt.Sprintf("%s, and requests to kube-apiserver failed for the other %s.", failover, rest)
 	}
 }
 
-func (d Drill) hasMeasuredFailover() bool { return d.NewOwner != d.OldOwner && d.Outage.isMeasured() }
+func (d Drill) hasMeasuredFailover() bool {
+	return d.NewOwner != d.OldOwner && d.Outage.duration().IsMeasured()
+}
 
 // outlastsFailover reports whether the longest outage was longer than a measured failover.
 func (d Drill) outlastsFailover() bool {
-	return d.downtime().outages().Longest().Length().Seconds() > *d.Outage.UpperSeconds+d.ResolutionSeconds
+	return d.downtimeRecord().outages().Longest().Length().Seconds() > *d.Outage.UpperSeconds+d.ResolutionSeconds
 }
 
 // includesFailover reports whether the VIP moved during an outage, give or take a second.
@@ -308,10 +311,10 @@ func (d Drill) explanationLines() []string { return optionalLine("", d.explainDo
 
 // explainDowntime explains a downtime that is longer or shorter than Talos alone would cause, or returns "".
 func (d Drill) explainDowntime() string {
-	if d.isFarSlowerThanExpected() {
+	if d.downtimeRating() == downtime.FarTooSlow {
 		return strings.TrimSpace("Downtime was far longer than expected. " + d.Cause)
 	}
-	if d.isSlowerThanExpected() {
+	if d.downtimeRating() == downtime.Slow {
 		return strings.TrimSpace("Downtime was longer than expected. " + d.Cause)
 	}
 	if d.MovedByAgent != nil {
@@ -352,12 +355,12 @@ func (d Drill) wouldBenefitFromAgents() bool {
 // hasWaitedForLease reports whether a failover after a crash took as long as was expected without an agent.
 func (d Drill) hasWaitedForLease() bool {
 	expectsAgent := strings.Contains(d.Predicted.Basis, "an agent") // a stored report has no other record of the agents
-	return !expectsAgent && d.Outage.isMeasured() && *d.Outage.UpperSeconds >= d.Predicted.LowerSeconds
+	return !expectsAgent && d.Outage.duration().IsMeasured() && *d.Outage.UpperSeconds >= d.Predicted.LowerSeconds
 }
 
 // describeSpans returns one sentence about the spans, or nothing if there are none.
 func describeSpans(statement string, spans outage.Spans) []string {
-	total := text.Estimate(spans.Total())
+	total := downtime.Estimate(spans.Total())
 	switch len(spans) {
 	case 0:
 		return nil
@@ -372,7 +375,7 @@ func describeSpans(statement string, spans outage.Spans) []string {
 // drill. The downtime alone would suggest that no client was affected for longer.
 func describeStalls(drills []Drill) []string {
 	outlastsDowntime := func(d Drill) bool {
-		return observed(d.idleWatchStall()).Seconds() > d.downtime().worstSeconds()+d.ResolutionSeconds
+		return d.idleWatchStall().Observed().Seconds() > d.downtime().Worst().Seconds()+d.ResolutionSeconds
 	}
 	stalls := formatByMode(drills, func(rounds []Drill) string {
 		rounds = slices.DeleteFunc(rounds, func(d Drill) bool { return !outlastsDowntime(d) })

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/outage"
@@ -56,7 +56,7 @@ func (r *DrillReport) modeGrid() Grid {
 		result := mostSevere(rounds).formatResult(r.DryRun)
 		others := slices.DeleteFunc(slices.Clone(rounds), func(d Drill) bool { return d.formatResult(r.DryRun) == result })
 		g.addRow(
-			modeLabel(mode), formatRounds(rounds, medianOf), formatRounds(rounds, longestOf), formatPrediction(combinePredictions(rounds)),
+			modeLabel(mode), formatRounds(rounds, downtime.Median), formatRounds(rounds, downtime.Longest), formatPrediction(combinePredictions(rounds)),
 			fmt.Sprintf("%s in %d of %d", result, len(rounds)-len(others), len(rounds)),
 		)
 	}
@@ -75,7 +75,7 @@ func (r *DrillReport) roundGrids() []Grid {
 		if len(r.measuredRounds(mode)) >= outage.EnoughRounds {
 			drills.addFooter(fmt.Sprintf("With 95%% confidence, the median of many more %s drills would be %s.", mode, r.typical(mode)))
 		}
-		clients.addRow(modeLabel(mode), formatRounds(rounds, longestOf),
+		clients.addRow(modeLabel(mode), formatRounds(rounds, downtime.Longest),
 			formatLongestStall(rounds, Drill.busyConnectionStall), formatLongestStall(rounds, Drill.idleWatchStall))
 	}
 	return []Grid{drills, clients}
@@ -119,8 +119,8 @@ func combinePredictions(drills []Drill) (all checks.Prediction) {
 }
 
 // formatRounds formats a statistic of the downtimes of several drills.
-func formatRounds(rounds []Drill, statistic func([]text.Downtime) text.Downtime) string {
-	downtimes := downtimesOf(rounds)
+func formatRounds(rounds []Drill, statistic func([]downtime.Duration) downtime.Duration) string {
+	downtimes := durationsOf(rounds, Drill.downtime)
 	if len(downtimes) == 0 {
 		return "-"
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/checks"
@@ -94,7 +95,7 @@ func (d Drill) formatResult(isDryRun bool) string {
 	if d.Result == chaos.ResultPass && d.HasNewProblems && !isDryRun {
 		return passWithNewProblems
 	}
-	if d.Result == chaos.ResultPass && d.isFarSlowerThanExpected() {
+	if d.Result == chaos.ResultPass && d.downtimeRating() == downtime.FarTooSlow {
 		return "PASS (slow)"
 	}
 	return formatResult(d.Result, isDryRun)
@@ -152,7 +153,7 @@ func (w Window) formatPeriod() string {
 	if w.ToAtSeconds == nil {
 		return "from " + formatOffset(w.FromAtSeconds) + " until probing ended"
 	}
-	return "for " + text.NewDowntime(new(*w.ToAtSeconds-w.FromAtSeconds), w.LowerSeconds, w.UpperSeconds).String() + " at " + formatOffset(w.FromAtSeconds)
+	return "for " + downtime.FromSeconds(new(*w.ToAtSeconds-w.FromAtSeconds), w.LowerSeconds, w.UpperSeconds).String() + " at " + formatOffset(w.FromAtSeconds)
 }
 
 // formatOffset formats a time relative to the fault, as in "+68s".
@@ -240,7 +241,7 @@ func (d Drill) failureMessages() (lines []string) {
 	switch {
 	case d.hasMissedObjective():
 		lines = append(lines, "objective missed: downtime exceeded the limit of "+formatSeconds(d.ObjectiveSeconds))
-	case d.Objective == "unknown" && d.Doubt == "" && d.downtime().outage().isMeasured():
+	case d.Objective == "unknown" && d.Doubt == "" && d.downtime().IsMeasured():
 		lines = append(lines, "inconclusive: the downtime measurement is too imprecise to compare with the limit of "+formatSeconds(d.ObjectiveSeconds))
 	}
 	return lines
@@ -248,7 +249,7 @@ func (d Drill) failureMessages() (lines []string) {
 
 // hasMissedObjective reports whether the downtime exceeded the objective. Objective is also "missed" for other failures.
 func (d Drill) hasMissedObjective() bool {
-	return d.Objective == "missed" && d.downtime().worstSeconds() > d.ObjectiveSeconds
+	return d.Objective == "missed" && d.downtime().Worst().Seconds() > d.ObjectiveSeconds
 }
 
 // describeResult explains why the drill did not pass. It returns "" if the drill passed or its objective is the only reason.
@@ -354,7 +355,7 @@ func formatPrediction(p checks.Prediction) string {
 	if p.Basis == "" {
 		return "unknown"
 	}
-	return text.Downtime{
+	return downtime.Duration{
 		Lower: toDuration(p.LowerSeconds).Truncate(tenth),
 		Upper: (toDuration(p.UpperSeconds) + tenth - 1).Truncate(tenth),
 	}.String()

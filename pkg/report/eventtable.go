@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/vip"
 )
@@ -90,7 +91,7 @@ func (t *EventTable) trackOwner(e *OwnershipEvent) string {
 		return ""
 	}
 	if unowned := e.timeWithoutOwner(last.endedAt); unowned >= time.Millisecond {
-		return fmt.Sprintf("Failed over from %s after %s", last.owner, text.Estimate(unowned))
+		return fmt.Sprintf("Failed over from %s after %s", last.owner, downtime.Estimate(unowned))
 	}
 	return "Failed over from " + last.owner
 }

@@ -3,7 +3,7 @@ package report
 import (
 	"fmt"
 
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/downtime"
 )
 
 // FailoverReport lists the VIPs that were moved.
@@ -44,7 +44,7 @@ func (r *FailoverReport) Grids(bool) (all []Grid) {
 		case m.NotObservable != "":
 			failed = "Downtime and reachability were not checked: " + m.NotObservable + "."
 		case m.UpperSeconds != nil:
-			failed = "The move took " + text.NewDowntime(nil, *m.LowerSeconds, m.UpperSeconds).String() + "."
+			failed = "The move took " + downtime.FromSeconds(nil, *m.LowerSeconds, m.UpperSeconds).String() + "."
 		}
 		all = append(all, Grid{Title: fmt.Sprintf("%s moved from %s to %s. %s", m.VIP, m.From, m.To, failed)})
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
@@ -31,9 +32,9 @@ const (
 func (d Drill) finding() finding {
 	switch d.Result {
 	case chaos.ResultPass:
-		return d.rateDowntime()
+		return d.downtimeFinding()
 	case chaos.ResultObjectiveMissed:
-		if d.hasMissedObjective() && d.rateDowntime() == findingNormal {
+		if d.hasMissedObjective() && d.downtimeFinding() == findingNormal {
 			return findingLimitTooStrict
 		}
 		return findingFailed
@@ -48,20 +49,20 @@ func (d Drill) finding() finding {
 	}
 }
 
-// rateDowntime compares the bounds of the downtime with the prediction.
-func (d Drill) rateDowntime() finding {
-	switch {
+// downtimeFinding returns the finding that follows from the downtime alone.
+func (d Drill) downtimeFinding() finding {
+	switch rating := d.downtimeRating(); {
 	case !d.faultInjected():
 		return findingNotTested
-	case d.isFarSlowerThanExpected():
+	case rating == downtime.FarTooSlow:
 		return findingFarTooSlow
-	case d.isSlowerThanExpected():
+	case rating == downtime.Slow:
 		return findingSlow
 	case d.hasFurtherOutages():
 		return findingFurtherOutages
-	case d.Predicted.Basis == "":
+	case rating == downtime.Unrated:
 		return findingNoPrediction
-	case d.mayBeSlowerThanExpected():
+	case rating == downtime.Imprecise:
 		return findingImprecise
 	default:
 		return findingNormal
@@ -77,7 +78,7 @@ func (r *DrillReport) finding() finding {
 	if r.Result != chaos.ResultPass { // a run can also end between two drills
 		worst = max(worst, findingIncomplete)
 	}
-	isAbnormal := func(d Drill) bool { return d.rateDowntime() > findingNormal }
+	isAbnormal := func(d Drill) bool { return d.downtimeFinding() > findingNormal }
 	if worst == findingLimitTooStrict && slices.ContainsFunc(r.Drills, isAbnormal) {
 		return findingFailed
 	}
@@ -87,6 +88,6 @@ func (r *DrillReport) finding() finding {
 // mostSevere returns the drill with the most severe finding, and among those the longest downtime. drills must not be empty.
 func mostSevere(drills []Drill) Drill {
 	return slices.MaxFunc(drills, func(a, b Drill) int {
-		return cmp.Or(cmp.Compare(a.finding(), b.finding()), cmp.Compare(a.downtime().worstSeconds(), b.downtime().worstSeconds()))
+		return cmp.Or(cmp.Compare(a.finding(), b.finding()), cmp.Compare(a.downtime().Worst(), b.downtime().Worst()))
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
 	"github.com/vipctl/vipctl/pkg/vip"
@@ -190,11 +190,11 @@ func formatMoveNode(node string, candidates []string) string {
 func formatMoveDowntime(m vip.Move) string {
 	switch {
 	case m.GoneSeconds != nil && *m.GoneSeconds >= vip.Handover.Seconds():
-		return text.Estimate(toDuration(*m.GoneSeconds).Round(100 * time.Millisecond)).String()
+		return downtime.Estimate(toDuration(*m.GoneSeconds).Round(100 * time.Millisecond)).String()
 	case m.GoneAtMostSeconds != nil:
-		return text.AtMost(toDuration(math.Ceil(*m.GoneAtMostSeconds*10) / 10)).String()
+		return downtime.AtMost(toDuration(math.Ceil(*m.GoneAtMostSeconds*10) / 10)).String()
 	case m.GoneSeconds != nil || (m.OverlapSeconds != nil && *m.OverlapSeconds < vip.Handover.Seconds()):
-		return text.AtMost(vip.Handover).String()
+		return downtime.AtMost(vip.Handover).String()
 	case m.OverlapSeconds != nil:
 		return "0s"
 	default:

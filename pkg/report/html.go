@@ -34,7 +34,7 @@ var pageFuncs = template.FuncMap{
 	"faultInjected":  Drill.faultInjected,
 	"lower":          strings.ToLower,
 	"prediction":     formatPrediction,
-	"downtime":       downtimeOf,
+	"downtime":       Drill.downtime,
 	"formatDowntime": Drill.formatDowntime,
 	"isState":        func(is string) bool { return is == "up" || is == "down" || is == "unobserved" },
 	"timelines":      newDrawings,
@@ -166,11 +166,11 @@ type roundsDrawing struct {
 func newRoundsDrawing(r *DrillReport) *roundsDrawing {
 	d := &roundsDrawing{}
 	for i, drill := range r.Drills {
-		if downtime := downtimeOf(drill); downtime.isMeasured() {
+		if drill.downtime().IsMeasured() {
 			d.Drills = append(d.Drills, drill)
 			d.Labels = append(d.Labels, fmt.Sprintf("%d. %s", i+1, drill.Mode))
 			d.HasLimit = d.HasLimit || drill.ObjectiveSeconds > 0
-			d.Longest = max(d.Longest, *downtime.UpperSeconds, drill.Predicted.UpperSeconds, drill.ObjectiveSeconds)
+			d.Longest = max(d.Longest, drill.downtime().Upper.Seconds(), drill.Predicted.UpperSeconds, drill.ObjectiveSeconds)
 		}
 	}
 	if len(d.Drills) < 2 || r.Roll != nil { // the steps of a roll are not rounds of the same drill
@@ -186,7 +186,7 @@ func (d *roundsDrawing) X(seconds float64) float64 {
 
 // LabelX returns the x coordinate of a drill's label, which follows its bars and its limit.
 func (d *roundsDrawing) LabelX(drill Drill) float64 {
-	return d.X(max(*downtimeOf(drill).Seconds, drill.Predicted.UpperSeconds, drill.ObjectiveSeconds))
+	return d.X(max(drill.downtime().Value.Seconds(), drill.Predicted.UpperSeconds, drill.ObjectiveSeconds))
 }
 
 // Height returns the total height of the chart.

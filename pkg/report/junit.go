@@ -100,8 +100,8 @@ func (r *DrillReport) Suites() []junit.Testsuite {
 	for i, d := range r.Drills {
 		output := slices.Concat([]string{d.describeFailover()}, d.failureAndNoteLines(), describeStalls([]Drill{d}))
 		t := junit.Testcase{Name: r.testcaseName(i), Classname: class, SystemOut: &junit.Output{Data: text.PrintableLines(output)}}
-		t.Time = fmt.Sprintf("%.3f", d.downtime().worstSeconds())
-		downtime += d.downtime().worstSeconds()
+		t.Time = fmt.Sprintf("%.3f", d.downtime().Worst().Seconds())
+		downtime += d.downtime().Worst().Seconds()
 		found := &junit.Result{Message: d.junitMessage(), Type: string(d.Result)}
 		switch {
 		case d.Result == chaos.ResultPass && d.FaultAt == nil:

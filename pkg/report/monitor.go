@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/internal/monitor"
 	"github.com/vipctl/vipctl/internal/util/text"
 )
@@ -121,12 +122,12 @@ func (m *MonitorReport) summaryRow(v WatchedVIP) []string {
 	if e, ok := v.record.Longest(); ok {
 		longest = e.LengthBy(m.To)
 	}
-	downtime := text.Estimate(toDuration(v.GoneSeconds))
+	total := downtime.Estimate(toDuration(v.GoneSeconds))
 	hasNoUpperBound := func(e monitor.Event) bool { return e.Seconds != nil && e.UpperSeconds == nil }
 	if slices.ContainsFunc(v.Outages, hasNoUpperBound) {
-		downtime = text.AtLeast(downtime.Value)
+		total = downtime.AtLeast(total.Value)
 	}
-	return []string{v.Context, v.VIP, v.record.Answered(), strconv.Itoa(v.record.Moves()), downtime.String(), longest}
+	return []string{v.Context, v.VIP, v.record.Answered(), strconv.Itoa(v.record.Moves()), total.String(), longest}
 }
 
 // outageGrid lists the outages of one VIP. The VIP is in the title, because another column would

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
 
@@ -48,10 +48,10 @@ func formatHiddenFailover(rounds []Drill) string {
 		return ""
 	}
 	moves := slices.DeleteFunc(slices.Clone(rounds), func(d Drill) bool { return d.NewOwner == d.OldOwner })
-	return formatLongestStall(moves, func(d Drill) text.Downtime { return d.Outage.bounds() })
+	return formatLongestStall(moves, func(d Drill) downtime.Duration { return d.Outage.duration() })
 }
 
 // hasHiddenFailover reports whether only the bounds of the downtime are known, although no longer outage than the failover was seen.
 func (d Drill) hasHiddenFailover() bool {
-	return d.hasMeasuredFailover() && d.downtime().Seconds == nil && !d.outlastsFailover()
+	return d.hasMeasuredFailover() && d.downtimeRecord().Seconds == nil && !d.outlastsFailover()
 }

@@ -21,8 +21,8 @@ const (
 // measuredRounds returns the rounds of a mode whose downtime is known.
 func (r *DrillReport) measuredRounds(mode string) (rounds []round) {
 	for _, d := range r.Drills {
-		if o := downtimeOf(d); d.Mode == mode && o.isMeasured() {
-			rounds = append(rounds, round{lower: o.LowerSeconds, upper: *o.UpperSeconds, ownerLeads: d.OwnerWasEtcdLeader})
+		if length := d.downtime(); d.Mode == mode && length.IsMeasured() {
+			rounds = append(rounds, round{lower: length.Lower.Seconds(), upper: length.Upper.Seconds(), ownerLeads: d.OwnerWasEtcdLeader})
 		}
 	}
 	return rounds

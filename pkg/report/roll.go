@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/internal/health/remedy"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/pkg/chaos"
@@ -225,7 +226,7 @@ func describeTotalDowntime(vip string, upper float64) string {
 	case math.IsInf(upper, 1):
 		return "The downtime of " + vip + " is unknown."
 	case upper > 0:
-		return vip + " was down for " + text.AtMost(toDuration(upper)).String() + " in total."
+		return vip + " was down for " + downtime.AtMost(toDuration(upper)).String() + " in total."
 	default:
 		return "No probe of " + vip + " failed."
 	}

@@ -66,7 +66,7 @@ func (l *RunList) Add(id string, began time.Time, unfinished bool, doc *DrillRep
 			}
 			run.Drills = append(run.Drills, KeptDrill{
 				Mode: d.Mode, OldOwner: d.OldOwner, NewOwner: d.NewOwner,
-				Downtime: d.downtime(), Outage: d.Outage, Predicted: d.Predicted, Result: d.Result,
+				Downtime: d.downtimeRecord(), Outage: d.Outage, Predicted: d.Predicted, Result: d.Result,
 			})
 		}
 	}

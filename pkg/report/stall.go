@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/pkg/chaos"
 	"github.com/vipctl/vipctl/pkg/outage"
 )
@@ -47,20 +47,20 @@ func newWatchStall(o chaos.Outcome) *WatchStall {
 func (w *WatchStall) hasState(state outage.State) bool { return w != nil && w.State == string(state) }
 
 // idleWatchStall returns the stall of the idle watch, which may be unknown.
-func (d Drill) idleWatchStall() text.Downtime {
+func (d Drill) idleWatchStall() downtime.Duration {
 	switch w := d.IdleWatch; {
 	case w.hasState(outage.Open):
-		return text.AtLeast(toDuration(w.LowerSeconds))
+		return downtime.AtLeast(toDuration(w.LowerSeconds))
 	case w != nil && w.Seconds != nil:
-		return text.Estimate(toDuration(*w.Seconds))
+		return downtime.Estimate(toDuration(*w.Seconds))
 	default:
-		return text.AtLeast(0)
+		return downtime.AtLeast(0)
 	}
 }
 
 // busyConnectionStall returns the stall of the busy connection, which may be unknown.
-func (d Drill) busyConnectionStall() text.Downtime {
-	return cmp.Or(d.findProbe(chaos.Reused), &Probe{}).Outage.bounds()
+func (d Drill) busyConnectionStall() downtime.Duration {
+	return cmp.Or(d.findProbe(chaos.Reused), &Probe{}).Outage.duration()
 }
 
 // formatIdleWatch returns the downtime of idle watches for the table of clients.
@@ -81,17 +81,12 @@ func (d Drill) formatIdleWatch() string {
 }
 
 // formatLongestStall formats the longest stall of one kind of client. An unknown stall may have been the longest.
-func formatLongestStall(drills []Drill, stallOf func(Drill) text.Downtime) string {
-	var stalls []text.Downtime
-	for _, d := range drills {
-		if d.faultInjected() {
-			stalls = append(stalls, stallOf(d))
-		}
-	}
-	if len(stalls) == 0 || longestOf(stalls).IsUnknown() {
+func formatLongestStall(drills []Drill, stallOf func(Drill) downtime.Duration) string {
+	stalls := durationsOf(drills, stallOf)
+	if len(stalls) == 0 || downtime.Longest(stalls).IsUnknown() {
 		return "not measured"
 	}
-	return longestOf(stalls).String()
+	return downtime.Longest(stalls).String()
 }
 
 // idleWatchHint explains how to measure the whole stall if a drill that passed ended before its idle watch

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vipctl/vipctl/internal/util/text"
+	"github.com/vipctl/vipctl/internal/downtime"
 	"github.com/vipctl/vipctl/pkg/chaos"
 )
 
@@ -113,7 +113,9 @@ func describeLongestDowntime(drills []Drill) string {
 	if !slices.ContainsFunc(drills, func(d Drill) bool { return !d.isUndisrupted() }) {
 		return "The Kubernetes API stayed up."
 	}
-	longestIn := func(mode string) text.Downtime { return longestOf(downtimesOf(withMode(drills, mode))) }
+	longestIn := func(mode string) downtime.Duration {
+		return downtime.Longest(durationsOf(withMode(drills, mode), Drill.downtime))
+	}
 	mode := slices.MaxFunc(modesOf(drills), func(a, b string) int { return cmp.Compare(longestIn(a).Upper, longestIn(b).Upper) })
 	longest, when := longestIn(mode), "after a "+faultName(mode)
 	switch {

@@ -36,7 +36,7 @@ type segment struct {
 
 // disruptions returns the time in which the API was down or not observed.
 func (d Drill) disruptions() outage.Spans {
-	downtime := cmp.Or(d.downtime(), &Downtime{})
+	downtime := cmp.Or(d.downtimeRecord(), &Downtime{})
 	return outage.Union(toSpans(downtime.Down), toSpans(downtime.Unobserved))
 }
 
@@ -52,7 +52,7 @@ func (d Drill) timeline() timeline {
 			end = max(end, w.end())
 		}
 	}
-	end = max(end, d.downtime().outages().Longest().To.Seconds())
+	end = max(end, d.downtimeRecord().outages().Longest().To.Seconds())
 	if len(owners) > 1 {
 		end = max(end, owners[1].From)
 	}

@@ -28,7 +28,7 @@ func TestTimelineOfAnOwnerThatBootsEarly(t *testing.T) {
 
 func TestFirstTimelineIncludesALaterDisruption(t *testing.T) {
 	d := loadResultReports(t)["pass"].Drills[0]
-	d.Downtime = d.downtime()
+	d.Downtime = d.downtimeRecord()
 	d.Downtime.Unobserved = []Period{{FromAtSeconds: 40, ToAtSeconds: 42}}
 	if all := newDrawings(d); !slices.Contains(all[0].Lanes[1].Spans, segment{From: 40, To: 42, Is: "unobserved"}) {
 		t.Errorf("lanes = %+v; want the unobserved time", all[0].Lanes)

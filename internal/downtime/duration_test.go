@@ -1,4 +1,4 @@
-package text
+package downtime
 
 import (
 	"math"
@@ -10,7 +10,7 @@ import (
 
 func TestDowntimeNotation(t *testing.T) {
 	const ms = time.Millisecond
-	for want, d := range map[string]Downtime{
+	for want, d := range map[string]Duration{
 		"52.4s ±0.3s":   {Value: 52_430 * ms, Lower: 52_190 * ms, Upper: 52_500 * ms},
 		"2s ±0.1s":      {Value: 2030 * ms, Lower: 2030 * ms, Upper: 2030 * ms},
 		"7s":            {Value: 7000 * ms, Lower: 7000 * ms, Upper: 7000 * ms},
@@ -19,10 +19,10 @@ func TestDowntimeNotation(t *testing.T) {
 		"at most 0.09s": AtMost(82 * ms),
 		"at least 150s": AtLeast(150_900 * ms),
 		"7.9-41s":       {Value: 7900 * ms, Lower: 7900 * ms, Upper: 41_000 * ms},
-		"1.5-32.2s":     NewDowntime(nil, 1.59, new(32.11)),
+		"1.5-32.2s":     FromSeconds(nil, 1.59, new(32.11)),
 		"0.43s":         Estimate(432 * ms),
 		"0s":            {},
-		"unknown":       NewDowntime(nil, 0, nil),
+		"unknown":       FromSeconds(nil, 0, nil),
 	} {
 		if got := d.String(); got != want {
 			t.Errorf("%#v is printed as %q; want %q", d, got, want)
@@ -41,7 +41,7 @@ func TestPrintedDowntimeContainsItsBounds(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	anyDuration := func() time.Duration { return time.Duration(math.Pow(10, 5+7*random.Float64())) } // 0.1ms to 1000s
 	for range 20_000 {
-		d := Downtime{Lower: anyDuration()}
+		d := Duration{Lower: anyDuration()}
 		d.Value = d.Lower + anyDuration()
 		d.Upper = d.Value + anyDuration()
 		printed := d.String()
