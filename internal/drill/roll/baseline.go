@@ -122,7 +122,7 @@ func (t *turn) requireNoUnintendedHarm() *condition {
 	}
 	worst := t.latest.problems[0]
 	err := usererr.WithHint(errors.New(worst.SummaryText()), "follow the steps in the report")
-	unmet := &condition{stage: "Waiting for the check " + worst.Check + " to pass", limit: confirmationPeriod, err: err}
+	unmet := &condition{kind: harmFound, subject: worst.Check, message: awaitingCheck(worst.Check), limit: confirmationPeriod, err: err}
 	switch {
 	case worst.Breaks&diagnosis.VIPOwner != 0: // an election may have to wait for a stale lease
 		unmet.limit = restartLimit
@@ -145,7 +145,7 @@ func (t *turn) attributeToHarm(outage *condition, n *cluster.Node) *condition {
 	if worst := t.latest.problems[0]; !worst.IsDueToSetting || worst.Needs != 0 {
 		return outage
 	}
-	return &condition{stage: awaitingRecovery, limit: restartLimit, err: harm.err, isOutage: true}
+	return &condition{kind: harmCausedOutage, message: awaitingRecovery, limit: restartLimit, err: harm.err, isOutage: true}
 }
 
 // mayProblemBeTransient reports whether the verification should continue, because a problem such as a stale ARP entry may end.

@@ -60,22 +60,28 @@ func (t *turn) needsCheck(call heldCall) bool {
 	return call.MayRestart() && (len(call.others) > 0 || (call.isForTarget && len(t.changesExcept(t.target)) > 0))
 }
 
-// findCallObstacle returns the reason why a held call must not run yet, or nil. The stage of the condition completes the
-// sentence "Holding the call until", and the call is refused after the condition's limit.
-func (t *turn) findCallObstacle(call heldCall, queryErr error) *condition {
+// callObstacle is a reason why a held call must not run yet.
+type callObstacle struct {
+	until string        // completes the sentence "Holding the call until"
+	limit time.Duration // how long to hold the call, or 0 to refuse it at once
+	err   error         // the reason for the refusal
+}
+
+// findCallObstacle returns the first obstacle to a held call, or nil.
+func (t *turn) findCallObstacle(call heldCall, queryErr error) *callObstacle {
 	if t.failure != nil {
-		return &condition{err: fmt.Errorf("the roll is stopping: %w", t.failure)}
+		return &callObstacle{err: fmt.Errorf("the roll is stopping: %w", t.failure)}
 	}
 	isRetry := len(call.others) == 0 && t.isTargetAlreadyDown(queryErr)
 	if !isRetry && (queryErr != nil || t.hazard != nil) {
 		err := withDoctorHint(fmt.Errorf("cannot verify that the nodes other than %s work", t.target))
-		return &condition{stage: "the other nodes are known to work", limit: repairLimit, err: err}
+		return &callObstacle{until: "the other nodes are known to work", limit: repairLimit, err: err}
 	}
 	for _, change := range t.changesExcept(t.namesOf(call)...) {
 		// A script calls talosctl again as soon as the change was accepted, so the effects may lag behind the call.
 		elapsed := min(t.now.Sub(call.since), t.now.Sub(change.From))
 		if err := t.checkSettled(change.Node, elapsed >= t.effectDelayOn(change.Node), t.isUrgent(call)); err != nil {
-			return &condition{stage: change.Node + " has settled", limit: t.settleLimit(change.Node), err: err}
+			return &callObstacle{until: change.Node + " has settled", limit: t.settleLimit(change.Node), err: err}
 		}
 	}
 
@@ -90,8 +96,8 @@ func (t *turn) settleLimit(name string) time.Duration {
 	return t.timeout
 }
 
-// findPolicyObstacle returns the blockers of a call as a condition, or nil.
-func (t *turn) findPolicyObstacle(call heldCall, isRetry bool) *condition {
+// findPolicyObstacle returns the blockers of a call as an obstacle, or nil.
+func (t *turn) findPolicyObstacle(call heldCall, isRetry bool) *callObstacle {
 	var blockers, earlier []checks.Blocker
 	if call.TakesNodeDown() {
 		blockers, earlier = t.blockersOfDisruption(call, isRetry)
@@ -106,7 +112,7 @@ func (t *turn) findPolicyObstacle(call heldCall, isRetry bool) *condition {
 	if len(blockers) == 0 {
 		return nil
 	}
-	obstacle := &condition{stage: "the blocker " + blockers[0].ID + " clears", limit: repairLimit, err: &checks.BlockedError{Blockers: blockers}}
+	obstacle := &callObstacle{until: "the blocker " + blockers[0].ID + " clears", limit: repairLimit, err: &checks.BlockedError{Blockers: blockers}}
 	switch {
 	case slices.ContainsFunc(blockers, isFinal):
 		obstacle.limit = 0

@@ -227,8 +227,11 @@ func (h *handover) requireFinished() *condition {
 	if !h.isInProgress() {
 		return nil
 	}
-	stage := fmt.Sprintf("Moving %s away from %s before its kube-apiserver restarts", h.transfers[0].VIP, h.target)
-	return &condition{stage: stage, limit: repairLimit, err: h.transfers[0].describeOutage(), isOutage: true}
+	message := fmt.Sprintf("Moving %s away from %s before its kube-apiserver restarts", h.transfers[0].VIP, h.target)
+	return &condition{
+		kind: vipMoving, subject: h.transfers[0].VIP.String(), message: message,
+		limit: repairLimit, err: h.transfers[0].describeOutage(), isOutage: true,
+	}
 }
 
 // abandon returns the error of a turn that the user has ended, with the state of any unfinished transfer.

@@ -76,7 +76,7 @@ func (t *turn) decideCalls(queryErr error, fx *effects) {
 			t.respond(call, fmt.Errorf("refused talosctl %s: %w", call.Verb, obstacle.err), fx)
 		default:
 			undecided = append(undecided, call)
-			fx.messages = append(fx.messages, "Holding talosctl "+string(call.Verb)+" until "+obstacle.stage)
+			fx.messages = append(fx.messages, "Holding talosctl "+string(call.Verb)+" until "+obstacle.until)
 		}
 	}
 	t.held = undecided

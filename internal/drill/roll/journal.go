@@ -11,7 +11,7 @@ import (
 type journal struct {
 	world chaos.World
 	out   chaos.Outcome
-	// shown has the messages so far, and explained has the stages whose cause is among them.
+	// shown has the messages so far, and explained has the messages whose cause has also been shown.
 	shown, explained map[string]bool
 }
 
@@ -50,12 +50,12 @@ func (j *journal) show(messages ...string) {
 // showWait shows what a turn is waiting for. If the wait is unusually long, it also shows the cause, once.
 func (j *journal) showWait(t *turn) {
 	unmet := t.waitingFor
-	if unmet == nil || unmet.stage == "" {
+	if unmet == nil || unmet.kind == permanent {
 		return
 	}
-	j.show(unmet.stage)
-	if t.waited[unmet.stage] >= unmet.quietPeriod() && !j.explained[unmet.stage] {
-		j.explained[unmet.stage] = true
+	j.show(unmet.message)
+	if t.waited[unmet.timer()] >= unmet.quietPeriod() && !j.explained[unmet.message] {
+		j.explained[unmet.message] = true
 		j.show("Still waiting: " + unmet.cause(t.latest).Error())
 	}
 }

@@ -34,7 +34,7 @@ func (t *turn) requireNoNewRisk(n *cluster.Node) *condition {
 	if len(risks) == 0 {
 		return t.requireControllerRetries(n)
 	}
-	unmet := &condition{stage: "Waiting for the check " + risks[0].ID + " to pass", limit: statusDelay, problem: &risks[0]}
+	unmet := &condition{kind: riskFound, subject: risks[0].ID, message: awaitingCheck(risks[0].ID), limit: statusDelay, problem: &risks[0]}
 	if (checks.Scope{}).With(t.before.policy.Risks(t.node.Name, t.vips)...).Covers(risks[0]) {
 		unmet.limit = repairLimit
 	}
@@ -47,7 +47,8 @@ func (t *turn) requireControllerRetries(n *cluster.Node) *condition {
 	for _, f := range n.FailingControllers.Value {
 		age := t.latest.nodes.Clocks.Since(n, f.Last)
 		if f.RecoveredAt.IsZero() && age > t.now.Sub(t.exitedAt) && age < repairLimit && !n.BootedSince(t.node) {
-			return &condition{stage: "Waiting for Talos to retry " + f.Controller, err: errors.New("no retry of " + f.Controller + " on " + n.Name)}
+			err := errors.New("no retry of " + f.Controller + " on " + n.Name)
+			return &condition{kind: retryPending, message: "Waiting for Talos to retry " + f.Controller, err: err}
 		}
 	}
 	return nil

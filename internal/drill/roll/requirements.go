@@ -13,44 +13,8 @@ import (
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/usererr"
 	"github.com/vipctl/vipctl/pkg/chaos"
-	"github.com/vipctl/vipctl/pkg/checks"
 	"github.com/vipctl/vipctl/pkg/cluster"
-	"github.com/vipctl/vipctl/pkg/outage"
 )
-
-// condition is a reason why a node is not done.
-type condition struct {
-	stage     string          // the progress message, or "" if waiting cannot help
-	limit     time.Duration   // how long to wait, or 0 for the node timeout
-	err       error           // the result if the condition is not met in time
-	problem   *checks.Blocker // if set, its root cause is the result instead of err
-	isBlocker bool            // problem has prevented the action
-	isOutage  bool            // something that worked before the action is down
-}
-
-// cause returns the error to report for a condition that the given state does not meet.
-func (c *condition) cause(now *state) error {
-	switch {
-	case c.problem == nil:
-		return c.err
-	case c.isBlocker:
-		return fmt.Errorf("blocker %s: %w", c.problem.ID, now.explain(*c.problem))
-	}
-	return now.explain(*c.problem)
-}
-
-// quietPeriod returns how long the stage alone explains the wait. A diagnosis of a normal reboot would only alarm the user.
-func (c *condition) quietPeriod() time.Duration {
-	switch {
-	case c.stage == awaitingChecks || c.stage == awaitingRecovery:
-		return explainAfter
-	case !c.isOutage:
-		return outage.Unbounded
-	case c.limit > 0: // a component is starting
-		return componentStartTime
-	}
-	return chaos.RebootLimit
-}
 
 const (
 	awaitingRecovery   = "Waiting for the cluster to recover"
@@ -58,36 +22,39 @@ const (
 	awaitingConnection = "Waiting for the cluster to be reachable"
 )
 
+func awaitingCheck(id string) string { return "Waiting for the check " + id + " to pass" }
+
 // findObstacle returns the reason why the action must not start yet, or nil.
 func (t *turn) findObstacle(queryErr error) *condition {
 	if errors.Is(queryErr, chaos.ErrSplitBrain) {
 		return &condition{err: queryErr}
 	}
 	if queryErr != nil { // this machine's network may be down briefly
-		return &condition{stage: awaitingConnection, err: queryErr}
+		return &condition{kind: clusterUnreachable, message: awaitingConnection, err: queryErr}
 	}
 	if restart := settle.Describe(t.latest.nodes); restart != "" && t.now.Sub(t.since) < t.maxWait() {
-		return &condition{stage: restart, err: errors.New("the cluster has not settled")}
+		return &condition{kind: clusterUnsettled, message: restart, err: errors.New("the cluster has not settled")}
 	}
 	blockers := t.accepted.Remaining(t.plannedBlockers(t.latest, t.target), t.accept)
 	if len(blockers) == 0 {
 		return nil
 	}
-	blocked := &condition{stage: awaitingChecks, limit: statusDelay, problem: &blockers[0], isBlocker: true}
+	blocked := &condition{kind: actionBlocked, message: awaitingChecks, limit: statusDelay, problem: &blockers[0]}
 	return cmp.Or(t.latest.requireObserved(blockers, nil), blocked)
 }
 
 // evaluate returns the first condition that the latest query does not meet, or nil.
 func (t *turn) evaluate(queryErr error) *condition {
 	if errors.Is(queryErr, chaos.ErrSplitBrain) && !t.isRunning() { // a former owner releases the VIP when its lease expires
-		return &condition{stage: awaitingRecovery, limit: repairLimit, err: queryErr, isOutage: true}
+		return &condition{kind: multipleOwners, message: awaitingRecovery, limit: repairLimit, err: queryErr, isOutage: true}
 	}
 	if queryErr != nil {
-		return &condition{stage: awaitingRecovery, err: queryErr, isOutage: true}
+		return &condition{kind: queryFailed, message: awaitingRecovery, err: queryErr, isOutage: true}
 	}
 	n := t.latest.find(t.node)
 	if n == nil {
-		return &condition{stage: t.node.Name + " is rebooting", err: errors.New(t.node.Name + " is no longer in the node list"), isOutage: true}
+		err := errors.New(t.node.Name + " is no longer in the node list")
+		return &condition{kind: nodeDown, message: t.node.Name + " is rebooting", err: err, isOutage: true}
 	}
 	if t.failure != nil { // only wait for the cluster to settle
 		unmet := cmp.Or(t.requireNoNewFailure(n), t.requireExit(), t.requireCurrentPods(n))
@@ -119,7 +86,7 @@ func (t *turn) requireNoNewFailure(n *cluster.Node) *condition {
 		return nil
 	}
 	unobserved := t.latest.requireObserved(failures, t.before)
-	unmet := cmp.Or(unobserved, &condition{stage: awaitingChecks, problem: t.latest.firstWithEvidence(failures)})
+	unmet := cmp.Or(unobserved, &condition{kind: checkFailed, message: awaitingChecks, problem: t.latest.firstWithEvidence(failures)})
 	unmet.isOutage = true
 	if !t.isRunning() || n.BootedSince(t.node) { // until then, the command may keep a component stopped
 		unmet.limit = chaos.RebootLimit
@@ -127,20 +94,28 @@ func (t *turn) requireNoNewFailure(n *cluster.Node) *condition {
 	crashing, down := t.latest.nodes.CrashLoopingComponent(n), t.latest.startingComponent(n)
 	switch {
 	case unobserved != nil && analysis.TalosAPIResponds(n):
-	case !analysis.TalosAPIResponds(n) && t.leavesNodeDown():
-		unmet.stage, unmet.limit = t.node.Name+" is down. Waiting for you to power it on or to configure it", 0
-	case !analysis.TalosAPIResponds(n) && t.noReboot:
-		unmet.stage, unmet.limit = t.node.Name+" is unreachable", 0
 	case !analysis.TalosAPIResponds(n):
-		unmet.stage, unmet.limit = t.node.Name+" is rebooting", 0
+		unmet.kind, unmet.limit, unmet.message = nodeDown, 0, t.describeUnreachableTarget()
 	case analysis.IsShuttingDown(n):
-		unmet.stage, unmet.limit = n.Name+" is shutting down", 0
+		unmet.kind, unmet.limit, unmet.message = nodeShuttingDown, 0, n.Name+" is shutting down"
 	case crashing != "" && !t.isRunning():
-		unmet.stage, unmet.limit = crashing+" is crash-looping on "+n.Name, t.startLimit(n)
+		unmet.kind, unmet.subject, unmet.limit = componentCrashLooping, crashing, t.startLimit(n)
+		unmet.message = crashing + " is crash-looping on " + n.Name
 	case down != "" && (t.noReboot || n.BootedSince(t.node)):
-		unmet.stage = down + " is starting on " + n.Name
+		unmet.kind, unmet.subject, unmet.message = componentStarting, down, down+" is starting on "+n.Name
 	}
 	return unmet
+}
+
+func (t *turn) describeUnreachableTarget() string {
+	switch {
+	case t.leavesNodeDown():
+		return t.node.Name + " is down. Waiting for you to power it on or to configure it"
+	case t.noReboot:
+		return t.node.Name + " is unreachable"
+	default:
+		return t.node.Name + " is rebooting"
+	}
 }
 
 func (t *turn) requireExit() *condition {
@@ -148,7 +123,7 @@ func (t *turn) requireExit() *condition {
 		return nil
 	}
 	err := fmt.Errorf("the command did not exit within %s, and was terminated", text.ExactDuration(t.timeout))
-	return &condition{stage: "Waiting for the command to exit", err: withTimeoutHint(err)}
+	return &condition{kind: commandRunning, message: "Waiting for the command to exit", err: withTimeoutHint(err)}
 }
 
 func withTimeoutHint(err error) error { return usererr.WithHint(err, "increase --node-timeout") }
@@ -165,7 +140,7 @@ func (t *turn) requireNewBoot(n *cluster.Node) *condition {
 	}
 	if !n.Version.Known() || analysis.IsRequestFailure(n.Schematic) {
 		err := fmt.Errorf("cannot read the image of %s: %s", n.Name, cmp.Or(n.Version.Why(), n.Schematic.Why()))
-		return &condition{stage: awaitingChecks, limit: chaos.RebootLimit, err: err}
+		return &condition{kind: imageUnreadable, message: awaitingChecks, limit: chaos.RebootLimit, err: err}
 	}
 	if err := t.verifyImage(n); err != nil {
 		return &condition{err: err}
@@ -182,7 +157,7 @@ func (t *turn) requireServing(n *cluster.Node) *condition {
 		return nil
 	}
 	err := withDoctorHint(fmt.Errorf("%s is still down on %s", down, n.Name))
-	return &condition{stage: "Waiting for " + down + " on " + n.Name, limit: t.startLimit(n), err: err}
+	return &condition{kind: componentDown, subject: down, message: "Waiting for " + down + " on " + n.Name, limit: t.startLimit(n), err: err}
 }
 
 // requireCurrentPods requires that the static pods run from their current manifests.
@@ -196,9 +171,10 @@ func (t *turn) requireCurrentPods(n *cluster.Node) *condition {
 		return nil
 	}
 	return &condition{
-		stage: "Waiting for the kubelet on " + n.Name + " to update the static pods",
-		limit: chaos.RebootLimit,
-		err:   withDoctorHint(errors.New("the kubelet on " + n.Name + " has not updated the static pods")),
+		kind:    podsOutdated,
+		message: "Waiting for the kubelet on " + n.Name + " to update the static pods",
+		limit:   chaos.RebootLimit,
+		err:     withDoctorHint(errors.New("the kubelet on " + n.Name + " has not updated the static pods")),
 	}
 }
 
@@ -206,7 +182,8 @@ func (t *turn) requireCurrentPods(n *cluster.Node) *condition {
 func (t *turn) requireChangesSettled() *condition {
 	for _, change := range t.changesExcept(t.target) {
 		if err := t.checkChange(change); err != nil {
-			return &condition{stage: "Waiting for " + change.Node + " to settle", limit: chaos.RebootLimit, err: err}
+			message := "Waiting for " + change.Node + " to settle"
+			return &condition{kind: otherNodeUnsettled, subject: change.Node, message: message, limit: chaos.RebootLimit, err: err}
 		}
 	}
 	return nil
@@ -217,7 +194,8 @@ func (t *turn) requireReadable(n *cluster.Node) *condition {
 	for _, fact := range unreadableFacts(n) {
 		if !slices.Contains(unreadableFacts(t.node), fact) {
 			subject := "the " + fact + " of " + n.Name
-			return &condition{stage: "Waiting to read " + subject, limit: restartLimit, err: withDoctorHint(errors.New("cannot read " + subject))}
+			err := withDoctorHint(errors.New("cannot read " + subject))
+			return &condition{kind: factUnreadable, subject: fact, message: "Waiting to read " + subject, limit: restartLimit, err: err}
 		}
 	}
 	return nil
@@ -264,13 +242,13 @@ func (t *turn) awaitReboot(n *cluster.Node) *condition {
 	hasExitedLongAgo := len(t.command) > 0 && !t.exitedAt.IsZero() && t.now.Sub(t.exitedAt) >= explainAfter
 	switch {
 	case !hasExitedLongAgo || t.noReboot || !t.isUndisrupted(n):
-		return &condition{stage: "Waiting for " + n.Name + " to reboot", err: err}
+		return &condition{kind: rebootPending, message: "Waiting for " + n.Name + " to reboot", err: err}
 	case t.isInterrupted:
 		return &condition{err: err}
 	}
-	stage := "The command has exited, but " + n.Name + " is not rebooting. " +
+	message := "The command has exited, but " + n.Name + " is not rebooting. " +
 		"If no reboot is intended, press Ctrl-C and start a new roll with --no-reboot. Otherwise, read the command's output in " + log
-	return &condition{stage: stage, err: err}
+	return &condition{kind: rebootPending, message: message, err: err}
 }
 
 // isUndisrupted reports whether the target is running, and has neither rebooted nor begun to. n may be nil.

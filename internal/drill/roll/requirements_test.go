@@ -70,70 +70,70 @@ func TestFirstUnmetCondition(t *testing.T) {
 		command          string
 		existing, change snap.Change
 		isRunning        bool
-		wantStage        string // part of the stage, or "" if all conditions are met
+		wantMessage      string // part of the message, or "" if all conditions are met
 		wantLimit        time.Duration
 	}{
 		"node is not listed": {
 			command: reboot, change: unlisted(2),
-			wantStage: "rebooting",
+			wantMessage: "rebooting",
 		},
 		"node is off after a patch": {
 			command: patch, change: snap.PoweredOff(2),
-			wantStage: "unreachable",
+			wantMessage: "unreachable",
 		},
 		"etcd restarts after a patch": {
 			command: patch, change: snap.EtcdStopped(2),
-			wantStage: "etcd is starting", wantLimit: chaos.RebootLimit,
+			wantMessage: "etcd is starting", wantLimit: chaos.RebootLimit,
 		},
 		"etcd stops before the reboot": {
 			command: reboot, change: snap.EtcdStopped(2),
-			wantStage: awaitingChecks, wantLimit: chaos.RebootLimit,
+			wantMessage: awaitingChecks, wantLimit: chaos.RebootLimit,
 		},
 		"another node fails": {
 			command: patch, change: snap.EtcdStopped(3),
-			wantStage: awaitingChecks, wantLimit: chaos.RebootLimit,
+			wantMessage: awaitingChecks, wantLimit: chaos.RebootLimit,
 		},
 		"crash loop after a patch": {
 			command: patch, change: kubeletCrashLooping(2),
-			wantStage: "crash-looping", wantLimit: restartLimit,
+			wantMessage: "crash-looping", wantLimit: restartLimit,
 		},
 		"crash loop after a reboot": {
 			command: reboot, change: together(newBoot(2), kubeletCrashLooping(2)),
-			wantStage: "crash-looping", wantLimit: chaos.RebootLimit,
+			wantMessage: "crash-looping", wantLimit: chaos.RebootLimit,
 		},
 		"crash loop that the command may still repair": {
 			command: patch, change: kubeletCrashLooping(2), isRunning: true,
-			wantStage: "kubelet is starting",
+			wantMessage: "kubelet is starting",
 		},
 		"version is unknown": {
 			command: reboot, change: together(newBoot(2), versionUnknown),
-			wantStage: awaitingChecks, wantLimit: chaos.RebootLimit,
+			wantMessage: awaitingChecks, wantLimit: chaos.RebootLimit,
 		},
 		"port is filtered": {
 			command: patch, existing: portFiltered,
 		},
 		"port is filtered, and the pod is unready": {
 			command: patch, existing: together(portFiltered, podUnready),
-			wantStage: "kube-apiserver", wantLimit: restartLimit,
+			wantMessage: "kube-apiserver", wantLimit: restartLimit,
 		},
 		"port is filtered, and etcd is still down": {
 			command: patch, existing: together(portFiltered, snap.EtcdStopped(2)),
-			wantStage: "etcd", wantLimit: restartLimit,
+			wantMessage: "etcd", wantLimit: restartLimit,
 		},
 		"port is still closed": {
 			command: patch, existing: portClosed(2),
-			wantStage: "kube-apiserver", wantLimit: restartLimit,
+			wantMessage: "kube-apiserver", wantLimit: restartLimit,
 		},
 		"pods are unknown after a reboot": {
 			command: reboot, existing: podsUnknown, change: newBoot(2),
 		},
 		"no node reports its pods": {
 			command: patch, existing: podsUnreported,
-			wantStage: "static pods", wantLimit: chaos.RebootLimit,
+			wantMessage: "static pods", wantLimit: chaos.RebootLimit,
 		},
 		"new pod may be from an earlier change": {
 			command: patch, change: podReplaced,
-			wantStage: "static pods", wantLimit: chaos.RebootLimit,
+			wantMessage: "static pods", wantLimit: chaos.RebootLimit,
 		},
 		"known problem of a renamed node": {
 			command: patch, existing: snap.SetCampaigningLinks(2), change: snap.EditNode(2, func(n *cluster.Node) { n.Name = "renamed" }),
@@ -145,11 +145,11 @@ func TestFirstUnmetCondition(t *testing.T) {
 				s.phase = acting
 			}
 			got := s.evaluate(nil)
-			if (got == nil) != (tt.wantStage == "") {
-				t.Fatalf("unmet condition = %+v; want the stage %q", got, tt.wantStage)
+			if (got == nil) != (tt.wantMessage == "") {
+				t.Fatalf("unmet condition = %+v; want the message %q", got, tt.wantMessage)
 			}
-			if got != nil && (!strings.Contains(got.stage, tt.wantStage) || got.limit != tt.wantLimit) {
-				t.Errorf("unmet condition = %+v; want the stage %q and the limit %s", got, tt.wantStage, tt.wantLimit)
+			if got != nil && (!strings.Contains(got.message, tt.wantMessage) || got.limit != tt.wantLimit) {
+				t.Errorf("unmet condition = %+v; want the message %q and the limit %s", got, tt.wantMessage, tt.wantLimit)
 			}
 		})
 	}

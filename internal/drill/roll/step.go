@@ -226,7 +226,7 @@ func (s *step) start(ctx context.Context) (obstacle *condition) {
 	if errors.Is(err, clusterlock.ErrNotRenewed) {
 		s.release()
 		s.release = nil
-		return &condition{stage: "Waiting to renew the Kubernetes Lease", err: err}
+		return &condition{kind: leaseNotRenewed, message: "Waiting to renew the Kubernetes Lease", err: err}
 	}
 	if err == nil {
 		err = s.act(ctx)

@@ -295,9 +295,9 @@ func TestLongOutageIsExplainedOnce(t *testing.T) {
 		unmet        condition
 		wantMessages int
 	}{
-		"outage":                    {unmet: condition{stage: "stage", isOutage: true}, wantMessages: 2},
-		"outage with its own limit": {unmet: condition{stage: "stage", isOutage: true, limit: forever}, wantMessages: 2},
-		"no outage":                 {unmet: condition{stage: "stage"}, wantMessages: 1},
+		"outage":                    {unmet: condition{kind: nodeDown, message: "cp-2 is rebooting", isOutage: true}, wantMessages: 2},
+		"outage with its own limit": {unmet: condition{kind: nodeDown, message: "cp-2 is rebooting", isOutage: true, limit: forever}, wantMessages: 2},
+		"no outage":                 {unmet: condition{kind: nodeDown, message: "cp-2 is rebooting"}, wantMessages: 1},
 	} {
 		simulate(t, name, func(t *testing.T, c *simulation) {
 			s := c.newRoll("").newStep("cp-2", 1)

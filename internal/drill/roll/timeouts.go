@@ -106,10 +106,11 @@ func (s *state) requireObserved(blockers []checks.Blocker, before *state) *condi
 		return nil
 	}
 	if s.areTimeoutsIsolated() {
-		return &condition{stage: awaitingResponses, err: describeIsolatedTimeouts(unobserved)}
+		return &condition{kind: requestsTimingOut, message: awaitingResponses, err: describeIsolatedTimeouts(unobserved)}
 	}
 	err := errors.New("vipctl could not observe " + text.List(unobserved) + ", because requests kept timing out")
-	return &condition{stage: awaitingResponses, err: usererr.WithCommandHint(err, "check the load of the nodes, and of this machine with", "vipctl selftest")}
+	err = usererr.WithCommandHint(err, "check the load of the nodes, and of this machine with", "vipctl selftest")
+	return &condition{kind: requestsTimingOut, message: awaitingResponses, err: err}
 }
 
 func describeIsolatedTimeouts(names []string) error {

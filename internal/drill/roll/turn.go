@@ -50,10 +50,10 @@ type turn struct {
 	node   *cluster.Node // the target in before
 	known  checks.Scope  // the problems in before
 
-	waitingFor  *condition               // the first condition that the latest query did not meet, or nil
-	waited      map[string]time.Duration // the total wait since the last milestone, by the stage of the condition
-	hazard      error                    // the failure of another node that awaits confirmation by a second query
-	isolatedFor map[string]time.Duration // how long each of the other nodes has had isolated timeouts
+	waitingFor  *condition                 // the first condition that the latest query did not meet, or nil
+	waited      map[timerKey]time.Duration // the total wait for each condition since the last milestone
+	hazard      error                      // the failure of another node that awaits confirmation by a second query
+	isolatedFor map[string]time.Duration   // how long each of the other nodes has had isolated timeouts
 	incidents
 
 	held         []heldCall       // the talosctl calls that await a verdict
@@ -302,7 +302,7 @@ func (t *turn) waitFor(unmet *condition) {
 
 // hasExpired reports whether waiting for a condition cannot help, or has exceeded the condition's own limit.
 func (t *turn) hasExpired(unmet *condition) bool {
-	return unmet.stage == "" || (unmet.limit > 0 && t.waited[unmet.stage] >= unmet.limit)
+	return unmet.kind == permanent || (unmet.limit > 0 && t.waited[unmet.timer()] >= unmet.limit)
 }
 
 // end sets the result. unmet is the condition at which the turn has stopped waiting, or nil after a verification.
@@ -378,9 +378,9 @@ func (t *turn) isMilestone(e event) bool {
 // advanceClock adds the time since the previous event to the current waits.
 func (t *turn) advanceClock(now time.Time) {
 	if unmet := t.waitingFor; unmet != nil {
-		waited := map[string]time.Duration{}
+		waited := map[timerKey]time.Duration{}
 		maps.Copy(waited, t.waited)
-		waited[unmet.stage] += now.Sub(t.now)
+		waited[unmet.timer()] += now.Sub(t.now)
 		t.waited = waited
 	}
 	t.countIsolatedTimeouts(now.Sub(t.now))

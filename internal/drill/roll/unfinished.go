@@ -72,7 +72,7 @@ func (u unfinishedCalls) requireNoneInProgress() *condition {
 	if len(u.inProgress()) == 0 {
 		return nil
 	}
-	return &condition{stage: "Waiting for a talosctl call to finish", err: withTimeoutHint(errors.New("a talosctl call did not finish"))}
+	return &condition{kind: callRunning, message: "Waiting for a talosctl call to finish", err: withTimeoutHint(errors.New("a talosctl call did not finish"))}
 }
 
 // failure returns an error if a call was withdrawn, and no call is in progress that could be its repetition.

@@ -56,3 +56,15 @@ func TestLongDrainDoesNotUseUpTheWaitAfterTheReboot(t *testing.T) {
 		}
 	})
 }
+
+func TestConditionsWithOneMessageHaveTheirOwnLimits(t *testing.T) {
+	simulate(t, "a split brain follows failed queries", func(t *testing.T, c *simulation) {
+		s := c.turnAfter(reboot, nil, nil)
+		s.advanceClock(time.Now())
+		s.waitingFor = s.evaluate(errInjected)
+		s.advanceClock(time.Now().Add(repairLimit))
+		if unmet := s.evaluate(chaos.ErrSplitBrain); s.hasExpired(unmet) {
+			t.Errorf("the failed queries have used up the wait for %v", unmet.err)
+		}
+	})
+}

@@ -148,7 +148,7 @@ func (w *walk) rareEvent() event {
 
 func (w *walk) nextEvent() event {
 	if w.mustStart {
-		return started{obstacle: pick(w, nil, nil, nil, nil, nil, nil, &condition{stage: "Lease", err: errInjected})}
+		return started{obstacle: pick(w, nil, nil, nil, nil, nil, nil, &condition{kind: leaseNotRenewed, err: errInjected})}
 	}
 	switch e := w.rareEvent(); {
 	case e == called{}:
