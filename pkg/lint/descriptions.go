@@ -27,7 +27,8 @@ var descriptions = map[string]string{
 		"* Talos's `machine.install` checks do not apply to cloud platforms. A missing install disk is reported " +
 		"only if a tool's file selects the `metal` platform, as `talconfig.yaml` does by default.\n" +
 		"* In the document kinds that Talos 1.14 and 1.15 added, this rule checks the keys but not the values. It skips " +
-		"the keys of the 1.15 kinds for virtual machines, storage and other unrelated features.\n" +
+		"the nested keys of the 1.15 kinds for virtual machines, storage and other unrelated features.\n" +
+		"* Of the keys that Talos 1.15 added to earlier kinds, only an address's `scope` and a bond's `primary` have their values checked.\n" +
 		"* lint does not validate the documents that talhelper generates for volumes, firewall rules and extension " +
 		"services.\n" +
 		"* lint examines at most 100 validation errors per machine.\n\n" +
@@ -36,7 +37,7 @@ var descriptions = map[string]string{
 
 	"release": "The Talos release must support the configuration's document kinds and Kubernetes version. lint " +
 		"takes the release from `--talos`, from a tool's file such as `talconfig.yaml`, or from the installer " +
-		"image, in that order. It does not detect that an individual key other than `readinessCheck` is too new, and it " +
+		"image, in that order. It detects that an individual key is too new only if Talos 1.15 added the key, and it " +
 		"assumes that the document kinds of Talos 1.10 are available.\n\n" +
 		"Talos also rejects a legacy key, such as `machine.network.hostname`, combined with the document that replaces it.\n\n" +
 		"`talosctl upgrade` does not update the installer image in the configuration, so pass `--talos` for a definite result, " +

@@ -22,8 +22,9 @@ import (
 
 // filterDocuments removes the parts of documents that Talos would reject and records an error for each part.
 // Documents that are newer than the linked Talos loader are kept. lost reports whether a rejected part may
-// have configured the VIP or its link. For release and lenient, see Tool.NewestRelease and Patch.lenient.
-func filterDocuments(log *finding.Log, documents []*tree.Node, release int, lenient bool) (list []*tree.Node, lost bool) {
+// have configured the VIP or its link. For lenient, see Patch.lenient.
+func filterDocuments(log *finding.Log, documents []*tree.Node, t model.Tool, lenient bool) (list []*tree.Node, lost bool) {
+	release := t.NewestRelease
 	for _, d := range documents {
 		kind, version := d.Get("kind"), d.Get("apiVersion")
 		key, isKnown := []string{"apiVersion"}, schema.Latest.Kinds[kind.Text()] > 0
@@ -56,7 +57,7 @@ func filterDocuments(log *finding.Log, documents []*tree.Node, release int, leni
 			list = append(list, d)
 			lost = true
 		default:
-			f := &filter{log: log, release: release, lenient: lenient, document: d, documentType: documentType}
+			f := &filter{log: log, release: release, hasVersion: t.Version != "", lenient: lenient, document: d, documentType: documentType}
 			if d = f.filterValue(d, documentType, ""); d != nil {
 				list = append(list, d)
 			}
@@ -72,18 +73,13 @@ func checkKeyPaths(log *finding.Log, release int, n *tree.Node, prefix string, k
 	for _, item := range n.Items() {
 		checkKeyPaths(log, release, item, strings.TrimSuffix(prefix, ".")+"[].", known)
 	}
-	var keys []string
-	for _, path := range known {
-		if schema.ParentPath(path) == prefix {
-			keys = append(keys, schema.LastKey(path))
-		}
-	}
+	keys := listChildKeys(known, prefix)
 	if keys == nil || n.IsDeleteDirective() {
 		return
 	}
 	for i, key := range n.Keys {
 		if slices.Contains(keys, key.Value) {
-			checkKeyPaths(log, release, n.Children[i], prefix+key.Value+".", known)
+			checkNewerValue(log, release, n, n.Children[i], prefix+key.Value, known)
 			continue
 		}
 		if key.HasPlaceholder() {
@@ -98,6 +94,16 @@ func checkKeyPaths(log *finding.Log, release int, n *tree.Node, prefix string, k
 	}
 }
 
+// listChildKeys returns the last keys of the paths whose parent is prefix.
+func listChildKeys(paths []string, prefix string) (keys []string) {
+	for _, path := range paths {
+		if schema.ParentPath(path) == prefix {
+			keys = append(keys, schema.LastKey(path))
+		}
+	}
+	return keys
+}
+
 // withoutValue shortens a key that includes its value because no space follows the colon. The value may be a secret.
 func withoutValue(key string) string {
 	name, _, _ := strings.Cut(key, ":")
@@ -109,6 +115,7 @@ func withoutValue(key string) string {
 type filter struct {
 	log          *finding.Log // receives the errors; nil disables reporting
 	release      int
+	hasVersion   bool // release is from --talos or a tool's file, instead of the installer image
 	lenient      bool
 	document     *tree.Node
 	documentType reflect.Type
@@ -182,8 +189,7 @@ func (f *filter) filterValue(n *tree.Node, t reflect.Type, path string) *tree.No
 		if of := schema.LookupKeyType(t, name); of != nil {
 			value = f.filterValue(value, of, at)
 		} else if key != nil {
-			f.reportUnknownKey(t, n, key, value, at)
-			value = nil
+			value = f.filterUnknownKey(t, n, key, value, at)
 		}
 		if value != nil {
 			kept.Append(key, value)
@@ -224,6 +230,7 @@ func (f *filter) filterScalar(n *tree.Node, t reflect.Type, path string) *tree.N
 			return n
 		}
 		isNew := slices.Contains(strings.Fields(schema.Latest.Values[schema.DerefType(t).String()]), n.Text()) // valid in a Talos release newer than the loader
+		isNew = isNew || schema.IsPrereleaseValue(f.document.DocumentKind(), path, n.Text(), f.release)
 		// Users often truncate or redact keys and certificates.
 		isKey := t == reflect.TypeFor[[]byte]()
 		if !isKey && !isNew {
@@ -275,14 +282,31 @@ func (f *filter) rejectAndCorrectScalar(n *tree.Node, t reflect.Type, path strin
 	return nil
 }
 
-// reportUnknownKey records a key that is not valid in a mapping of type t, and suggests the likely
-// correction.
-func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, path string) {
-	isDocument := f.document.Has("kind")
-	if schema.IsNewerKey(f.document.DocumentKind(), path, f.release) {
-		return
+// filterUnknownKey checks a key that a mapping of type t lacks, and which may be newer than the linked Talos loader. It
+// returns the value if it can only be validated after the patches are merged, and otherwise nil.
+func (f *filter) filterUnknownKey(t reflect.Type, in, key, value *tree.Node, path string) *tree.Node {
+	known := schema.ListKeyPaths(f.document.DocumentKind(), f.release)
+	siblings := listChildKeys(known, strings.TrimSuffix(path, key.Value))
+	switch {
+	case !slices.Contains(siblings, key.Value):
+		f.reportUnknownKey(t, in, key, value, path, siblings)
+	case path == schema.BondPrimaryKey && value.Kind != yaml.ScalarNode && !value.IsDeleteDirective():
+		f.reject(value, path, "", "%s: must be the name of a link", path)
+	case path == schema.BondPrimaryKey:
+		return value
+	case f.hasVersion:
+		checkNewerValue(f.log, f.release, in, value, path, known)
+	default: // an upgrade does not update the installer image, so allow the children of every release, as in a newer kind
+		checkNewerValue(f.log, f.release, in, value, path, schema.ListKeyPaths(f.document.DocumentKind(), 0))
 	}
-	fix, message := typo.Closest(key.Value, schema.ListKeys(t)), "unknown key "+withoutValue(path)
+	return nil
+}
+
+// reportUnknownKey records a key that is not valid in a mapping of type t, and suggests the likely
+// correction. newerKeys are also valid in the mapping.
+func (f *filter) reportUnknownKey(t reflect.Type, in, key, value *tree.Node, path string, newerKeys []string) {
+	isDocument := f.document.Has("kind")
+	fix, message := typo.Closest(key.Value, append(schema.ListKeys(t), newerKeys...)), "unknown key "+withoutValue(path)
 	var hint string
 	switch {
 	case fix != "" || strings.HasSuffix(schema.ParentPath(path), ".vip."):

@@ -54,7 +54,7 @@ func (b *Builder) addMachine(t model.Tool, at *tree.Node, documents []*tree.Node
 	patches = slices.DeleteFunc(slices.Clone(patches), func(p *Patch) bool { return p.only != "" && p.only != cmp.Or(t.LayerRole, unpatched.Role) })
 	t.Version = cmp.Or(b.TargetVersion, t.Version)
 	t.NewestRelease = findNewestRelease(t.Version, documents, patches)
-	accepted, hasUnread := filterDocuments(b.Log, documents, t.NewestRelease, false)
+	accepted, hasUnread := filterDocuments(b.Log, documents, t, false)
 	isPartial := b.Files.IsPartialTemplate(at.File)
 	hasUnread = hasUnread || isPartial
 	documents = withoutDeleteDirectives(accepted)

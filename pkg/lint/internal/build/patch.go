@@ -131,10 +131,10 @@ func (b *Builder) patchFromSource(s *input.Source, at *tree.Node) *Patch {
 // configured the VIP or its link.
 func applyPatches(log *finding.Log, t model.Tool, documents []*tree.Node, patches []*Patch, isComplete bool) (_ []*tree.Node, hasUnappliedChanges bool) {
 	for _, p := range patches {
-		changes, rejected := filterDocuments(log, p.documents, t.NewestRelease, p.lenient)
+		changes, rejected := filterDocuments(log, p.documents, t, p.lenient)
 		hasUnappliedChanges = hasUnappliedChanges || p.missing || rejected
 		if p.Operations != nil {
-			documents, rejected = applyJSONPatch(log, documents, p, t.NewestRelease, isComplete && !hasUnappliedChanges)
+			documents, rejected = applyJSONPatch(log, documents, p, t, isComplete && !hasUnappliedChanges)
 			hasUnappliedChanges = hasUnappliedChanges || rejected
 		}
 		for _, change := range changes {
@@ -181,7 +181,7 @@ var operationNames = []string{"add", "replace", "remove", "move", "copy", "test"
 
 // applyJSONPatch applies the operations of a JSON patch in order. If the configuration is partial, missing
 // parent keys are created instead of reported.
-func applyJSONPatch(log *finding.Log, documents []*tree.Node, p *Patch, release int, isComplete bool) (_ []*tree.Node, lost bool) {
+func applyJSONPatch(log *finding.Log, documents []*tree.Node, p *Patch, t model.Tool, isComplete bool) (_ []*tree.Node, lost bool) {
 	if isComplete && len(documents) > 1 {
 		log.RecordRejection(p.at, "Rewrite the patch as a strategic merge patch, without op and path.",
 			"JSON patches cannot be applied to multi-document configurations, which are the default since Talos 1.12")
@@ -202,7 +202,7 @@ func applyJSONPatch(log *finding.Log, documents []*tree.Node, p *Patch, release 
 	if len(root.Children) == 0 {
 		return others, false
 	}
-	taken, lost := filterDocuments(log, []*tree.Node{root}, release, p.lenient)
+	taken, lost := filterDocuments(log, []*tree.Node{root}, t, p.lenient)
 	return append(taken, others...), lost
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/vipctl/vipctl/pkg/lint/internal/finding"
 	"github.com/vipctl/vipctl/pkg/lint/internal/model"
 	"github.com/vipctl/vipctl/pkg/lint/internal/schema"
+	"github.com/vipctl/vipctl/pkg/lint/internal/tree"
 )
 
 // CheckTalosVersionSupport reports documents that the target Talos release does not support, and legacy keys
@@ -48,11 +49,11 @@ func checkDocumentKinds(m *model.Machine, report reportFunc) {
 	}
 	for _, d := range m.Documents {
 		kind := d.Get("kind")
-		for path := range strings.FieldsSeq(schema.PrereleaseKeys[kind.Text()]) {
-			if value := d.Get(strings.Split(path, ".")...); value.Exists() && release < schema.Prerelease {
+		if release < schema.Prerelease {
+			schema.VisitPrereleaseKeys(d, func(path string, value *tree.Node) {
 				report(value, severity, "Upgrade Talos first, or remove the key.",
 					"%s requires Talos 1.%d or later, but the %s is for Talos 1.%d%s", path, schema.Prerelease, source, release, unless)
-			}
+			})
 		}
 		since := schema.Latest.Kinds[kind.Text()]
 		if since <= max(release, schema.OldestAssumedRelease) {

@@ -63,6 +63,7 @@ func (v *validator) validate() {
 	checkKubernetesImages(v.log, m)
 	checkDiskPaths(v.log, m)
 	checkCreatedFiles(v.log, m)
+	checkBondPrimaries(v.log, m)
 	v.release, v.isNamed = findRelease(m)
 	if m.IsFullyKnown {
 		m.Validated = !m.GeneratesConfig && len(selectLoadable(m.Documents)) == len(m.Documents)
@@ -183,6 +184,9 @@ func (v *validator) diagnose(documents []*tree.Node) (list []diagnosis) {
 // prepareValidation selects the base configuration and the runtime mode, and returns the documents to pass to Talos.
 func (v *validator) prepareValidation(documents []*tree.Node) []*tree.Node {
 	documents = selectLoadable(documents)
+	for i, d := range documents {
+		documents[i] = withoutBondPrimary(d)
+	}
 	v.search.base = build.LoadBaseConfig(v.role(), schema.OldestRelease)
 	i := slices.IndexFunc(documents, isLegacyDocument)
 	if i < 0 {
