@@ -130,6 +130,7 @@ func TestPromiseOfStoredFields(t *testing.T) {
 	checkRoundTrip[cluster.Snapshot](t, "snapshots/*.json")
 	checkRoundTrip[runstate.Progress](t, "roll/*/roll.json")
 	checkRoundTrip[report.DrillReport](t, "roll/*/report.json")
+	checkRoundTrip[report.DrillReport](t, "runs/*/report.json")
 }
 
 func checkRoundTrip[Document any](t *testing.T, pattern string) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/vipctl/vipctl/internal/cli"
 	"github.com/vipctl/vipctl/internal/testutil/testenv"
+	"github.com/vipctl/vipctl/pkg/config"
 	"github.com/vipctl/vipctl/pkg/report"
 )
 
@@ -38,7 +39,17 @@ import (
 //     with and without quorum, which were compressed afterward
 //   - b690fd4c: the configuration layout in the snapshot, and a baseline and new problems in a roll, which changed the token issuer
 //     of cp-1 and stopped at cp-2. A second snapshot shows the cluster after that roll. The roll's samples are omitted.
+//   - 10eacfd9: a lost finalizer in a second snapshot, alternative commands for a third, a rejected certificate in a run, packet
+//     loss and a declined VIP move in the monitor records, the lab's configuration file, and four rolls without their samples
 const releases = "testdata/releases/"
+
+// The rolls of 10eacfd9, each from its own lab.
+const (
+	interruptedRoll = "01MBV5F7P68TNRE0RK818R46P5" // patched cp-2, and skipped the former member cp-4
+	stoppedRoll     = "01MBV5GJQF4YXAMZ0V16A4AGZG" // gave etcd on cp-1 an invalid argument
+	newAddressRoll  = "01MBV5HMVV6RPFBE14MMBKRJXH" // replaced the VIP on cp-3
+	failedRoll      = "01MBV5JKTZARX3T558AAMRQG33" // called talosctl 1.12 with --drain, which it lacks
+)
 
 // TestReleasedSnapshots evaluates the snapshots of each release with every command.
 func TestReleasedSnapshots(t *testing.T) {
@@ -111,6 +122,18 @@ func TestReleasedExtensions(t *testing.T) {
 		"348a035e/roll": {"runs show last": recoveryHint, "runs list": recoveryHint},
 		"58f0108c/roll": {"runs show last": "start a new roll", "runs list": "STOPPED"},
 		"b690fd4c/roll": {"runs show last": `"service-account-issuer":"https://10.5.0.50:6443"`, "runs list": "STOPPED"},
+		"10eacfd9/roll": {
+			"runs list":                    "PASS (follow-up needed)",
+			"runs show " + interruptedRoll: "Skipped: cp-4",
+			"runs show " + stoppedRoll:     "vipctl roll --continue " + stoppedRoll,
+			"runs show " + newAddressRoll:  "Expected: 10.5.0.60 has replaced 10.5.0.50 on cp-3",
+			"runs show " + failedRoll:      "The new image may already be installed",
+		},
+		"10eacfd9/runs": {
+			"runs show last":    "kubectl would have rejected the owner's certificate",
+			"runs analyze last": "match the report",
+			"doctor --from " + releases + "10eacfd9/snapshots/doctor-removed-vip.json": "cp-2 is in the election, but has no VIP finalizer",
+		},
 	} {
 		xdg.StateHome = t.TempDir()
 		if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS(releases+runs)); err != nil {
@@ -195,10 +218,12 @@ func TestReleasedMonitor(t *testing.T) {
 		Seconds                   float64
 		RevokedAfterSeconds       *float64 // set if the monitor moved the VIP
 		MovedByAgentAfterSeconds  *float64
+		NotRevoked                string
 	}
 	type summary struct {
 		AvailabilityPercent, WatchedSeconds float64
 		Outages                             []outage
+		Lost, Connections                   int // in periods of packet loss
 	}
 	round := func(value float64, decimals int) float64 {
 		return math.Round(value*math.Pow10(decimals)) / math.Pow10(decimals)
@@ -241,6 +266,12 @@ func TestReleasedMonitor(t *testing.T) {
 				{OldOwner: "cp-2", NewOwner: "cp-1", Cause: "silent", Seconds: 0.362, MovedByAgentAfterSeconds: new(0.362)},
 			}},
 		},
+		{
+			release: "10eacfd9",
+			want: summary{AvailabilityPercent: 59.1, WatchedSeconds: 35.432, Lost: 62, Connections: 212, Outages: []outage{
+				{OldOwner: "cp-1", NewOwner: "cp-1", Cause: "notServing", Seconds: 13.414, NotRevoked: "no standby node is serving the Kubernetes API"},
+			}},
+		},
 	} {
 		out, errs, code := vipctl(t, "monitor report -o json --since 36500d --state "+releases+tt.release+"/monitor")
 		if code != 0 || strings.Contains(errs, "error") {
@@ -254,14 +285,27 @@ func TestReleasedMonitor(t *testing.T) {
 		got := summary{AvailabilityPercent: round(*v.Availability*100, 1), WatchedSeconds: round(v.WatchedSeconds, 3)}
 		for _, o := range v.Outages {
 			entry := outage{OldOwner: o.OldOwner, NewOwner: o.NewOwner, Cause: string(o.Cause), Seconds: round(*o.Seconds, 3)}
-			entry.MovedByAgentAfterSeconds = o.MovedByAgentAfterSeconds
+			entry.MovedByAgentAfterSeconds, entry.NotRevoked = o.MovedByAgentAfterSeconds, o.NotRevoked
 			if o.RevokedAfterSeconds != nil {
 				entry.RevokedAfterSeconds = new(round(*o.RevokedAfterSeconds, 3))
 			}
 			got.Outages = append(got.Outages, entry)
 		}
+		for _, period := range v.Losses {
+			got.Lost, got.Connections = got.Lost+period.Lost, got.Connections+period.Connections
+		}
 		if diff := cmp.Diff(tt.want, got); diff != "" {
 			t.Errorf("%s: report (-want +got):\n%s", tt.release, diff)
 		}
+	}
+}
+
+func TestReleasedConfig(t *testing.T) {
+	cfg, err := config.Load(releases+"10eacfd9/config.yaml", config.Names{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p := cfg.Nodes["cp-3"].Power; len(cfg.VIPs) != 1 || p == nil || p.URL != "http://10.5.0.104" || filepath.Base(p.PasswordFile) != "bmc-password" {
+		t.Errorf("VIPs = %v, power controller of cp-3 = %+v; want one VIP, and a URL and a password file", cfg.VIPs, p)
 	}
 }

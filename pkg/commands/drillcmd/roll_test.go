@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -202,6 +203,42 @@ func TestReleasedRollKeepsItsObservedCalls(t *testing.T) {
 	})
 }
 
+func TestReleasedRollKeepsItsChanges(t *testing.T) {
+	type summary struct {
+		ID, Done, Left, Skipped string
+		HasSucceeded, HasEffect bool
+		Inputs, Calls           int
+	}
+	for _, tt := range []struct {
+		clusterID, node string
+		want            summary
+	}{
+		{"Zq-vrwFw4rOaC87ujssgws0JDc5sQaC3RDopZwV37JA=", "cp-2", summary{
+			ID: "01MBV5F7P68TNRE0RK818R46P5", Done: "cp-2", Left: "cp-3 cp-1", Skipped: "cp-4", HasSucceeded: true, HasEffect: true, Inputs: 1, Calls: 1,
+		}},
+		{"dG5vOisr9Q-2FuOiw8D3QKFhD9VztjAgT2Dq8vgHqEI=", "cp-1", summary{
+			ID: "01MBV5GJQF4YXAMZ0V16A4AGZG", Left: "cp-1 cp-2 cp-3", HasSucceeded: true, HasEffect: true, Inputs: 1, Calls: 1,
+		}},
+		{"YfrvRtnU3Sz0r2UvL9AgiH9X2-SXiWv1-d8L6JPQWKc=", "cp-2", summary{ID: "01MBV5JKTZARX3T558AAMRQG33", Left: "cp-2 cp-3 cp-1", Calls: 2}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
+			o := loadReleasedRoll(t, "10eacfd9", tt.clusterID)
+			change := cmp.Or(o.Record(tt.node).Change, &runstate.Change{})
+			got := summary{
+				ID: o.ID, Done: strings.Join(o.Done(), " "), Left: strings.Join(o.Left(), " "),
+				HasSucceeded: change.HasSucceeded, HasEffect: change.MayHaveChangedConfig(), Inputs: len(change.Inputs), Calls: len(change.Calls),
+			}
+			for _, skipped := range rollReport(o.Progress).Skipped {
+				got.Skipped += skipped.Node
+			}
+			if got != tt.want || !o.IsForAllNodes {
+				t.Errorf("roll = %+v, for all nodes: %t; want %+v for all nodes", got, o.IsForAllNodes, tt.want)
+			}
+		})
+	}
+}
+
 // A continued roll can prompt before its first node.
 func TestDeclinedRollPrintsTheRepairWithoutAnOutcome(t *testing.T) {
 	defer func(home string) { xdg.StateHome = home }(xdg.StateHome)
@@ -229,9 +266,11 @@ func TestDeclinedRollPrintsTheRepairWithoutAnOutcome(t *testing.T) {
 func loadReleasedRoll(t *testing.T, release, clusterID string) *rollOptions {
 	t.Helper()
 	xdg.StateHome = t.TempDir()
-	if err := os.CopyFS(filepath.Join(xdg.StateHome, "vipctl", "runs"), os.DirFS("../testdata/releases/"+release+"/roll")); err != nil {
+	runsDirectory := filepath.Join(xdg.StateHome, "vipctl", "runs")
+	if err := os.CopyFS(runsDirectory, os.DirFS("../testdata/releases/"+release+"/roll")); err != nil {
 		t.Fatal(err)
 	}
+	replaceWorkingDirectories(t, runsDirectory)
 	h, clusterInfo := newHarness(t), clusterres.NewInfo()
 	clusterInfo.TypedSpec().ClusterID = clusterID
 	for _, n := range h.SetUpCluster() {
@@ -243,6 +282,22 @@ func loadReleasedRoll(t *testing.T, release, clusterID string) *rollOptions {
 		t.Fatalf("%s: loadProgress() = %v", release, err)
 	}
 	return o
+}
+
+// replaceWorkingDirectories gives each saved roll a working directory that exists on this machine, as --continue requires.
+func replaceWorkingDirectories(t *testing.T, runsDirectory string) {
+	t.Helper()
+	files, _ := filepath.Glob(filepath.Join(runsDirectory, "*", "roll.json"))
+	field := regexp.MustCompile(`"directory": ".*"`)
+	for _, file := range files {
+		data, err := os.ReadFile(file)
+		if err == nil {
+			err = os.WriteFile(file, field.ReplaceAllLiteral(data, fmt.Appendf(nil, `"directory": %q`, t.TempDir())), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 func TestUndoIsInTheFixOfOnlyOneProblem(t *testing.T) {
