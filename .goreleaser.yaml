@@ -3,8 +3,8 @@ version: 2
 project_name: vipctl
 
 env:
-  # The Go toolchain for releases. .ci/run reads this line and fails if the version has a known vulnerability.
-  - GOTOOLCHAIN=go1.27.3
+  # The release workflow sets RELEASE_GO to the result of hack/release-go. Other builds follow go.mod.
+  - GOTOOLCHAIN={{ envOrDefault "RELEASE_GO" "auto" }}
 
 before:
   hooks:
@@ -164,7 +164,7 @@ release:
     - glob: dist/scoop/vipctl.json
   # The instructions precede the changelog, because GitHub truncates release notes at 125,000 characters.
   header: |
-    To check what you downloaded:
+    Built with {{ .Env.RELEASE_GO }}. To check what you downloaded:
 
     ```
     sha256sum --check --ignore-missing checksums.txt

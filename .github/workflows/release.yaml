@@ -47,6 +47,11 @@ jobs:
           fetch-depth: 0 # the changelog needs the history since the previous tag
       - name: Select the registry of the repository's owner
         run: echo "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >>"$GITHUB_ENV"
+      - name: Select the newest patch of Go
+        run: |
+          toolchain=$(hack/release-go)
+          echo "RELEASE_GO=$toolchain" | tee -a "$GITHUB_ENV"
+      - run: .ci/run --vulnerabilities
       - name: Publish the images and pin the agent manifest
         env:
           GITHUB_TOKEN: ${{ github.token }}

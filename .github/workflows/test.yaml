@@ -27,7 +27,6 @@ jobs:
           cache-dependency-path: |
             **/go.sum
             .ci/*
-            .goreleaser.yaml
       - name: Allow unprivileged user namespaces for the lab
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run --${{ matrix.job }}

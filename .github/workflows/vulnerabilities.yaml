@@ -16,8 +16,4 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - name: Scan vipctl and the release Go toolchain
-        run: |
-          GOTOOLCHAIN=$(sed -n 's/^ *- GOTOOLCHAIN=//p' .goreleaser.yaml)
-          export GOTOOLCHAIN
-          go run "$(sed -n 's/^readonly govulncheck=//p' .ci/run)" ./...
+      - run: .ci/run --vulnerabilities
