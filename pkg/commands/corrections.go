@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/vipctl/vipctl/internal/backup"
 	"github.com/vipctl/vipctl/internal/health/safety"
 	"github.com/vipctl/vipctl/internal/util/text"
 	"github.com/vipctl/vipctl/internal/util/typo"
@@ -21,7 +22,8 @@ var (
 	correctedCommands = []string{"owner", "etcd", "doctor", "status", "failover-test", "runs"}
 	queryVerbs        = []string{"status", "members", "alarm", "health", "get", "list", "ls", "show"}
 	talosctlEtcdVerbs = []string{"defrag", "forfeit-leadership", "leave", "remove-member"}
-	backupVerbs       = []string{"backup", "snapshot", "restore"}
+	backupVerbs       = []string{"backup", "snapshot"}
+	restoreVerbs      = []string{"restore", "recover"}
 )
 
 // addCorrections makes commands suggest the intended command line when they reject an argument.
@@ -36,6 +38,9 @@ func addCorrections(root *cobra.Command) {
 			}
 			if name == "etcd" && slices.Contains(talosctlEtcdVerbs, args[0]) {
 				return usererr.WithCommandHint(err, "that is a talosctl command", "talosctl etcd "+args[0]+" --help")
+			}
+			if name == "etcd" && typo.Closest(args[0], restoreVerbs) != "" {
+				return usererr.WithHint(err, "a restore takes several steps. See %s#restore-a-healthy-cluster", backup.Guide)
 			}
 			if corrected, ok := correctArgs(cmd, args); ok {
 				return usererr.WithCommandHint(err, "did you mean", formatCommandLine(cmd, corrected))
