@@ -42,9 +42,8 @@ require (
 	github.com/siderolabs/go-loadbalancer v0.5.0
 	github.com/siderolabs/grpc-proxy v0.5.2
 	github.com/siderolabs/protoenc v0.2.4
-	// v1.14.1 requires cosi-project/runtime v1.16.3, which could not be downloaded. Substituting
-	// another version takes a replace directive, which breaks "go install". The v1.13 client also
-	// works with later Talos releases, and hack/talos-data supplies the 1.14 schema for lint.
+	// The v1.13 client also works with later Talos releases, and hack/talos-data supplies their schema
+	// for lint. An upgrade must build without a replace directive, which would break "go install".
 	github.com/siderolabs/talos/pkg/machinery v1.13.9
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.1.0

@@ -1,7 +1,7 @@
 # This workflow has not run yet. Its scripts were tested against the lab.
 #
-# It detects data that a new Talos release withholds from os:reader. The Talos releases are not pinned, so the release
-# workflow must not depend on this workflow.
+# It detects data that a new Talos release withholds from os:reader. hack/real-talos/compare-roles lists the known
+# differences. The Talos releases are not pinned, so the release workflow must not depend on this workflow.
 name: newest Talos
 on:
   schedule:

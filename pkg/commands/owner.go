@@ -61,6 +61,7 @@ logs, oldest first. Logs from earlier boots require the os:admin role and Talos
 		Example: `  vipctl owner
   vipctl owner -o wide
   vipctl owner -o name
+  vipctl owner -o jsonpath='{.vips[0].owner}'
   vipctl owner -o json --vip 10.5.0.50
   vipctl owner --election
   vipctl owner --save snapshot.json

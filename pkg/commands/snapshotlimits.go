@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The limits of a snapshot file are listed in docs/reference.md. The size alone does not bound memory, because an
+// These limits apply to a snapshot file. The size alone does not bound memory, because an
 // empty node takes 3 bytes in the file and kilobytes in memory.
 const (
 	// maxSnapshotSize is in bytes. A snapshot needs about 10 KiB per control plane node, and 300 bytes per

@@ -41,7 +41,7 @@ func TestDocumentedLabRuns(t *testing.T) {
 			shell.Path, shell.Args[0] = "/bin/sh", "sh"
 			shell.Env = append(shell.Env, "PATH="+bin+":"+os.Getenv("PATH"))
 			r := e2etest.RunCommand(t, shell)
-			if r.Code != 0 || matchOutput(p.output, r.Stdout+r.Stderr, []string{"cp-1", "cp-2", "cp-3"}) != nil {
+			if r.Code != 0 || (p.isTranscript && matchOutput(p.output, r.Stdout+r.Stderr, []string{"cp-1", "cp-2", "cp-3"}) != nil) {
 				t.Errorf("%s has %q, and below it %s\n%s", p.where, p.line, p.output, r)
 			}
 		}

@@ -31,7 +31,6 @@ var skippedCommands = []struct{ line, why string }{
 	{"git clone ", "needs GitHub"},
 	{"go run ./cmd/vipctl lab run ", "TestDocumentedLabRuns, without the compiler"},
 	{"docker run ", "needs Docker"},
-	{"hack/real-talos/run ", "needs KVM and the internet"},
 	{"go test ", "runs this"},
 	{".ci/run", "runs this"},
 	{"vipctl lab up ", "TestLabStaysUp, with a name"},
@@ -179,7 +178,7 @@ func checkInvocations(t *testing.T, p documentedCommand) {
 // TestProceduresAreTranscripts checks that TestGuides runs every command of the guides to the most dangerous tasks.
 func TestProceduresAreTranscripts(t *testing.T) {
 	unsupportedByLab := []string{
-		"talosctl -n 10.5.0.2 upgrade-k8s --to VERSION\n",                     // the lab has no Kubernetes manifests
+		"talosctl -n 10.5.0.2 -e 10.5.0.2 upgrade-k8s --to VERSION\n",         // the lab has no Kubernetes manifests
 		"talosctl -n 10.5.0.2 apply-config --insecure --file 10.5.0.2.yaml\n", // a wiped lab node keeps its configuration
 	}
 	for _, page := range procedureGuides {
@@ -255,12 +254,18 @@ func TestReferencedPagesExist(t *testing.T) {
 // rules and alerts use their IDs, which other tests keep stable.
 func TestReleasedLinksResolve(t *testing.T) {
 	for page, headings := range map[string][]string{
-		"alerts": nil, "architecture": nil, "checks": nil, "lint": nil, "measurements": nil, "monitor": nil, "power": nil,
-		"reference": nil, "releases": nil, "roll": nil, "vip": nil,
-		"recovery": {"restore-from-a-snapshot"},
-		"drills":   {"blockers"},
-		"failover": {"install-the-agent", "reset-stale-connections", "close-connections-to-a-dead-node"},
-		"security": {"redaction"},
+		"agent-reference": nil, "alerts": nil, "architecture": nil, "checks": nil, "lint": nil, "measurements": nil, "monitor": nil,
+		"monitor-reference": nil, "power": nil, "releases": nil,
+		"backups":   {"restore-a-healthy-cluster"},
+		"diagnose":  {"find-problems"},
+		"drills":    {"blockers"},
+		"failover":  {"install-the-agent", "reset-stale-connections", "close-connections-to-a-dead-node"},
+		"recovery":  {"restore-from-a-snapshot", "choose-between-two-clusters"},
+		"reference": {"configuration-file", "sources-of-the-owner"},
+		"roll":      {"upgrade-kubernetes"},
+		"safety":    {"blockers"},
+		"security":  {"redaction"},
+		"vip":       {"change-the-address", "move-from-kube-vip"},
 	} {
 		found := anchors(readRepoFile(t, "docs/"+page+".md"))
 		for _, heading := range headings {

@@ -39,6 +39,9 @@ var query = regexp.MustCompile(`^vipctl (owner|etcd|doctor|can-i|power status|mo
 // queryLimit is how long a query may take to show the documented state. Only a hang should reach this limit.
 const queryLimit = 5 * time.Minute
 
+// slowPass is the result of a drill on a busy machine. TestTiming rejects it.
+const slowPass = "PASS (slow)"
+
 // testDirectory matches the directory in which the commands run.
 var testDirectory = regexp.MustCompile(`/\S*/Test[^/]*/\d+`)
 
@@ -192,7 +195,14 @@ func (s step) check(lab *e2etest.Lab, setUp string) {
 		// The options make each command of a loop or pipeline count. One stream keeps the order that a terminal shows.
 		r := lab.Run("bash", "-e", "-o", "pipefail", "-c", setUp+"exec 2>&1; "+s.line)
 		output := strings.ReplaceAll(testDirectory.ReplaceAllString(r.Stdout, "/root"), lab.Name, "prod")
-		err := matchOutput(s.output, output, runningControlPlanes(lab))
+		if strings.Contains(output, slowPass) {
+			testenv.TimingErrorf(t, "%s: %s: a drill was slower than documented\n%s", s.where, s.line, output)
+			output = strings.ReplaceAll(output, slowPass, "PASS")
+		}
+		var err error
+		if s.isTranscript {
+			err = matchOutput(s.output, output, runningControlPlanes(lab))
+		}
 		if r.Code != s.exitCode {
 			err = errors.Join(err, fmt.Errorf("exit code %d; want %d", r.Code, s.exitCode))
 		}

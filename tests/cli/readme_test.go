@@ -20,15 +20,18 @@ func readRepoFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-func TestREADMEHasEveryPage(t *testing.T) {
+// The README lists the guides, and docs/reference.md the other pages.
+func TestEveryPageIsInAnIndex(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("%d pages, %v", len(pages), err)
 	}
-	readme := readRepoFile(t, "README.md")
+	_, guides, _ := strings.Cut(readRepoFile(t, "README.md"), "\n## Documentation\n")
+	references, _, _ := strings.Cut(readRepoFile(t, "docs/reference.md"), "\n## ")
 	for _, path := range pages {
-		if row := "](docs/" + filepath.Base(path) + ") |"; !strings.Contains(readme, row) {
-			t.Errorf("its table has no row with %q", row)
+		name := filepath.Base(path)
+		if !strings.Contains(guides, "](docs/"+name+")") && !strings.Contains(references, "]("+name+")") {
+			t.Errorf("no index links to %s", name)
 		}
 	}
 }

@@ -4,6 +4,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -12,89 +13,123 @@ import (
 )
 
 const (
-	durationPattern = `(at most )?\b([\d.]+-)?([\d.]+(ms|[smhd]))+\b( ±[\d.]+s)?`
-	sizePattern     = `[\d.]+ [KM]iB`
+	timePattern     = `(?:\d{4}-\d\d-\d\d )?\d\d:\d\d:\d\d|\d{8}T\d{6}Z`
+	durationPattern = `(?:[\d.]+(?:ms|[smhd]))+`
+	downtimePattern = `at most [\d.]+s|[\d.]+(?:-[\d.]+)?s(?: ±[\d.]+s)?`
+	sizePattern     = `[\d.]+ [KM]iB|\d+ bytes`
 )
 
-// varyingValues lists the values that differ between runs, each with its placeholder.
+// varyingValues lists the documented values that differ between runs. Any other text must be exact, including any other
+// duration, such as a limit.
 var varyingValues = []struct {
-	pattern     *regexp.Regexp
-	placeholder string
+	name       string
+	documented string // its group is the value
+	actual     string
 }{
-	{regexp.MustCompile(`(\d{4}-\d\d-\d\d )?\d\d:\d\d:\d\d|\d{8}T\d{6}Z`), "TIME"},
-	{regexp.MustCompile(durationPattern), "DURATION"},
-	{regexp.MustCompile(`(none|DURATION) PASS( \(slow\))?`), "DURATION PASS"},
-	{regexp.MustCompile(`\d+ ` + sizePattern), "REVISION SIZE"},
-	{regexp.MustCompile(sizePattern + `|\d+ bytes`), "SIZE"},
-	{regexp.MustCompile(`(-rev|revision |total keys |total size )\d+`), "${1}NUMBER"},
-	{regexp.MustCompile(`hash [0-9a-f]+`), "hash HASH"},
+	{"TIME", `(` + timePattern + `)`, timePattern},
+	{"DOWNTIME", `([\d.]+s ±[\d.]+s|at most \d+\.\d\ds)`, downtimePattern},
+	{"PREDICTION", `([\d.]+-[\d.]+s)\b`, downtimePattern}, // depends on the lease, which the tests shorten
+	{"ELAPSED", `^(?:cp-\d v1\..* v1\.\S+|\S+ Active) (` + durationPattern + `)`, durationPattern},
+	{"NUMBER", `(\d+) [\d.]+ [KM]iB`, `\d+`}, // a revision
+	{"NUMBER", `(?:-rev|revision |total keys |total size )(\d+)`, `\d+`},
+	{"SIZE", `(` + sizePattern + `)`, sizePattern},
+	{"HASH", `hash ([0-9a-f]+)`, `[0-9a-f]+`},
 	// If the second drill cuts the etcd leader's power, either other node can win, including the first drill's target.
-	{regexp.MustCompile(`^(2 hard .* ->) cp-\d`), "$1 NODE"},
-	{regexp.MustCompile(`cp-\d acquired`), "NODE acquired"},
+	{"NODE", `^2 hard .* -> (cp-\d)`, `cp-\d`},
+	{"NODE", `(cp-\d) acquired`, `cp-\d`},
 }
 
-// electedLine matches the normalized lines whose nodes depend on an election. The nodes of all other lines must be exact.
+// ellipsis omits lines if it stands alone, and otherwise the rest of its line.
+const ellipsis = "..."
+
+// problemLine matches the lines that a transcript must not omit.
+var problemLine = regexp.MustCompile(`^([\d:]{8} )?(FAIL|WARN|warning:|error:|New problem:) `)
+
+// electedLine matches the documented lines whose nodes depend on an election. The nodes of all other lines must be exact.
 var electedLine = regexp.MustCompile(strings.Join([]string{
 	`^cp-\d$|^[\d.]+$`, // the leader or the owner, for a script
 	`^[\d.]+ cp-\d eth0 |^OK VIP |owned by|` + nodeRow.String(),
 	`next in line|^\d cp-\d (owner|next|waiting) |crashes now`,
-	`^This will reboot|power to cp-|cp-\d ->|lost power`,                        // drills
-	`, then cp-|Node order|goes last|Running the command|is done\.|^cp-\d v1\.`, // rolls
-	`^cp-\d REVISION|backups/etcd-`,                                             // a backup can come from any member
+	`^This will reboot|power to cp-|cp-\d ->|lost power`,                                         // drills
+	`, then cp-|Node order|goes last|Running the command|rejects existing|is done\.|^cp-\d v1\.`, // rolls
+	`^cp-\d <NUMBER>|backups/etcd-`,                                                              // a backup can come from any member
 }, "|"))
 
 // nodeRow matches a row of the tables of "owner" and "etcd", which are sorted by node.
 var nodeRow = regexp.MustCompile(`^cp-\d ([\d.]+ (yes|no)|leader|follower) `)
 
-// normalizeLines returns the lines of text that have content, with single spaces and without the values that vary.
+// normalizeLines returns the lines of text that have content, with single spaces.
 func normalizeLines(text string) (lines []string) {
 	for line := range strings.Lines(text) {
-		line = strings.Join(strings.Fields(line), " ")
-		for _, value := range varyingValues {
-			line = value.pattern.ReplaceAllString(line, value.placeholder)
-		}
-		if line != "" && line != "..." {
-			lines = append(lines, line)
+		if words := strings.Fields(line); len(words) > 0 {
+			lines = append(lines, strings.Join(words, " "))
 		}
 	}
 	return lines
 }
 
-// matchOutput returns an error unless output has the documented lines in order. The candidates, such as "cp-1", may
+// withPlaceholders replaces the varying values of a documented line with their names, as in "<TIME>".
+func withPlaceholders(line string) string {
+	for _, value := range varyingValues {
+		for _, m := range slices.Backward(regexp.MustCompile(value.documented).FindAllStringSubmatchIndex(line, -1)) {
+			line = line[:m[2]] + "<" + value.name + ">" + line[m[3]:]
+		}
+	}
+	return line
+}
+
+// matchesLine reports whether a documented line with placeholders describes a line of the output.
+func matchesLine(documented, line string) bool {
+	documented, isCut := strings.CutSuffix(documented, " "+ellipsis)
+	pattern := regexp.QuoteMeta(documented)
+	for _, value := range varyingValues {
+		pattern = strings.ReplaceAll(pattern, "<"+value.name+">", "(?:"+value.actual+")")
+	}
+	if isCut {
+		pattern += `( .*)?`
+	}
+	return regexp.MustCompile("^" + pattern + "$").MatchString(line)
+}
+
+// matchOutput returns an error unless output consists of the documented lines. The candidates, such as "cp-1", may
 // trade places in the lines that depend on an election, but in the same way in each line.
 func matchOutput(documented, output string, candidates []string) error {
-	want, got := normalizeLines(documented), strings.Join(normalizeLines(output), "\n")
+	want, got := normalizeLines(documented), normalizeLines(output)
+	for i := range want {
+		want[i] = withPlaceholders(want[i])
+	}
 	best := 0
 	for _, elected := range permutations(candidates) {
 		best = max(best, countMatchingLines(renameElected(want, candidates, elected), got))
 	}
-	if best < len(want) {
-		return fmt.Errorf("the documented line %q is missing or out of order", want[best])
+	switch {
+	case best < len(want):
+		return fmt.Errorf("the documented line %q is missing, or follows a line that the transcript omits", want[best])
+	case best == len(want):
+		return errors.New(`the transcript omits the end of the output, and "..." cannot omit a problem`)
+	default:
+		return nil
 	}
-	return nil
 }
 
-// countMatchingLines returns how many of the first documented lines match. The documentation may omit and wrap lines,
-// and cut a line short with "...".
-func countMatchingLines(documented []string, output string) int {
-	const wrapOrLaterLine = `( |\n(.*\n)*)`
-	pattern := `(?m)^`
-	for i, line := range documented {
-		line, isCut := strings.CutSuffix(line, " ...")
-		pattern += regexp.QuoteMeta(line)
-		if isCut {
-			pattern += `( .*)?`
+// countMatchingLines returns how many of the first documented lines match, plus one if the output ends with the last.
+func countMatchingLines(documented, output []string) int {
+	switch {
+	case len(documented) == 0 && len(output) == 0:
+		return 1
+	case len(documented) == 0:
+		return 0
+	case documented[0] == ellipsis:
+		count := 1 + countMatchingLines(documented[1:], output)
+		if len(output) > 0 && !problemLine.MatchString(output[0]) {
+			count = max(count, countMatchingLines(documented, output[1:]))
 		}
-		end := `( |$)`
-		if i == len(documented)-1 {
-			end = `$`
-		}
-		if !regexp.MustCompile(pattern + end).MatchString(output) {
-			return i
-		}
-		pattern += wrapOrLaterLine
+		return count
+	case len(output) > 0 && matchesLine(documented[0], output[0]):
+		return 1 + countMatchingLines(documented[1:], output[1:])
+	default:
+		return 0
 	}
-	return len(documented)
 }
 
 // renameElected replaces the hostname and address of from[i] with those of to[i] in the lines that depend on an election.
@@ -139,14 +174,24 @@ func TestMatchOutput(t *testing.T) {
 		name, documented, output string
 		want                     bool
 	}{
-		{"omitted and wrapped lines", "a b\n  c\n...\ne", "first\na  b c\nd\ne\nlast\n", true},
+		{"omitted lines", "...\na b\n...\ne\n...", "first\na  b\nc\nd\ne\n", true},
 		{"line that is cut short", "a b ...", "a b c", true},
-		{"times", "09:38:46 took 62.4s ±0.3s of 61.8-65.5s", "14:00:01 took at most 0.1s of 1m5s", true},
+		{"measured times", "09:38:46 took 62.4s ±0.3s of 61.8-65.5s", "14:00:01 took at most 0.1s of 6.8-10.5s", true},
 		{"revision and size", "Valid 43 84.0 KiB a-rev43", "Valid 7 0.1 MiB a-rev7", true},
-		{"slow machine", "none PASS", "2.1s ±1s PASS (slow)", true},
 		{"another owner", owners, "cp-1 10.5.0.2 no Reachable\ncp-2 10.5.0.3 yes Reachable", true},
 		{"another failover", "cp-1 -> cp-2", "cp-3 -> cp-1", true},
 
+		{"constant duration", "retrying for 2m", "retrying for 5m", false},
+		{"constant prediction", "at most 0.09s at most 1s PASS", "at most 0.09s at most 3s PASS", false},
+		{"downtime instead of none", "none PASS", "2.1s ±1s PASS", false},
+		{"slow drill", "at most 0.09s PASS", "2.1s ±1s PASS (slow)", false},
+		{"unmarked omission", "a\nc", "a\nb\nc", false},
+		{"unmarked omission at the start", "b", "a\nb", false},
+		{"unmarked omission at the end", "a", "a\nb", false},
+		{"output of a silent command", "", "a", false},
+		{"omitted warning", "a\n...\nc", "a\nwarning: b\nc", false},
+		{"omitted warning of a roll", "...\nc", "09:38:46 warning: b\nc", false},
+		{"omitted check", "OK Nodes\n...", "OK Nodes\nWARN etcd", false},
 		{"count", "2/3 healthy", "3/3 healthy", false},
 		{"version", "cp-1 v1.14.5 PASS", "cp-1 v1.14.6 PASS", false},
 		{"port", "endpoint: https://10.5.0.2:6443", "endpoint: https://10.5.0.2:443", false},
@@ -158,7 +203,7 @@ func TestMatchOutput(t *testing.T) {
 		{"two nodes for one", "Cutting power to cp-1\nRestoring power to cp-1", "Cutting power to cp-2\nRestoring power to cp-3", false},
 		{"one node for two", "cp-1 -> cp-2", "cp-3 -> cp-3", false},
 		{"order", "a\nb", "b\na", false},
-		{"start of a line", "1s PASS\nend", "1s PASS (new problems)\nend", false},
+		{"start of a line", "1s PASS\n...", "1s PASS (new problems)\nend", false},
 		{"start of the last line", "1s PASS", "1s PASS (new problems)", false},
 		{"end of a line", "ready", "not ready", false},
 	} {

@@ -50,7 +50,7 @@ func readUpgradeGuide(l *e2etest.Lab) upgradeGuide {
 // varyingValue matches the times, durations and nodes in the monitor's output.
 var varyingValue = regexp.MustCompile(`\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d|(at most )?\b[\d.]+s\b( ±[\d.]+s)?|cp-\d`)
 
-// TestKubernetesUpgrade follows the guide, and logs the figure for docs/measurements.md. The lab cannot run upgrade-k8s. Like
+// TestKubernetesUpgrade follows the guide, and logs the longest outage. The lab cannot run upgrade-k8s. Like
 // that command, the test changes one kube-apiserver at a time, and waits for its new pod. Each restart hits the VIP owner,
 // which is the worst case.
 func TestKubernetesUpgrade(t *testing.T) {

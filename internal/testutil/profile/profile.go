@@ -1,6 +1,12 @@
 // Package profile lists the ways in which a working cluster differs from the default lab, for tests only.
 //
 // Two properties must hold for every profile: a profile alone never blocks a command, and a profile never hides a fault.
+//
+// To add a profile, add a row to All. Its function runs after the fault, and must produce the snapshot that vipctl would
+// collect. tests/invariants/profiles_test.go must also build the profile in the lab, or state why the lab cannot.
+//
+// To add a fault, add a row in faults.go. If a profile makes a fault invisible or harmless, add an exception that names the
+// pair, the commands and the reason. An exception that no longer applies fails the test.
 package profile
 
 import (

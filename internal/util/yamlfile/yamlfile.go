@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// The limits are listed in docs/reference.md. A talosconfig or kubeconfig context has about 30 values.
+// These limits bound the time and memory of parsing. A talosconfig or kubeconfig context has about 30 values.
 const (
 	maxValues = 250_000 // keys, scalars, lists and mappings, after aliases are expanded
 	maxText   = 16 << 20
