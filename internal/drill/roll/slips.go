@@ -12,8 +12,9 @@ import (
 const kubernetesUpgradeGuide = "https://github.com/vipctl/vipctl/blob/main/docs/roll.md#upgrade-kubernetes"
 
 // KubernetesUpgradeHint returns the advice for a roll of talosctl upgrade-k8s.
+// That command needs a node as its endpoint, because a move of the VIP would break its connection (siderolabs/talos#6796).
 func KubernetesUpgradeHint(renderer remedy.Renderer) string {
-	upgrade := remedy.Command("talosctl -n NODE upgrade-k8s --to VERSION").After(remedy.Command("vipctl can-i reboot --wait 5m"))
+	upgrade := remedy.Command("talosctl -n NODE -e NODE upgrade-k8s --to VERSION").After(remedy.Command("vipctl can-i reboot --wait 5m"))
 	return "upgrade-k8s updates every node itself, so run it once without a roll. To keep the VIP up, first start a monitor (see " +
 		kubernetesUpgradeGuide + "): " + renderer.Line(upgrade)
 }

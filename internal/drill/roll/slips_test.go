@@ -32,6 +32,7 @@ func TestPlanWarnsOfSlips(t *testing.T) {
 		"talosctl -n {} reset --reboot --system-labels-to-wipe STATE,EPHEMERAL": "does not return",
 		"talosctl -n {} reset --reboot --system-labels-to-wipe EPHEMERAL":       "",
 		"talosctl -n {} upgrade-k8s":                                            "without a roll",
+		"talosctl -n {} upgrade-k8s --to 1.36.0":                                "-n NODE -e NODE upgrade-k8s",
 		"task reboot":                                                           "needs --nodes",
 		"task reboot NODE={}":                                                   "",
 		reboot:                                                                  "",
