@@ -69,7 +69,7 @@ func verifyRequests(l *e2etest.Lab, requests []*e2etest.ClientRequest) (lost tim
 	const slowRequest = 900 * time.Millisecond // a SYN is retransmitted after 1s
 	between := func(kind truth.Kind) []truth.Event { return l.EventsBetween(kind, requests[0].Sent, truth.Now()) }
 	releases, patches, responses := between(truth.AddressRemoved), between(truth.ConfigApplied), between(truth.Answered)
-	for _, r := range requests {
+	for i, r := range requests {
 		overlapsMove := func(release truth.Event) bool {
 			wasPatched := slices.ContainsFunc(patches, func(e truth.Event) bool { return e.Node == release.Node && e.At < r.Done })
 			hadMoved := slices.ContainsFunc(responses, func(e truth.Event) bool { return e.At > release.At && e.At < r.Sent })
@@ -78,7 +78,7 @@ func verifyRequests(l *e2etest.Lab, requests []*e2etest.ClientRequest) (lost tim
 		switch {
 		case r.Error == "" && r.Done-r.Sent < slowRequest:
 		case slices.ContainsFunc(releases, overlapsMove):
-			lost += e2etest.ClientInterval
+			lost += requests[min(i+1, len(requests)-1)].Sent - r.Sent
 		case r.Error == "":
 			lost += r.Done - r.Sent
 		default:

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"k8s.io/client-go/rest"
@@ -24,8 +25,13 @@ import (
 // clientProgram runs a shell command beside a client of the kubeconfig, and prints a ClientReport.
 const clientProgram = "with-client"
 
-// ClientInterval is the time between two requests of that client.
-const ClientInterval = 20 * time.Millisecond
+// The client slows down while its requests pile up. Each one costs a TLS handshake, so a fixed rate can overload a busy machine
+// until every request times out. It never pauses, because the pending requests may hang on a former VIP owner.
+const (
+	clientInterval     = 20 * time.Millisecond
+	slowClientInterval = 200 * time.Millisecond
+	maxPendingRequests = 5 // at clientInterval
+)
 
 // ClientReport is the experience of a client that verifies certificates, as kubectl does.
 type ClientReport struct {
@@ -78,16 +84,23 @@ func runBesideClient() int {
 	var (
 		report  ClientReport
 		pending sync.WaitGroup
+		count   atomic.Int32 // of pending requests
 	)
 	for isRunning := true; isRunning; {
+		interval := clientInterval
+		if count.Load() > maxPendingRequests {
+			interval = slowClientInterval
+		}
 		select {
 		case <-done:
 			isRunning = false
-		case <-time.After(ClientInterval):
+		case <-time.After(interval):
 		}
 		r := &ClientRequest{Sent: truth.Now()}
 		report.Requests = append(report.Requests, r)
+		count.Add(1)
 		pending.Go(func() {
+			defer count.Add(-1)
 			if err := requestReadyz(os.Args[1]); err != nil {
 				r.Error = err.Error()
 			}
