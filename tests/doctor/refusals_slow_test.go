@@ -29,7 +29,7 @@ func TestRefusalsLeadToTheDrill(t *testing.T) {
 			in, _ := placeholders(o.Lab)
 			o.Fault("inject", strings.Fields(in.Replace(x.fault))...)
 			defer o.Fault("undo", "--all")
-			problem := firstProblem(o.Lab, x.truncateAfter, x.checkID)
+			problem := firstProblem(o.Lab, x.waitFor, x.checkID)
 
 			if r := o.RunVipctl(drill...); r.Code == 0 || !hintThenOverride.MatchString(r.Stderr) {
 				t.Fatalf("want a refusal that ends with the command that has the fix\n%s", r)

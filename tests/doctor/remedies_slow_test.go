@@ -24,12 +24,12 @@ var update = flag.Bool("update", false, "rewrite pkg/lab/faults.md")
 
 // faultCase is a lab fault and the diagnosis that doctor must produce.
 type faultCase struct {
-	fault         string // OWNER is the VIP owner, and NODE is a node that is neither the owner nor the etcd leader
-	trigger       string // an optional talosctl command that triggers the symptom
-	checkID       string // the check ID of the first problem, or "" if the fault is undetectable
-	edit          string // the sed script that does what the fix describes, if the fix opens an editor
-	reason        string // why the fault is undetectable, or why the suggested commands do not fix it
-	truncateAfter string // where to cut off the documented message, if the rest varies between runs
+	fault   string // OWNER is the VIP owner, and NODE is a node that is neither the owner nor the etcd leader
+	trigger string // an optional talosctl command that triggers the symptom
+	checkID string // the check ID of the first problem, or "" if the fault is undetectable
+	edit    string // the sed script that does what the fix describes, if the fix opens an editor
+	reason  string // why the fault is undetectable, or why the suggested commands do not fix it
+	waitFor string // text of the first problem once the fault has taken effect; the documented message ends there
 }
 
 var faultCases = []faultCase{
@@ -51,61 +51,61 @@ var faultCases = []faultCase{
 	{fault: "etcd-kill NODE --hold", checkID: "etcd-voters-healthy", reason: "the lab keeps etcd down"},
 	{fault: "etcd-nospace NODE", checkID: "etcd-alarms"},
 	{fault: "learner NODE", checkID: "etcd-learners"},
-	{fault: "learner-stuck NODE", checkID: "etcd-learners", reason: "unblock etcd peer traffic", truncateAfter: "is not catching up"},
-	{fault: "member-removed NODE", checkID: "etcd-members-agree"},
-	{fault: "own-etcd NODE", checkID: "etcd-members-agree"},
+	{fault: "learner-stuck NODE", checkID: "etcd-learners", reason: "unblock etcd peer traffic", waitFor: "is not catching up"},
+	{fault: "member-removed NODE", checkID: "etcd-members-agree", waitFor: "was removed from etcd"},
+	{fault: "own-etcd NODE", checkID: "etcd-members-agree", waitFor: "has the data of another etcd cluster"},
 	{fault: "etcd-peer-address NODE", checkID: "etcd-peer-addresses"},
-	{fault: "new-address NODE", checkID: "kubelet-runs", reason: "restore the address", truncateAfter: "uses the wrong node IP"},
+	{fault: "new-address NODE", checkID: "kubelet-runs", reason: "restore the address", waitFor: "uses the wrong node IP"},
 	{fault: "etcd-peer-vip NODE", checkID: "etcd-not-on-vip", reason: "change the configuration"},
 	{fault: "node-ip-vip NODE", checkID: "node-ip-not-vip", reason: "change the configuration"},
 	{fault: "duplicate-hostname NODE", checkID: "hostnames-differ", edit: `s/hostname: cp-./hostname: NODE/`},
 	{
-		fault:         "no-time-server NODE",
-		trigger:       "reboot --wait=false",
-		checkID:       "nodes-up",
-		reason:        "restore access to a time server",
-		truncateAfter: "is waiting for time sync",
+		fault:   "no-time-server NODE",
+		trigger: "reboot --wait=false",
+		checkID: "nodes-up",
+		reason:  "restore access to a time server",
+		waitFor: "is waiting for time sync",
 	},
 	{
-		fault:         "wrong-link NODE",
-		checkID:       "vip-campaigns",
-		reason:        "change the configuration",
-		truncateAfter: "is not in the election for 10.5.0.50",
+		fault:   "wrong-link NODE",
+		checkID: "vip-campaigns",
+		reason:  "change the configuration",
+		waitFor: "is not in the election for 10.5.0.50",
 	},
 	{fault: "clock-skew NODE --offset 90s", checkID: "clocks-agree", reason: "set the clock"},
 	{
-		fault:         "api-hang NODE",
-		checkID:       "nodes-answer",
-		reason:        "check the node's console",
-		truncateAfter: "is not responding",
+		fault:   "api-hang NODE",
+		checkID: "nodes-answer",
+		reason:  "check the node's console",
+		waitFor: "is not responding",
 	}, // a single run can report packet loss instead
 	{fault: "api-refuse NODE", checkID: "nodes-answer", reason: "check the node's console"},
-	{fault: "api-garbage NODE", checkID: "nodes-answer", reason: "check the node's console", truncateAfter: "not a Talos API"},
+	{fault: "api-garbage NODE", checkID: "nodes-answer", reason: "check the node's console", waitFor: "not a Talos API"},
 	{fault: "api-drip NODE", checkID: "nodes-answer", reason: "check the node's console"},
-	{fault: "api-oversize NODE", checkID: "nodes-up", reason: "check the node's logs", truncateAfter: "received message larger than max"},
+	{fault: "api-oversize NODE", checkID: "nodes-up", reason: "check the node's logs", waitFor: "received message larger than max"},
 	{
-		fault:         "api-expired-cert NODE",
-		checkID:       "nodes-answer",
-		reason:        "compare the clocks",
-		truncateAfter: "server certificate has expired",
+		fault:   "api-expired-cert NODE",
+		checkID: "nodes-answer",
+		reason:  "compare the clocks",
+		waitFor: "server certificate has expired",
 	},
 	{
-		fault:         "api-foreign-cert NODE",
-		checkID:       "nodes-answer",
-		reason:        "use that cluster's talosconfig",
-		truncateAfter: "server certificate is signed by an unknown authority",
+		fault:   "api-foreign-cert NODE",
+		checkID: "nodes-answer",
+		reason:  "use that cluster's talosconfig",
+		waitFor: "server certificate is signed by an unknown authority",
 	},
 	{
-		fault:         "api-wrong-name NODE",
-		checkID:       "nodes-answer",
-		reason:        "use a name that is in the certificate",
-		truncateAfter: "server certificate is",
+		fault:   "api-wrong-name NODE",
+		checkID: "nodes-answer",
+		reason:  "use a name that is in the certificate",
+		waitFor: "server certificate is",
 	},
 	{
-		fault:         "maintenance NODE",
-		checkID:       "nodes-answer",
-		reason:        "apply the machine configuration",
-		truncateAfter: "is in maintenance mode",
+		fault:   "maintenance NODE",
+		checkID: "nodes-answer",
+		reason:  "apply the machine configuration",
+		waitFor: "is in maintenance mode",
 	},
 	{fault: "etcd-firewall NODE", checkID: "etcd-peers-connected", reason: "open the port"},
 
@@ -272,14 +272,14 @@ func testRemedy(o operator, x faultCase) string {
 		}
 		return "None. " + x.reason
 	}
-	p := firstProblem(l, x.truncateAfter, x.checkID)
+	p := firstProblem(l, x.waitFor, x.checkID)
 	summary := p.What
-	if !strings.Contains(summary, x.truncateAfter) {
+	if !strings.Contains(summary, x.waitFor) {
 		summary += ". " + p.Evidence
 	}
-	if x.truncateAfter != "" {
-		before, after, _ := strings.Cut(summary, x.truncateAfter)
-		summary = before + x.truncateAfter
+	if x.waitFor != "" {
+		before, after, _ := strings.Cut(summary, x.waitFor)
+		summary = before + x.waitFor
 		if after != "" {
 			summary += " ..."
 		}
@@ -300,6 +300,7 @@ func (o operator) forSubtest(t *testing.T) operator {
 // prints to keep the etcd cluster of healthyNode. An editor runs the sed script edit.
 func (o operator) applyFix(p checks.Problem, healthyNode, edit string) {
 	o.T.Helper()
+	o.T.Logf("fixing the problem: %s. %s", p.What, p.Evidence)
 	commands := slices.DeleteFunc(slices.Clone(p.Do), func(line string) bool { return !strings.HasPrefix(line, "talosctl ") })
 	if len(commands) == 0 && slices.Contains(p.Do, "vipctl etcd backup") {
 		commands = o.awaitCommands("&& talosctl ", "etcd", "backup", o.T.TempDir(), "--keep", healthyNode)
