@@ -51,7 +51,8 @@ var releasedScripts = []releasedScript{
 		wantBooted: "$A",
 	},
 	{
-		name: "roll after two manual reboots",
+		name:     "roll after two manual reboots",
+		bootTime: 15 * time.Second, // the inner loop never ends if the node is back before one query has found it down
 		script: `for node in $A $B; do
 				talosctl -n $(address $node) reboot
 				while vipctl etcd --timeout 1s; do :; done

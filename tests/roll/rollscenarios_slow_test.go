@@ -117,19 +117,20 @@ var harmfulRolls = []rollScenario{
 	},
 }
 
-// degradedClusterRolls start in a cluster that has a problem.
+// degradedClusterRolls start in a cluster that has a problem. While an etcd member is down, each query takes a whole
+// timeout, so those rolls end at their own limit for a component instead of a short node timeout.
 var degradedClusterRolls = []rollScenario{
 	{
 		name:   "stops if etcd is still down",
 		faults: []string{"etcd-kill $A --hold"},
-		args:   "$A $OWNER --node-timeout 15s --no-reboot -- true {}", acceptsSuggestion: true,
+		args:   "$A $OWNER --node-timeout 5m --no-reboot -- true {}", acceptsSuggestion: true,
 		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantError: "still",
 		check: checkNoRecoveryClaim,
 	},
 	{
 		name:   "reports that etcd is still down on the last node",
 		faults: []string{"etcd-kill $A --hold"},
-		args:   "$A --node-timeout 15s --no-reboot -- true {}", acceptsSuggestion: true,
+		args:   "$A --node-timeout 5m --no-reboot -- true {}", acceptsSuggestion: true,
 		wantCodes: []int{e2etest.ExitStopped}, wantStarted: "$A", wantError: "still",
 		check: checkNoRecoveryClaim,
 	},
