@@ -147,6 +147,8 @@ type history struct {
 	acceptsSuggestion bool
 	// continues makes the user undo the faults after a stopped roll, and run roll --continue.
 	continues bool
+	// isTimed gives a roll the shortest node timeout even if it must pass. Only TestTiming sets it.
+	isTimed bool
 }
 
 func (h history) String() string {

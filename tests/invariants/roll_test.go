@@ -71,8 +71,24 @@ func (h history) isBadChange() bool {
 	})
 }
 
-// nodeTimeout is as short as a successful node allows, because a history with lasting damage waits that long.
-func (h history) nodeTimeout() time.Duration {
+// mustRollPass reports whether neither the faults so far nor the roll's own change may stop the roll.
+func (l *historyLab) mustRollPass() bool {
+	isUndisturbed := l.isFaultFree() || l.isContinuing || l.history.variant == rollRepair
+	return isUndisturbed && !l.history.isBadChange()
+}
+
+// nodeTimeout returns the --node-timeout of the next roll. A roll that must pass does not wait for its timeout, so a short
+// one would also measure the speed of this machine. TestTiming applies that limit.
+func (l *historyLab) nodeTimeout() time.Duration {
+	hasPendingFault := len(l.injections) < len(l.history.faults)
+	if l.mustRollPass() && !hasPendingFault && !l.history.isTimed {
+		return 2 * time.Minute
+	}
+	return l.history.shortestNodeTimeout()
+}
+
+// shortestNodeTimeout is as short as a successful node allows, because a history with lasting damage waits that long.
+func (h history) shortestNodeTimeout() time.Duration {
 	const recovery, reboot = 15 * time.Second, 10 * time.Second
 	timeout := recovery + 2*h.apiServerStartTime // the pod status lags behind the server
 	if labProfiles[h.profile].hasSlowChecks {
@@ -95,7 +111,7 @@ func (h history) nodeTimeout() time.Duration {
 
 func (l *historyLab) rollArguments() []string {
 	h := l.history
-	args := []string{"--node-timeout", h.nodeTimeout().String()}
+	args := []string{"--node-timeout", l.nodeTimeout().String()}
 	if l.isContinuing {
 		return append(args, "--continue")
 	}

@@ -28,9 +28,7 @@ func (l *historyLab) checkRoll(d decision) (violations []string) {
 	if run.timedOut {
 		violations = append(violations, "the roll exceeded its node timeouts")
 	}
-	isUndisturbed := l.isFaultFree() || l.isContinuing || h.variant == rollRepair
-	mustPass := isUndisturbed && !h.isBadChange()
-	if mustPass && run.Code != 0 && len(d.refusedBy) == 0 {
+	if l.mustRollPass() && run.Code != 0 && len(d.refusedBy) == 0 {
 		violations = append(violations, "the roll stopped although nothing failed")
 	}
 	if h.profile != "" && l.isFaultFree() && len(d.refusedBy) > 0 {

@@ -56,7 +56,7 @@ func (l *historyLab) invoke(args []string) invocation {
 
 	timeout := invocationTimeout
 	if l.history.command == commandRoll {
-		timeout += l.history.nodeTimeout()
+		timeout += l.nodeTimeout()
 	}
 	ctx, cancel := context.WithTimeout(l.T.Context(), timeout)
 	defer cancel()
