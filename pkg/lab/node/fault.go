@@ -2,12 +2,8 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -69,26 +65,4 @@ func (c Config) VIPFromArgs(args FaultArgs) (netip.Addr, error) {
 		return vip, fmt.Errorf("%q is not a VIP of this cluster", args["vip"])
 	}
 	return vip, nil
-}
-
-// Path returns a path on the node's disk.
-func (c Config) Path(elem ...string) string {
-	return filepath.Join(append([]string{c.Dir}, elem...)...)
-}
-
-// MarkerFileExists reports whether a marker file exists. See SetMarkerFile.
-func MarkerFileExists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
-// SetMarkerFile creates an empty marker file if exists is true, and removes the file otherwise.
-func SetMarkerFile(path string, exists bool) error {
-	if exists {
-		return os.WriteFile(path, nil, 0o600)
-	}
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }
