@@ -55,6 +55,8 @@ linters:
       forbid:
         - pattern: ^os\.Exit$
           msg: only main and a process's own entry end the process; return an error
+        - pattern: ^os\.WriteFile$
+          msg: a power cut can leave a partial file on a lab node; use node.WriteFile
     funlen:
       lines: 70
       statements: 45
@@ -92,6 +94,9 @@ linters:
         linters: [bodyclose, errcheck, funlen, gocyclo, unparam]
       - path: ^(cmd|hack)/|_test\.go$
         linters: [forbidigo]
+      - path-except: ^pkg/lab/node/
+        linters: [forbidigo]
+        text: use node\.WriteFile
       # Test errors are never unwrapped, and test helpers take the fixture before the context.
       - path: _test\.go$
         text: non-wrapping format verb|context-as-argument

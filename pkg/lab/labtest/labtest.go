@@ -1,4 +1,5 @@
-// Package labtest provides helpers for lab tests. They run tests in network namespaces and find free ports.
+// Package labtest provides helpers for lab tests. They run tests in network namespaces, find free ports and check writes
+// to the disk of a node.
 //
 // Its exported names may change at any time.
 package labtest

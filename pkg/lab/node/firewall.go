@@ -71,10 +71,7 @@ func (f Firewall) Enforce(disk string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return WriteFile(path, data)
 }
 
 // EnforcedFirewall returns the firewall that is in effect on the node with the given disk.

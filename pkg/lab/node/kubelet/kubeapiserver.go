@@ -84,7 +84,7 @@ func writeAdmissionConfig(cfg node.Config, cluster *pki.Cluster) (path string, e
 		return "", err
 	}
 	path = cfg.Path("admission-control-config.yaml")
-	return path, os.WriteFile(path, data, 0o600)
+	return path, node.WriteFile(path, data)
 }
 
 // newListenEventHooks returns start and exit hooks for a real kube-apiserver. The hooks record an event when the

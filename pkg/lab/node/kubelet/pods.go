@@ -15,6 +15,7 @@ import (
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
+	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/node/services"
 )
 
@@ -108,7 +109,7 @@ func (k *Kubelet) writeContainerState(c podContainer) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(k.ContainerStatePath(), data, 0o600)
+	return node.WriteFile(k.ContainerStatePath(), data)
 }
 
 // recordContainerStart records that the container is running, along with how the previous container

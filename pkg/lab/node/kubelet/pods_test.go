@@ -8,6 +8,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
+	"github.com/vipctl/vipctl/pkg/lab/labtest"
 	"github.com/vipctl/vipctl/pkg/lab/node"
 	"github.com/vipctl/vipctl/pkg/lab/node/services"
 )
@@ -48,4 +49,10 @@ func TestContainerTerminationState(t *testing.T) {
 			t.Errorf("%s: %v; want one restart, and the reason %s", tt.name, status, tt.want)
 		}
 	}
+}
+
+// The kubelet cannot start the kube-apiserver with an empty state file.
+func TestContainerStateSurvivesPowerCut(t *testing.T) {
+	k := New(&services.Runtime{Config: node.Config{Dir: t.TempDir()}}, "one", nil)
+	labtest.CheckAtomicUpdate(t, k.ContainerStatePath(), func() error { return k.recordContainerStart(time.Now(), false) })
 }

@@ -83,6 +83,7 @@ func (a *apiService) closePort() {
 // reserveAPIPort removes the Talos API port from the ephemeral port range. Otherwise, an outgoing connection could
 // take the port before the API listens. Talos does the same (internal/app/machined/pkg/controllers/runtime/kernel_param_defaults.go).
 func reserveAPIPort() error {
+	//nolint:forbidigo // a kernel parameter is not on the disk
 	if err := os.WriteFile("/proc/sys/net/ipv4/ip_local_reserved_ports", []byte(strconv.Itoa(talosapi.Port)), 0); err != nil {
 		return fmt.Errorf("failed to reserve the Talos API port: %w", err)
 	}

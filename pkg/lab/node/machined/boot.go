@@ -48,7 +48,7 @@ func recordBoot(dir, link string, now time.Time) (bootInfo, error) {
 	boots++
 	mark := bootInfo{Started: now, Time: max(uint64(now.Unix()), last+1), ID: uuid.NewString(), LosesRace: shouldStopEtcdBeforeResign(link, boots)}
 	mark.First = boots == 1
-	return mark, os.WriteFile(path, fmt.Appendln(nil, mark.Time, boots), 0o600)
+	return mark, node.WriteFile(path, fmt.Appendln(nil, mark.Time, boots))
 }
 
 // runBootSequence runs the Talos initialize and boot sequences, without the tasks that prepare disks.

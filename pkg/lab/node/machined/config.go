@@ -15,7 +15,6 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
-	"github.com/google/renameio/v2"
 	talosconfig "github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/config"
 
@@ -73,7 +72,7 @@ func (m *machine) ApplyConfig(cfg talosconfig.Provider, staged bool) error {
 	if err != nil {
 		return err
 	}
-	if err := renameio.WriteFile(m.Config.Path(configFile), data, 0o600, renameio.WithTempDir(m.Config.Dir)); err != nil {
+	if err := node.WriteFile(m.Config.Path(configFile), data); err != nil {
 		return fmt.Errorf("failed to save the machine configuration: %w", err)
 	}
 	if m.maintenance {

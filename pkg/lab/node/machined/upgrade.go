@@ -41,11 +41,7 @@ func updateBootEntries(cfg node.Config, change func(*bootEntries)) (bootEntries,
 	if data, err = json.Marshal(entries); err != nil {
 		return entries, err
 	}
-	// A power cut must not leave a partial file.
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		return entries, err
-	}
-	return entries, os.Rename(path+".new", path)
+	return entries, node.WriteFile(path, data)
 }
 
 // selectBootImage acts as the bootloader and returns the Talos image to boot.

@@ -276,7 +276,7 @@ func (e *Member) addVIPToPeerURLs(ctx context.Context, args node.FaultArgs) erro
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(e.advertisedVIPFilePath(), []byte(vip.String()), 0o600); err != nil {
+	if err := node.WriteFile(e.advertisedVIPFilePath(), []byte(vip.String())); err != nil {
 		return err
 	}
 	if err := e.updatePeerURLs(ctx); err != nil {

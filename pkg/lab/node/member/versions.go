@@ -10,14 +10,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/blang/semver/v4"
-	"github.com/google/renameio/v2"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sys/unix"
+
+	"github.com/vipctl/vipctl/pkg/lab/node"
 )
 
 // Every member runs the etcd in go.mod, so the lab emulates the versions (etcd v3.7.5 server/etcdserver/version).
@@ -111,7 +111,7 @@ func (e *Member) updateVersions(change func(*versions) error) error {
 	if err != nil {
 		return err
 	}
-	return renameio.WriteFile(path, data, 0o600, renameio.WithTempDir(filepath.Dir(path)))
+	return node.WriteFile(path, data)
 }
 
 // checkVersionAtStart reports whether etcd is older than the cluster, and then logs etcd's fatal error.

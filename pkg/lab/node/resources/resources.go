@@ -307,6 +307,7 @@ func APIServerArgs(cfg node.Config, endpoint, advertise string) []string {
 // traffic that neighbors still send to it.
 func (s *Store) EnableIPv4Forwarding() error {
 	const key = "proc.sys.net.ipv4.ip_forward"
+	//nolint:forbidigo // a kernel parameter is not on the disk
 	if err := os.WriteFile("/"+strings.ReplaceAll(key, ".", "/"), []byte("1"), 0); err != nil {
 		return err
 	}
