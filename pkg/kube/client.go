@@ -224,15 +224,15 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 		at := c.At(about.Addr)
 		server := c.queryServer(ctx, at, readyz, about.VIP)
 		apid := c.queryApidInstead(ctx, about.Addr, &server)
-		if apid.Known() && server.Reason == cluster.NoConnection && c.acceptsConnections(ctx, at) {
-			server = c.queryServer(ctx, at, readyz, about.VIP) // an outage has just ended, and would look like a firewall
+		if apid.Known() {
+			server = c.retryIfPortAppearsBlocked(ctx, server, at, readyz, about.VIP)
 		}
 		hasCertificate := server.Certificate.Fingerprint != ""
-		isCanceled := errors.Is(context.Cause(ctx), context.Canceled) // a canceled probe is no evidence about the server
+		wasCanceled := isCanceled(ctx) // a canceled probe is no evidence about the server
 		switch {
-		case isCanceled && !hasCertificate && !apid.Known():
+		case wasCanceled && !hasCertificate && (!apid.Known() || server.Reason == cluster.NoConnection):
 			return nil
-		case isCanceled && hasCertificate && !server.Answered:
+		case wasCanceled && hasCertificate && !server.Answered:
 			server.Reason, server.Error = "", ""
 		}
 		return func(snap *cluster.Snapshot) {
@@ -252,6 +252,34 @@ func (c *Client) Source(readyz bool) func(context.Context, cluster.Subject) func
 				}
 			}
 		}
+	}
+}
+
+// retryIfPortAppearsBlocked repeats a query that got no connection although apid responded. Either a firewall blocks the
+// port, or an outage has just ended. The retry can tell them apart only if it has its full time.
+func (c *Client) retryIfPortAppearsBlocked(ctx context.Context, first probeResult, at netip.AddrPort, readyz, isVIP bool) probeResult {
+	ctx, cancel := withoutTimeout(ctx)
+	defer cancel()
+	if first.Reason != cluster.NoConnection || !c.acceptsConnections(ctx, at) {
+		return first
+	}
+	return c.queryServer(ctx, at, readyz, isVIP)
+}
+
+// isCanceled reports whether ctx has ended for a reason other than a timeout.
+func isCanceled(ctx context.Context) bool { return errors.Is(context.Cause(ctx), context.Canceled) }
+
+// withoutTimeout returns a context that ends if parent is canceled, but not if parent times out.
+func withoutTimeout(parent context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
+	stop := context.AfterFunc(parent, func() {
+		if isCanceled(parent) {
+			cancel()
+		}
+	})
+	return ctx, func() {
+		stop()
+		cancel()
 	}
 }
 

@@ -3,10 +3,14 @@
 package kube
 
 import (
+	"context"
+	"crypto/tls"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -52,6 +56,63 @@ func TestSourceFallsBackToApid(t *testing.T) {
 				if v.Apid.Value.Fingerprint != apid || v.APIServer.Value.Reason != tt.reason || v.APIServer.Value.Error == "" {
 					t.Errorf("VIP = %+v; want apid's certificate %s, and a kube-apiserver error with reason %s", v, apid, tt.reason)
 				}
+			}
+		})
+	}
+}
+
+// An outage can end between the probes of the kube-apiserver and of apid. That must not look like a blocked port, even if
+// the collection ends at the same moment.
+func TestSourceWhenAnOutageEnds(t *testing.T) {
+	for name, tt := range map[string]struct {
+		cause      error // why the collection ends once apid has presented its certificate, or nil if it continues
+		isBlocked  bool  // the kube-apiserver port still drops connections after the outage
+		wantResult bool
+	}{
+		"collection continues":                   {wantResult: true},
+		"collection times out":                   {cause: context.DeadlineExceeded, wantResult: true},
+		"collection times out, and port blocked": {cause: context.DeadlineExceeded, isBlocked: true, wantResult: true},
+		"collection is canceled":                 {cause: context.Canceled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, cancel := context.WithCancelCause(t.Context())
+			defer cancel(nil)
+			c, at, server, _ := startControlPlane(t, nil)
+			c.timeout = 4 * time.Second
+			var hasEnded atomic.Bool
+			c.router.dialer.ControlContext = func(ctx context.Context, _, addr string, _ syscall.RawConn) error {
+				if addr == c.At(at).String() && (!hasEnded.Load() || tt.isBlocked) {
+					<-ctx.Done()
+				}
+				return ctx.Err()
+			}
+			c.talosPort = serveTLS(t, "127.0.0.2:0", &tls.Config{
+				Certificates: []tls.Certificate{newCertificate(t)},
+				ClientAuth:   tls.RequestClientCert,
+				MaxVersion:   tls.VersionTLS12, // the client then waits for VerifyConnection
+				VerifyConnection: func(tls.ConnectionState) error {
+					hasEnded.Store(true)
+					if tt.cause != nil {
+						cancel(tt.cause)
+					}
+					return nil
+				},
+			}).Port()
+
+			fill := c.Source(false)(ctx, cluster.Subject{Addr: at, VIP: true})
+			if fill == nil {
+				if tt.wantResult {
+					t.Error("Source returned nil; want a result")
+				}
+				return
+			}
+			snap := &cluster.Snapshot{VIPs: []cluster.VIP{{Addr: at}}}
+			fill(snap)
+			got := snap.VIPs[0]
+			looksBlocked := got.Apid.Known() && got.APIServer.Value.Reason == cluster.NoConnection
+			if looksBlocked != tt.isBlocked || (tt.wantResult && !tt.isBlocked && got.APIServer.Value.Certificate.Fingerprint != server) {
+				t.Errorf("VIP = %+v; want blocked = %t, and otherwise the certificate %s", got, tt.isBlocked, server)
 			}
 		})
 	}
