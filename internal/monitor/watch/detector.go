@@ -83,7 +83,7 @@ func (od *outageDetector) handleSample(p probeResult) {
 	if v == nil || v.untestable != "" { // a probe that was in flight can finish after probing has stopped
 		return
 	}
-	if monitor.IsOverdue(p.sample) {
+	if isOverdue(p.sample) {
 		od.recordStall(v, p.sample)
 	}
 	v.samples = append(v.samples, p.sample)
@@ -108,6 +108,9 @@ func (od *outageDetector) handleSample(p probeResult) {
 		}
 	}
 }
+
+// isOverdue reports whether a sample stands for a probe that this machine could not send.
+func isOverdue(p outage.Sample) bool { return p.Suspect && p.Result == "" }
 
 // recordStall records the time in which the monitor could not send probes, so that it does not count as available. An
 // outage that is in progress already covers that time.

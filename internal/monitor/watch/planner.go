@@ -58,6 +58,9 @@ func (pp *probePlanner) updateConnectivityTracking() {
 	default:
 		pp.path = &networkPath{monitor.NewConnectivity(pp.now), map[string][]outage.Sample{}}
 	}
+	if pp.path != nil && (pp.hasTooManySuspects() || len(pp.nodeAddresses()) == 0) {
+		pp.path.AssumeLost()
+	}
 }
 
 // isDisconnected reports whether the node probes show that no node is reachable.
@@ -82,25 +85,38 @@ func (pp *probePlanner) targets() map[target]bool {
 			}
 		}
 	}
-	if pp.path == nil || pp.suspectCount.Load() > maxSuspects {
+	if pp.path == nil || pp.hasTooManySuspects() {
 		return all
 	}
-	var nodes []netip.Addr
 	for _, n := range pp.lastPoll.Snapshot.Nodes {
-		if n.Addr.IsValid() && n.Via == "" {
-			nodes = append(nodes, n.Addr)
+		if isDirect(n) {
 			at := netip.AddrPortFrom(n.Addr, cluster.APIServerPort(pp.lastPoll.Snapshot.Nodes, n.Addr))
 			all[target{server: n.Name, at: at, interval: monitor.FastRequestInterval}] = true
 		}
 	}
-	if len(nodes) == 0 {
-		for _, e := range pp.lastPoll.Snapshot.Endpoints {
-			nodes = append(nodes, e.Addresses...)
-		}
-		nodes = slices.DeleteFunc(nodes, func(addr netip.Addr) bool { return pp.vips[addr] != nil })
-	}
-	for _, addr := range nodes { // the Talos API does not depend on the VIP, and polls require it anyway
+	for _, addr := range pp.nodeAddresses() { // the Talos API does not depend on the VIP, and polls require it anyway
 		all[target{at: netip.AddrPortFrom(addr, kube.TalosPort), interval: monitor.NodesInterval}] = true
 	}
 	return all
 }
+
+func (pp *probePlanner) hasTooManySuspects() bool { return pp.suspectCount.Load() > maxSuspects }
+
+// nodeAddresses returns the addresses whose responses show that this machine is connected to the cluster.
+func (pp *probePlanner) nodeAddresses() (addrs []netip.Addr) {
+	for _, n := range pp.lastPoll.Snapshot.Nodes {
+		if isDirect(n) {
+			addrs = append(addrs, n.Addr)
+		}
+	}
+	if len(addrs) > 0 {
+		return addrs
+	}
+	for _, e := range pp.lastPoll.Snapshot.Endpoints {
+		addrs = append(addrs, e.Addresses...)
+	}
+	return slices.DeleteFunc(addrs, func(addr netip.Addr) bool { return pp.vips[addr] != nil })
+}
+
+// isDirect reports whether this machine connects to the node's own address.
+func isDirect(n cluster.Node) bool { return n.Addr.IsValid() && n.Via == "" }

@@ -29,6 +29,7 @@ func (vr *vipRegistry) resumeUnfinishedOutage(v *watchedVIP) {
 	v.suspect.changes = []monitor.OwnershipChange{{Node: unfinished.OldOwner, At: since}} // bounds the downtime if another node acquires the VIP
 	if v.isProbed {
 		vr.planner.path.Connectivity = monitor.NewConnectivity(since)
+		vr.planner.path.AssumeLost()
 	} else if v.owner != "" {
 		v.suspect.changes = append(v.suspect.changes, monitor.OwnershipChange{Node: v.owner, Acquired: true, At: vr.now})
 	}

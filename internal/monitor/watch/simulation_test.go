@@ -654,6 +654,21 @@ func TestBusyMachineDetectsEveryMove(t *testing.T) {
 	}
 }
 
+// With too many suspected outages, the nodes are not probed, so nothing shows that this machine's network works.
+func TestFailuresWithoutNodeProbesAreAGap(t *testing.T) {
+	w := newSimulation()
+	w.run(30 * time.Second)
+	w.tracker.suspectCount.Add(maxSuspects)
+	w.isDisconnected = true
+	w.run(40 * time.Second)
+	w.isDisconnected = false
+	w.tracker.suspectCount.Add(-maxSuspects)
+	w.run(2 * time.Minute)
+	if last := w.published[len(w.published)-1]; last.Type != monitor.Gap || len(w.outages()) > 0 {
+		t.Errorf("want a gap and no outage:\n%s", strings.Join(w.messages, "\n"))
+	}
+}
+
 func TestResumedOutageKeepsStartTime(t *testing.T) {
 	w := newSimulation()
 	w.unready["cp-1"] = true
