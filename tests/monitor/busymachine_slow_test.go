@@ -4,6 +4,7 @@ package monitor
 
 import (
 	"encoding/json"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -74,6 +75,11 @@ func TestStallsDoNotHideAnOutage(t *testing.T) {
 		}
 		t.Logf("%s: %s", doc.Result, doc.Drills[0].Downtime)
 	}
+	// The monitor stalls independently of the drill, so it can confirm the last recovery later.
+	e2etest.Eventually(t, "the end of the last outage", func() ([]monitor.Event, bool) {
+		recorded := e2etest.MonitorRecord(t, filepath.Join(watching.StateDir, "vipctl", "monitor")).Outages
+		return recorded, len(recorded) >= rounds && recorded[len(recorded)-1].UpperSeconds != nil
+	})
 	outages := map[string]bool{}
 	for _, e := range stopMonitor(t, watching) {
 		if e.Type == monitor.Outage && e.Seconds != nil && *e.Seconds > length.Seconds()/2 {
